@@ -216,6 +216,16 @@ describe('acceptance rules', () => {
     }
   });
 
+  it('rejects a valid signature if it or the key has another length', () => {
+    const privateKey = privateKeyFromSeed(new Uint8Array(32));
+    const [publicKey, message, zero] = [publicKeyOf(privateKey), encodeUtf8('x'), Uint8Array.of(0)];
+    const signature = sign(privateKey, message);
+    expect(verify(publicKey, message, signature)).toBe(true);
+    expect(verify(publicKey, message, concat(signature, zero))).toBe(false);
+    expect(verify(concat(publicKey, zero), message, signature)).toBe(false);
+    expect(verify(publicKey.subarray(1), message, signature)).toBe(false);
+  });
+
   it.each([0, 1, 32, 63, 64, 65, 72, 128])('rejects a signature of %d zero bytes', (length) => {
     const publicKey = publicKeyOf(privateKeyFromSeed(new Uint8Array(32)));
     expect(verify(publicKey, encodeUtf8('x'), new Uint8Array(length))).toBe(false);
@@ -245,6 +255,7 @@ describe('public keys', () => {
   it('rejects wrong lengths and invalid points', () => {
     for (const length of [0, 31, 33, 64]) expect(keyCode(new Uint8Array(length))).toBe('key-malformed');
     expect(keyCode(littleEndian(2n))).toBe('key-malformed');
+    expect(() => checkPublicKey(new Uint8Array(31))).toThrow('must be 32 bytes, got 31');
   });
 
   it('accepts generated keys', () => {

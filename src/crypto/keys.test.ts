@@ -9,6 +9,7 @@ import {
   rmSync,
   statSync,
   symlinkSync,
+  utimesSync,
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -312,6 +313,7 @@ describe('key files', () => {
     ['a world-readable file owned by root', 0o444, 0, 1000, true],
     ['a group-writable file owned by root', 0o660, 0, 1000, true],
     ['a group-readable file owned by root, as root', 0o640, 0, 0, true],
+    ['any file on Windows, which has no user IDs', 0o666, 0, undefined, false],
   ])('are checked by mode, owner and user: %s', (_, mode, uid, user, isRejected) => {
     expect(isShared({ mode, uid }, user)).toBe(isRejected);
   });
@@ -332,6 +334,11 @@ describe('key files', () => {
     const error = catchError(() => readPrivateKey(join(folder, 'absent')));
     expect(error.code).toBe('key-missing');
     expect(error.hint).toContain(`ssh-keygen -t ed25519 -N '' -f ${join(folder, 'absent')}`);
+  });
+
+  it('that are public fail with a hint to the private one', () => {
+    const { code, hint } = catchError(() => readPrivateKey(install('openssh-plain.pub', 0o644)));
+    expect([code, hint]).toEqual(['key-malformed', 'Pass the file without .pub.']);
   });
 
   it('that are not key files are rejected', () => {
@@ -375,10 +382,13 @@ describe('key generation', () => {
 
   it.each(['new', 'new.pub'])('does not overwrite %s, or leave partial output', (existing) => {
     writeFileSync(join(folder, existing), 'precious');
+    utimesSync(folder, 0, 0);
     const create = () => createKeyFiles(join(folder, 'new'), { name: 'n', type: LOG_KEY });
     expect(codeOf(create)).toBe('key-exists');
     expect(readFileSync(join(folder, existing), 'utf8')).toBe('precious');
     expect(readdirSync(folder)).toEqual([existing]);
+    // No private key was on the disk even briefly.
+    expect(statSync(folder).mtimeMs).toBe(0);
   });
 
   it('does not write through a dangling symlink', () => {

@@ -107,6 +107,18 @@ describe('opening', () => {
     expect(code(`${text}\n${otherName}`)).toBe('note-unsigned');
   });
 
+  it('distinguishes a missing signature from that of another key with the same name', () => {
+    expect(() => open(`${text}\n${eve.line(text)}`)).toThrow('not signed by the trusted key');
+    const namesake = testKey('example.org/alice', 9);
+    expect(() => open(`${text}\n${namesake.line(text)}`)).toThrow('signed by an untrusted key');
+  });
+
+  it('rejects an oversized note before decoding it', () => {
+    expect(() => open(new Uint8Array(NOTE_BYTES_MAX + 1).fill(0xff))).toThrow(
+      `more than ${NOTE_BYTES_MAX} bytes`,
+    );
+  });
+
   it('skips names that are odd but allowed', () => {
     const odd = ['\u007f', '\ufeff', '🌲', 'n'.repeat(5000)].map((name) =>
       formatSignature({ ...eve.signText(text), name }),

@@ -122,6 +122,32 @@ describe('a policy file', () => {
     expect(codeOf(() => parsePolicy(text))).toBe('option-malformed');
   });
 
+  it.each([
+    ['threshold none', 'unknown keyword "threshold"'],
+    ['log', 'expected a vkey and an optional URL'],
+    ['witness', 'missing name'],
+    ['group', 'missing name'],
+    ['quorum', 'expected exactly one quorum name'],
+    ['quorum a b', 'expected exactly one quorum name'],
+  ])('explains what is wrong with the line "%s"', (line, reason) => {
+    expect(() => parsePolicy(`${w}${line}\n`)).toThrow(`invalid policy: line 3: ${reason}`);
+  });
+
+  it('is rejected if truncated, even where the rest names a weaker quorum', () => {
+    expect(() => parsePolicy(`${w}group abc all a b\nquorum ab`)).toThrow('its last line has no newline');
+  });
+
+  it.each([
+    ['keys', '', (i: number) => `witness w${i} ${witness(i).vkey}\n`],
+    ['groups', `witness g0 ${x1.vkey}\n`, (i: number) => `group g${i + 1} any g${i}\n`],
+  ])('has at most 100 %s', (what, start, line) => {
+    const full = `quorum none\n${start}${Array.from({ length: 100 }, (_, i) => line(i)).join('')}`;
+    // The line number shows that the first 100 were accepted.
+    expect(() => parsePolicy(full + line(100))).toThrow(
+      `line ${full.split('\n').length}: there are more than 100 ${what}`,
+    );
+  });
+
   it('reports the line number of an error', () => {
     expect(() => parsePolicy(`${w}\ngroup g 3 a b\nquorum g\n`)).toThrow(
       /line 4: invalid threshold "3" for a group of 2/,

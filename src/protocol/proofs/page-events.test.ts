@@ -41,3 +41,8 @@ it('keeps similar names apart, and bounds the number of events', () => {
   expect(readPageEvents(text, 'events', 2)).toEqual(events);
   expect(() => readPageEvents(text, 'events', 1)).toThrow('too many items');
 });
+
+it('does not mistake a name for an earlier one that is its prefix or extension', () => {
+  const events = [{ ...entry, labels: [9, 8, 10].map((length) => 'a'.repeat(length)) }];
+  expect(readPageEvents(encodeBase64(encodePageEvents(events)), 'events', 1)).toEqual(events);
+});

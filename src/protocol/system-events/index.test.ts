@@ -2,10 +2,12 @@ import { codeOf } from '../../../testutils/fixtures/error-code.ts';
 import { decodeUtf8, encodeUtf8 } from '../../crypto/encoding.ts';
 import { nativeDigest, nativeHash } from '../../crypto/hash-node.ts';
 import { KIND } from '../entry-kinds.ts';
+import { EVENT_BYTES_MAX } from '../limits.ts';
 import { DEFAULT_TENANT_ID, tenantFromSecret } from '../tenant.ts';
 import { recoveryEvent } from './recovery.ts';
 import { accessEvent, membershipEvent } from './activity.ts';
-import { credentialEvent, credentialOfKey, credentialStatus } from './credential.ts';
+import { saltedCodec } from './codec.ts';
+import { credentialEvent, credentialOfKey, credentialStatus, EXPIRES_AT_MAX } from './credential.ts';
 import { erasureEvent } from './erasure.ts';
 import { gatewayClaimEvent } from './gateway-claim.ts';
 import { applySystemEvent, EMPTY_VIEW, referencedVersion, SYSTEM_EVENTS, type SystemEvent } from './index.ts';
@@ -97,7 +99,14 @@ it.each<{ type: SystemEvent; value: object; invalid: object[] }>([
   {
     type: rulesEvent,
     value: { rules: [RULE], tenant: 'acme' },
-    invalid: [{ name: 'qed' }, { name: 'gateway' }, { pointer: 'a' }, { pointer: '/~2' }].map((one) => ({
+    invalid: [
+      { name: 'qed' },
+      { name: 'gateway' },
+      { pointer: 'a' },
+      { pointer: '/~2' },
+      { pointer: ['/a'] },
+      { pointer: '/\ud800' },
+    ].map((one) => ({
       rules: [{ ...RULE, ...one }],
     })),
   },
@@ -110,6 +119,9 @@ it.each<{ type: SystemEvent; value: object; invalid: object[] }>([
       { scopes: [] },
       { scopes: ['admin'], tenant: 'acme' },
       { action: 'rotate' },
+      { expiresAt: 0 },
+      { expiresAt: EXPIRES_AT_MAX + 1 },
+      { action: 'revoke', keyHash: null, scopes: [], expiresAt: 1 },
     ],
   },
   { type: gatewayClaimEvent, value: CLAIM, invalid: [{ range: 65_536 }] },
@@ -118,7 +130,7 @@ it.each<{ type: SystemEvent; value: object; invalid: object[] }>([
   {
     type: accessEvent,
     value: { counts: [{ credential: '', denied: 1, exports: 0, reads: 2 }], minute: 60_000, nodeId: 'n1' },
-    invalid: [{ counts: [{}] }],
+    invalid: [{ counts: [{}] }, { counts: [{ credential: 'a b', denied: 1, exports: 0, reads: 2 }] }],
   },
 ])('$type.name has one canonical encoding', ({ type, value, invalid }) => {
   const text = decodeUtf8(type.encode({ ...value, salt }))!;
@@ -127,6 +139,20 @@ it.each<{ type: SystemEvent; value: object; invalid: object[] }>([
     expect(type.decode(encodeUtf8(wrong))).toBeUndefined();
   for (const change of invalid)
     expect(codeOf(() => type.encode({ ...value, salt, ...change }))).toBe('bad-request');
+});
+
+it.each<[string, SystemEvent, object]>([
+  ['secret must be 32 bytes', tenantSecretEvent, { secret: salt }],
+  ['a scope must be one of', credentialEvent, { ...create('a'), scopes: ['read', 'root'] }],
+])('names the invalid field: %s', (message, type, value) => {
+  expect(() => type.encode({ ...value, salt })).toThrow(message);
+});
+
+it('limits the payload of a type whose fields have no limits of their own', () => {
+  const { encode } = saltedCodec(({ text }) => ({ text }));
+  const text = 'x'.repeat(EVENT_BYTES_MAX - encode({ text: '', salt }).length);
+  expect(encode({ text, salt }).length).toBe(EVENT_BYTES_MAX);
+  expect(() => encode({ text: `${text}x`, salt })).toThrow(`exceeds ${EVENT_BYTES_MAX} bytes`);
 });
 
 it.each<[string, SystemEvent, object]>([
@@ -141,6 +167,9 @@ it.each<[string, SystemEvent, object]>([
 it('checks the tenant id against the secret and the name', () => {
   const policy = { ...POLICY, tenant: 'acme' };
   expect(new TestLog().add(retentionEvent, policy, 'acme')).toContain('before the tenant secret');
+  expect(new TestLog().add(credentialEvent, { ...create('a'), tenant: 'acme' })).toContain(
+    'before the tenant secret',
+  );
   for (const tenant of [null, 'other'])
     expect(withSecret().add(retentionEvent, policy, tenant)).toContain('tenant id');
   expect(withSecret().add(retentionEvent, POLICY, 'acme')).toContain('tenant id');

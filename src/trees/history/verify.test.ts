@@ -12,7 +12,15 @@ import {
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
 import { portableHash } from '../../crypto/hash.ts';
-import { checkConsistency, checkInclusion, checkInclusions, type IndexedLeaf } from './verify.ts';
+import {
+  checkConsistency,
+  checkInclusion,
+  checkInclusions,
+  grownRoots,
+  growthFromHalf,
+  startRootOf,
+  type IndexedLeaf,
+} from './verify.ts';
 import { inclusionsProof } from './reader.ts';
 import { seedCount } from '../../../testutils/fixtures/seeds.ts';
 
@@ -204,6 +212,11 @@ describe('inclusion of many', () => {
 });
 
 describe('consistency', () => {
+  it('rejects sizes that no tree with entries has, even with equal roots', () => {
+    for (const size of [0, -1, 0.5, 2 ** 53])
+      expect(isConsistent({ ...consistency(1, 1), start: size, end: size })).toBe(false);
+  });
+
   it('accepts valid proofs and rejects altered ones', () => {
     for (const [before, end] of pairs) {
       const claim = consistency(before + 1, end);
@@ -246,6 +259,33 @@ describe('consistency', () => {
     expect(isConsistent({ ...claim, proof: [root(7)] })).toBe(false);
     const short = root(7).subarray(1);
     expect(isConsistent({ ...claim, startRoot: short, endRoot: short })).toBe(false);
+  });
+});
+
+describe('roots derived for evidence', () => {
+  it('takes the old root only from a consistency proof that contains it and leads to the new root', () => {
+    const derive = (start: number, endRoot: Uint8Array) =>
+      startRootOf(nativeHash, start, 7, endRoot, consistency(start, 7).proof);
+    expect(hexOf([derive(3, root(7))!])).toBe(hexOf([root(3)]));
+    expect(derive(3, root(8))).toBeUndefined();
+    expect(derive(4, root(7))).toBeUndefined();
+  });
+
+  it('takes the old root from an inclusion proof only if the old tree is the left half', () => {
+    const derive = (start: number) => growthFromHalf(nativeHash, start, 7, leaf(6), inclusion(6, 7).proof);
+    const { startRoot, hashes } = derive(4)!;
+    expect(isConsistent({ ...consistency(4, 7), startRoot, proof: hashes })).toBe(true);
+    expect(derive(2)).toBeUndefined();
+  });
+
+  it('grows a tree only from one whole hash for each of its perfect subtrees', () => {
+    const grow = (peaks: readonly Uint8Array[], size = 3) => grownRoots(nativeHash, size, peaks, [leaf(3)]);
+    const peaks = [root(2), leaf(2)];
+    const { start, end } = grow(peaks)!;
+    expect(hexOf([start!, end!])).toBe(hexOf([root(3), root(4)]));
+    for (const wrong of [[root(3)], [...peaks, leaf(3)], peaks.with(1, leaf(2).subarray(1))])
+      expect(grow(wrong)).toBeUndefined();
+    expect(grow([], -1)).toBeUndefined();
   });
 });
 

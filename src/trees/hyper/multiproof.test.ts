@@ -1,7 +1,7 @@
 // Compares pruned trees with their definition, and checks that no altered one is accepted.
 import { decodeHex, encodeHex } from '../../crypto/encoding.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
-import { bitsOf, ReferenceHyper } from '../../../testutils/reference/hyper.ts';
+import { bitsOf, ReferenceHyper, rootOfPruned } from '../../../testutils/reference/hyper.ts';
 import { seededRandom, type Random, testSeed } from '../../../testutils/fixtures/random.ts';
 import { digestNear } from '../../../testutils/fixtures/signed-log.ts';
 import { EMPTY_ROOT } from './verify.ts';
@@ -116,6 +116,7 @@ it('rejects a non-canonical tree even if its root is signed', () => {
   const key = decodeHex('00'.repeat(31) + '01')!;
   const leaf = { key, version: 3 };
   const other = { key: decodeHex('80' + '00'.repeat(31))!, version: 4 };
+  const rootOf = (tree: PrunedTree) => decodeHex(rootOfPruned(asText(tree)))!;
   const wrong: PrunedTree[] = [
     ['node', leaf, 'empty'],
     ['node', 'node', 'empty', 'empty', 'empty'],
@@ -123,25 +124,12 @@ it('rejects a non-canonical tree even if its root is signed', () => {
     ['node', other, leaf],
   ];
   const right: PrunedTree = ['node', leaf, other];
-  expect(checkPruned(nativeHash, keysQuery([key, other.key]), right, rootOf([...right]))).toHaveLength(2);
+  expect(checkPruned(nativeHash, keysQuery([key, other.key]), right, rootOf(right))).toHaveLength(2);
   for (const tree of wrong) {
     const keyQuery = keysQuery([key, other.key]);
-    expect(checkPruned(nativeHash, keyQuery, tree, rootOf([...tree]))).toBeUndefined();
+    expect(checkPruned(nativeHash, keyQuery, tree, rootOf(tree))).toBeUndefined();
   }
 });
-
-/** Computes the root by hashing alone, without any of the checks. */
-function rootOf(items: PrunedItem[]): Uint8Array {
-  const item = items.shift()!;
-  if (item === 'empty') return EMPTY_ROOT;
-  if (item instanceof Uint8Array) return item;
-  if (item === 'node') {
-    const left = rootOf(items);
-    return nativeHash.digest(new Uint8Array([...left, ...rootOf(items)]));
-  }
-  const alone = new HyperTree(nativeHash);
-  return alone.stage(item.key, item.version);
-}
 
 it('stops at the depth of a key, however deep a tree claims to be', () => {
   const deep: PrunedTree = Array.from({ length: 500_000 }, () => 'node');

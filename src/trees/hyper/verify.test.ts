@@ -6,6 +6,8 @@ import {
   checkAbsent,
   checkMember,
   EMPTY_ROOT,
+  hashLeaf,
+  hashPair,
   isTagged,
   keyBit,
   LEAF_TAG,
@@ -111,6 +113,16 @@ it('is sound for crafted 64-byte events: all paths of 300 small trees', () => {
   }
   expect(count.true).toBeGreaterThan(1000);
   expect(count.falseBelowLeaf).toBeGreaterThan(100);
+});
+
+it('proves no absence with a leaf that is misplaced or has the key, even if the root is signed', () => {
+  const [key, sibling] = [new Uint8Array(32).fill(0x01), new Uint8Array(32).fill(0xab)];
+  const provesAbsence = (byte: number) => {
+    const other = { key: new Uint8Array(32).fill(byte), version: 0 };
+    const root = hashPair(nativeHash, hashLeaf(nativeHash, other), sibling);
+    return checkAbsent(nativeHash, key, other, [sibling], root);
+  };
+  expect([0x7f, 0x80, 0x01].map(provesAbsence)).toEqual([true, false, false]);
 });
 
 /** The leaf that a hash input shows, if it begins with the leaf tag. */

@@ -19,7 +19,11 @@ export type Exception = {
 );
 
 /** Cryptography, trees and the protocol. */
-const PROTOCOL: readonly Exception[] = [];
+const PROTOCOL: readonly Exception[] = ['brace', 'bracket'].map((end) => ({
+  file: 'src/protocol/label-rules/scanner.ts',
+  condition: 'at === INVALID',
+  reason: `INVALID is the offset of no byte, so the check for a comma or closing ${end} returns it too.`,
+}));
 
 /** The verifiers of queries, saved files and evidence, and access control. */
 const VERIFIERS: readonly Exception[] = [];
