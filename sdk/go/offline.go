@@ -210,7 +210,16 @@ func (v Verifier) Receipt(proof []byte, event Event) (*Added, error) {
 		entries: listOf(&f.reader, response["entries"], batchMax, f.logEntry),
 		history: listOf(&f.reader, response["history"], listHistoryMax, f.digest),
 	}
-	f.record(checkList(listed, f.number(f.request["from"]), len(sent), f.head.Snapshot))
+	from := f.number(f.request["from"])
+	for i, entry := range listed.entries {
+		if entry.payload != nil || entry.erasedBy != nil {
+			f.malformed("a receipt has a payload or an erasure")
+		}
+		if entry.version != from+int64(i) {
+			f.record(receiptMismatch("an entry has another version"))
+		}
+	}
+	f.record(checkEntries(listed.entries, listed.history, f.head.Snapshot))
 	if !slices.EqualFunc(sent, listed.entries, sentEvent.isLoggedAs) {
 		f.record(receiptMismatch("an entry has another digest, tenant or labels"))
 	}

@@ -168,6 +168,8 @@ func TestSavedVectors(t *testing.T) {
 			_, err := verifier.Membership(file, []byte("b"))
 			if bytes.Contains(file, []byte(`"kind":"incremental"`)) {
 				_, err = verifier.Incremental(file)
+			} else if bytes.Contains(file, []byte(`"kind":"receipt"`)) {
+				_, err = verifier.Receipt(file, Event{Data: []byte("b")})
 			}
 			wantCode(t, err, c.Code)
 		})

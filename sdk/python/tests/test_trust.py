@@ -49,14 +49,18 @@ class TrustVectorsTest(unittest.TestCase):
             verifier, proof = Verifier(trust=case["trust"]), saved_snapshot(case["signedSnapshot"])
             self.assertEqual(code_of(verifier.snapshot, proof), case.get("code"), case["why"])
 
-    def test_anchors(self) -> None:
+    def test_saved_proofs(self) -> None:
         for case in json.loads((ROOT / "testutils/vectors/saved.json").read_bytes())["cases"]:
             verifier, proof = Verifier(trust=case["trust"]), case["file"]
-            if json.loads(proof.splitlines()[0])["kind"] == "incremental":
+            kind = json.loads(proof.splitlines()[0])["kind"]
+            if kind == "incremental":
                 code = code_of(verifier.incremental, proof)
+            elif kind == "receipt":
+                code = code_of(verifier.receipt, proof, ["a", "b"])
             else:
                 code = code_of(verifier.membership, proof, "b")
-            self.assertEqual(code, case.get("code"), case["why"])
+            with self.subTest(case["why"]):
+                self.assertEqual(code, case.get("code"))
 
     def test_live(self) -> None:
         for case in VECTORS["live"]:
