@@ -153,9 +153,12 @@ function isExpected(sent: Sent, { eventDigest, tenant }: Expected): boolean {
   return equalBytes(sent.payloadDigest, eventDigest) && isExpectedTenant(sent.tenant, tenant);
 }
 
-/** Without an event, a label requests all of its events, which a receipt does not prove. */
-function givenLabelChecks(events: SavedReceipt['events'], { eventDigest, label }: Expected): Check[] {
-  if (!eventDigest || label === undefined) return [];
+/**
+ * Without an event, a label requests all of its events, which a receipt does not prove. Nor does it
+ * prove a period, which is by the time in the payload.
+ */
+function givenLabelChecks(events: SavedReceipt['events'], { eventDigest, label, since }: Expected): Check[] {
+  if (!eventDigest || label === undefined || since !== undefined) return [];
   const clauses = clausesOf(label);
   const event = events.find(({ labels = [] }) =>
     clauses.every((clause) => clause.some((one) => labels.includes(one))),
