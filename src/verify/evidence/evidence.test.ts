@@ -9,7 +9,7 @@ import {
   leafAsEvent,
   nodeAsEvent,
 } from '../../../testutils/adversarial/forgeries/path-below-leaf.ts';
-import { codeOf } from '../../../testutils/fixtures/error-code.ts';
+import { codeOf, outcomeOf } from '../../../testutils/fixtures/error-code.ts';
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import {
   digestBatches,
@@ -19,6 +19,7 @@ import {
   type SignedLog,
 } from '../../../testutils/fixtures/signed-log.ts';
 import { claimFalseBatch } from '../../../testutils/adversarial/forgeries/false-batch-claim.ts';
+import { encodeBase64, encodeHex } from '../../crypto/encoding.ts';
 import { addSignatures } from '../../crypto/note.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
 import { consistencyProof, entryAt, inclusionProof, rootAt } from '../../trees/history/reader.ts';
@@ -47,6 +48,7 @@ const { log } = trust;
 
 const check = (evidence: unknown) => verifyEvidence(evidence, trust, NATIVE);
 const verdict = (evidence: unknown) => codeOf(() => check(evidence));
+const outcome = (evidence: unknown) => outcomeOf(() => check(evidence));
 const json = (value: unknown): unknown => JSON.parse(JSON.stringify(value));
 const signed = (of: SignedLog, version: number): SignedSnapshot =>
   parseSignedSnapshot(of.signedSnapshot(version));
@@ -259,6 +261,32 @@ describe('a hyper tree that is not derived from the log', () => {
     expect(verdict({ ...evidence, ...first })).toBe('history-mismatch');
     expect(verdict({ ...evidence, ...rest })).toBe('history-mismatch');
   });
+
+  it('cannot be claimed by replaying a batch on an older tree', () => {
+    const of = signedLog([names('a'), names('b'), names('c')]);
+    const { view } = of.balloon;
+    const history = inclusionProof(view, 0, 2).map(encodeHex);
+    const older = {
+      before: { version: 0, entry: encodeBase64(entryAt(view, 0)), history },
+      tree: formatTree([{ key: digestOf('a'), version: 0 }]),
+    };
+    for (const start of [older, { before: null, tree: formatTree(['empty']) }])
+      expect(outcome({ ...batchAgainst(of, 2), ...start })).toBe(
+        'history-mismatch: the entry before the batch is not proven',
+      );
+  });
+
+  it.each([
+    [3, 5, 'the entries start inside a batch'],
+    [2, 4, 'the entries do not prove the batch boundary'],
+    [2, 6, 'more than one entry follows the batch'],
+  ])('is not proven by the entries from %i to before %i: %s', (from, end, reason) => {
+    const of = dishonest('ghost', 2);
+    expect(outcome(claimFalseBatch(of, 2, 5, 7))).toBe('accepted');
+    expect(outcome(claimFalseBatch(of, from, end, 7))).toBe(
+      `evidence-void: the evidence proves no misbehaviour: ${reason}`,
+    );
+  });
 });
 
 describe('times', () => {
@@ -396,6 +424,18 @@ describe('mutated evidence', () => {
       { ...evidence, notes: [note(honest, 5)] },
     ];
     for (const one of wrong) expect(verdict(one)).toBe('proof-malformed');
+  });
+
+  it.each([0, ENTRY_BYTES - 1, ENTRY_BYTES + 1])('is rejected with %i bytes of entries', (length) => {
+    const entries = encodeBase64(new Uint8Array(length));
+    expect(outcome({ ...documents['false-batch'], entries })).toMatch(
+      /^proof-malformed: .* 1 to 10001 entries/,
+    );
+  });
+
+  it('is rejected if its kind is inherited from Object', () => {
+    const { format, vkey } = documents['split-view']!;
+    expect(outcome({ format, vkey, kind: 'toString' })).toMatch(/^proof-malformed: .* kind is none of/);
   });
 
   it('gives the same result with the portable primitives', () => {

@@ -1,8 +1,9 @@
 // Evidence about links and the index must convict a forged log, and never an honest one.
 import { claimFalseBatch } from '../../../testutils/adversarial/forgeries/false-batch-claim.ts';
 import { forgedEvents } from '../../../testutils/adversarial/forgeries/forged-events.ts';
+import { forgedLog, withTime } from '../../../testutils/adversarial/forgeries/forged-log.ts';
 import { sampledMutations } from '../../../testutils/adversarial/forgeries/json-mutations.ts';
-import { codeOf } from '../../../testutils/fixtures/error-code.ts';
+import { codeOf, outcomeOf } from '../../../testutils/fixtures/error-code.ts';
 import { payloadRequest } from '../../../testutils/fixtures/records.ts';
 import { NATIVE, signedLog, type SignedLog } from '../../../testutils/fixtures/signed-log.ts';
 import { encodeBase64 } from '../../crypto/encoding.ts';
@@ -29,6 +30,7 @@ const key = indexKey(hash, {
 const versions = [0, 1, 2, 3, 4, 5];
 const check = (evidence: unknown) => verifyEvidence(JSON.parse(JSON.stringify(evidence)), { log }, NATIVE);
 const verdict = (evidence: unknown) => codeOf(() => check(evidence));
+const outcome = (evidence: unknown) => outcomeOf(() => check(evidence));
 
 function eventOf({ balloon: { view }, state }: SignedLog, version: number): RawEvent {
   return {
@@ -69,7 +71,29 @@ it('proves a false index digest, but only from the index before the batch', () =
   expect(verdict({ ...claim, ...index })).toBe('index-mismatch');
 });
 
+it('rejects a signed entry that cannot be decoded', () => {
+  const time = new Uint8Array(8).fill(0xff);
+  const forged = forgedLog(honest, (entry, version) => (version === 2 ? withTime(entry, time) : entry));
+  expect(outcome(linkClaim(forged, 4, 2))).toBe('proof-malformed: an entry has a time of 2^53 or more');
+});
+
+it('rejects a signed header that cannot be decoded', () => {
+  const header = Uint8Array.of(1, 2, 3);
+  const forged = forgedEvents(honest, { 4: { entry: { headerDigest: hash.digest(header) } } });
+  const [note, event] = [forged.signedSnapshot(5).checkpoint, { ...eventOf(forged, 4), header }];
+  expect(outcome(falseLink(log, { key, note, event, other: null }))).toBe(
+    'proof-malformed: the proof is malformed: the header of version 4 cannot be decoded',
+  );
+});
+
 describe('an honest log', () => {
+  it('is not convicted by omitting a header from its batch', () => {
+    const headers = [encodeBase64(honest.state.entries.header(0))];
+    expect(outcome({ ...claimFalseBatch(honest, 0, 2, 1, 'index'), headers })).toBe(
+      'proof-malformed: the proof is malformed: headers must have one item for each entry',
+    );
+  });
+
   it('is not convicted by any choice of events or batch boundaries', () => {
     for (const other of [null, ...versions]) {
       for (const version of versions)
