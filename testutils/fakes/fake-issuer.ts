@@ -17,6 +17,7 @@ export function fakeIssuer(options: Partial<OidcOptions> = {}) {
     keys: [newIssuerKey()],
     discovery: { issuer: ISSUER, jwks_uri: `${ISSUER}/keys` },
     isDown: false,
+    status: 200,
     requests: [] as string[],
     logged: [] as string[],
   };
@@ -32,7 +33,11 @@ export function fakeIssuer(options: Partial<OidcOptions> = {}) {
       state.requests.push(url);
       if (state.isDown) return Promise.reject(new Error('it is down'));
       const document = url.endsWith('/keys') ? { keys: state.keys.map(({ jwk }) => jwk) } : state.discovery;
-      return Promise.resolve({ status: 200, headers: {}, bytes: Buffer.from(JSON.stringify(document)) });
+      return Promise.resolve({
+        status: state.status,
+        headers: {},
+        bytes: Buffer.from(JSON.stringify(document)),
+      });
     },
     ...options,
   });

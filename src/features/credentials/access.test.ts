@@ -53,7 +53,8 @@ it('creates, rotates and revokes a key, and never reuses its name', () =>
     expect(await status(api, 'root', '/keys/typo/revoke', {})).toBe(404);
     expect(await status(api, 'root', '/keys/app/revoke', {})).toBe(200);
     expect(await status(api, key)).toBe(401);
-    expect(await status(api, 'root', '/keys', { name: 'app', scopes: ['read'] })).toBe(409);
+    const reused = await postAs(api, 'root', '/keys', { name: 'app', scopes: ['read'] });
+    expect([reused.statusCode, reused.json()]).toMatchObject([409, { message: 'the key name app is taken' }]);
     expect(await status(api, 'root', '/keys', { name: '..', scopes: ['read'] })).toBe(400);
     expect(await status(api, 'root', '/keys', { name: 'b', scopes: ['admin'], tenant: 'acme' })).toBe(400);
     expect((await api.app.inject({ url: '/keys', headers: { 'api-key': 'root' } })).json()).toEqual({
@@ -112,13 +113,23 @@ it('catches up before rejecting an unknown key, and before an admin action', () 
     expect(await status(api, UNKNOWN, '/keys', { name: 'backdoor', scopes: ['admin'] })).toBe(401);
   }));
 
+it('needs no leader to reject what is neither a key nor a token', () =>
+  withApi(guarded, async (api) => {
+    Object.assign(api.node.reader, { linearize: () => Promise.reject(new Error('no leader')) });
+    expect([await status(api, 'guess'), await status(api, UNKNOWN)]).toEqual([401, 503]);
+  }));
+
 it('suspends keys until a local administrator confirms them', () =>
   withApi(guarded, async (api) => {
     const [a, b] = [await createKey(api, 'a', ['admin']), await createKey(api, 'b', ['read'])];
     await logChange(api.node, { action: 'suspend-all', name: null }, '');
     expect(await status(api, a, '/keys/confirm', {})).toBe(503);
     expect(await status(api, 'root', '/keys/confirm', { name: 'a' })).toBe(200);
-    expect([await status(api, a, '/keys/confirm', {}), await status(api, b)]).toEqual([403, 503]);
+    expect((await postAs(api, a, '/keys/confirm', {})).json()).toMatchObject({
+      code: 'forbidden',
+      message: 'only a local admin key can confirm keys',
+    });
+    expect(await status(api, b)).toBe(503);
     expect(await status(api, 'root', '/keys/confirm', {})).toBe(200);
     expect(await status(api, b)).toBe(200);
   }));

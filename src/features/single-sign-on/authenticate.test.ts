@@ -153,9 +153,24 @@ describe('keys', () => {
     expect(await check(sign())).toBe(NAME);
   });
 
+  it('takes no keys from the body of an error response', async () => {
+    issuer.state.status = 404;
+    expect(await check(issuer.sign())).toBe(UNAVAILABLE);
+    expect(issuer.state.logged.join()).toContain('returned status 404');
+  });
+
+  it('does not call a new key invalid while the issuer is down', async () => {
+    const { state, sign } = issuer;
+    expect(await check(sign())).toBe(NAME);
+    state.isDown = true;
+    state.time += PAUSE_MS;
+    expect(await check(sign({}, newIssuerKey()))).toBe(UNAVAILABLE);
+  });
+
   it.each([
     [{ issuer: 'https://other.test' }, 'must match exactly'],
     [{ jwks_uri: 'http://issuer.test/keys' }, 'does not use https'],
+    [{ jwks_uri: 7 }, 'returned an unexpected document'],
   ])('rejects the discovery document %j', async (fields, reason) => {
     Object.assign(issuer.state.discovery, fields);
     expect(await check(issuer.sign())).toBe(UNAVAILABLE);

@@ -10,7 +10,7 @@ import { createClient } from '../../client/index-node.ts';
 import { type LabelQuery } from '../../verify/queries/label-run.ts';
 import { parseViewerLink } from '../../client/viewer-token.ts';
 import { nativeDigest } from '../../crypto/hash-node.ts';
-import { macKey } from './token.ts';
+import { macKey, signToken } from './token.ts';
 
 const access = administrators('root', 'other');
 const withLog = (work: (api: TestApi) => Promise<void>) =>
@@ -51,7 +51,10 @@ it('reads one tenant or one label, and nothing else', () =>
       expect(await statusOf(api, token, { tenant: 'globex', label: 'alice' })).toBe(403);
       expect(await statusOf(api, token, { kind: 7 })).toBe(403);
       expect((await postAs(api, token, '/events', { event: 'x' })).statusCode).toBe(403);
-      expect((await issue(api, token)).statusCode).toBe(403);
+      expect((await issue(api, token)).json()).toMatchObject({
+        code: 'forbidden',
+        message: 'a token cannot create tokens',
+      });
     }
   }));
 
@@ -136,7 +139,10 @@ it('requires a key with the scope read, even if payloads are public', () =>
   withApi({ api: { access: () => ({ ...access(), publicPayloads: true }) } }, async (api) => {
     const writer = await keyFrom(api, '/keys', { name: 'writer', scopes: ['append'] });
     expect((await issue(api, writer)).statusCode).toBe(403);
-    expect((await issue(api, 'wrong')).statusCode).toBe(401);
+    expect((await issue(api, 'wrong')).json()).toMatchObject({
+      code: 'unauthorized',
+      message: 'invalid API key',
+    });
     expect(
       (await api.app.inject({ method: 'POST', url: '/tokens', body: { ttlSeconds: 1 } })).statusCode,
     ).toBe(401);
@@ -191,6 +197,24 @@ it('rejects other algorithms, keys, types, claims and lifetimes', () =>
     };
     for (const [name, one] of Object.entries(forged))
       expect([name, await statusOf(api, one)]).toEqual([name, 401]);
+  }));
+
+it('grants an authentic token no more than its parent key has', () =>
+  withLog(async (api) => {
+    const keys = {
+      reader: await keyFrom(api, '/keys', { name: 'reader', scopes: ['read'], tenant: 'acme' }),
+      writer: await keyFrom(api, '/keys', { name: 'writer', scopes: ['append'], tenant: 'acme' }),
+    };
+    async function readAs(sub: keyof typeof keys, tenant?: string) {
+      const exp = Math.floor(Date.now() / 1000) + 60;
+      const token = await signToken(macKey(api.node, nativeDigest(keys[sub]), tenant), { sub, tenant, exp });
+      return (await postAs(api, token, '/proofs/label', {})).json<unknown>();
+    }
+    const invalid = { code: 'unauthorized', message: 'the token is invalid or has expired' };
+    expect(await readAs('reader', 'acme')).toHaveProperty('events');
+    expect(await readAs('reader', 'globex')).toMatchObject(invalid);
+    expect(await readAs('reader')).toMatchObject(invalid);
+    expect(await readAs('writer', 'acme')).toMatchObject(invalid);
   }));
 
 it('qed token create prints a token or a link', () =>
