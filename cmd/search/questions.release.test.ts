@@ -1,14 +1,9 @@
 // Searches give the counts of jq and grep, whenever the label rules were set.
 import { execFileSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
 import { findProgram } from '../../testutils/e2e/harness/find-program.ts';
+import { cloudTrailLines } from '../../testutils/fixtures/cloudtrail.ts';
 import { API_KEY, withMemoryServer } from '../../testutils/fixtures/memory-server.ts';
-import {
-  describeUnless,
-  CLOUDTRAIL_SAMPLE,
-  missingCloudTrail,
-  optional,
-} from '../../testutils/fixtures/prerequisites.ts';
+import { describeUnless } from '../../testutils/fixtures/prerequisites.ts';
 import { runQed } from '../../testutils/fixtures/run-client.ts';
 
 /** Rules named after their paths. They make `name:text` exact, which changes no count here. */
@@ -116,15 +111,12 @@ describe('a system log', () => {
   });
 });
 
-describeUnless(missingCloudTrail || (!findProgram('jq') && optional('there is no jq')))('CloudTrail', () => {
+describeUnless(!findProgram('jq') && 'there is no jq')('CloudTrail', () => {
   agreesWith(Object.keys(CLOUDTRAIL), () => {
     const counts = Object.values(CLOUDTRAIL).map((condition) => `(map(select(${condition})) | length)`);
     const program = `def text($part): [.. | strings, (objects | keys[])] | join("\\n") | test($part; "i"); [${counts.join()}]`;
-    return {
-      lines: readFileSync(CLOUDTRAIL_SAMPLE, 'utf8').trimEnd().split('\n'),
-      counts: JSON.parse(
-        execFileSync('jq', ['-s', program, CLOUDTRAIL_SAMPLE], { encoding: 'utf8' }),
-      ) as number[],
-    };
+    const lines = cloudTrailLines();
+    const output = execFileSync('jq', ['-s', program], { input: lines.join('\n'), encoding: 'utf8' });
+    return { lines, counts: JSON.parse(output) as number[] };
   });
 });

@@ -2,14 +2,15 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
+import { writeCloudTrail } from '../fixtures/cloudtrail.ts';
 import { freePort, withTempDir } from '../fixtures/temp.ts';
 import { findProgram } from './harness/find-program.ts';
 import { runWalkThrough } from './harness/walk-through.ts';
-import { itUnless, CLOUDTRAIL_SAMPLE, missingCloudTrail } from '../fixtures/prerequisites.ts';
+import { itUnless } from '../fixtures/prerequisites.ts';
 
-const itWithSample = itUnless(missingCloudTrail || (!findProgram('curl') && 'there is no curl'));
+const itWithCurl = itUnless(!findProgram('curl') && 'there is no curl');
 
-itWithSample('runs the walk-through for platform engineers as written', () =>
+itWithCurl('runs the walk-through for platform engineers as written', () =>
   withTempDir(async (cwd) => {
     const port = await freePort();
     let received = '';
@@ -28,7 +29,7 @@ itWithSample('runs the walk-through for platform engineers as written', () =>
         curl -fs http://127.0.0.1:8800/ingest --data-binary @- -H 'Content-Encoding: gzip'
       qed search errorCode:AccessDenied --cursor siem.cursor --follow --post http://127.0.0.1:${port} &
       until [ -e '${cwd}/delivered' ]; do kill -0 $!; sleep 0.2; done`;
-    const before = `ln -s '${CLOUDTRAIL_SAMPLE}' cloudtrail.ndjson`;
+    const before = `ln -s '${writeCloudTrail(cwd)}' cloudtrail.ndjson`;
     await runWalkThrough('platform-engineer.md', { before, after }).finally(() => siem.close());
 
     expect(

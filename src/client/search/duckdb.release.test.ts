@@ -1,11 +1,13 @@
-// Compares searches with DuckDB on the CloudTrail sample, whenever the rules are set.
+// Compares searches with DuckDB on CloudTrail records, whenever the rules are set.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { administrators, clientOf, postAs, withApi } from '../../../testutils/fixtures/api-client.ts';
+import { writeCloudTrail } from '../../../testutils/fixtures/cloudtrail.ts';
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
+import { withTempDir } from '../../../testutils/fixtures/temp.ts';
 import { type TestApi } from '../../../testutils/fixtures/test-node.ts';
 import { fieldOf } from '../../base/json.ts';
-import { itUnless, CLOUDTRAIL_SAMPLE, missingCloudTrail } from '../../../testutils/fixtures/prerequisites.ts';
+import { itUnless } from '../../../testutils/fixtures/prerequisites.ts';
 
 const hasDuckDb = spawnSync('python3', ['-c', 'import duckdb']).status === 0;
 const RUN_SQL = `import duckdb, json, sys
@@ -60,15 +62,20 @@ function randomQuery(random: ReturnType<typeof seededRandom>, lines: readonly st
   return { query, options: { from: since, to: until, order, ...days }, sql };
 }
 
-itUnless(missingCloudTrail || (!hasDuckDb && 'Python has no duckdb'))('agrees with DuckDB', async () => {
-  for (const share of [0, 0.5, 1])
-    await withApi({ now: Date.now, api: { access: administrators('key') } }, (api) => compare(api, share));
-});
+itUnless(!hasDuckDb && 'Python has no duckdb')('agrees with DuckDB', () =>
+  withTempDir(async (directory) => {
+    const path = writeCloudTrail(directory);
+    for (const share of [0, 0.5, 1])
+      await withApi({ now: Date.now, api: { access: administrators('key') } }, (api) =>
+        compare(api, path, share),
+      );
+  }),
+);
 
 /** `share` of the events precede the rules. */
-async function compare(api: TestApi, share: number): Promise<void> {
+async function compare(api: TestApi, path: string, share: number): Promise<void> {
   const client = clientOf(api, { apiKey: 'key' });
-  const lines = readFileSync(CLOUDTRAIL_SAMPLE, 'utf8').trimEnd().split('\n');
+  const lines = readFileSync(path, 'utf8').trimEnd().split('\n');
   const rules = Object.entries(FIELDS).map(([name, pointer]) => ({ name, pointer, type: 'value' }));
   const split = Math.floor(share * lines.length);
   async function append(part: readonly string[]): Promise<void> {
@@ -82,7 +89,7 @@ async function compare(api: TestApi, share: number): Promise<void> {
   const columns = Object.entries(FIELDS).map(([name, pointer]) => `json->>'${pointer}' as "${name}"`);
   const statements = [
     `create table trail as select row_number() over () - (row_number() over () <= ${split})::int as n, ${columns.join(', ')},
-     (json->>'/eventTime')::timestamp::date as created from read_ndjson_objects('${CLOUDTRAIL_SAMPLE}')`,
+     (json->>'/eventTime')::timestamp::date as created from read_ndjson_objects('${path}')`,
   ];
   const results = [[lines.length]];
   const random = seededRandom(31);
