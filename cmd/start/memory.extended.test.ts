@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { MEMORY_MIN, MIB } from '../../src/base/memory/budget.ts';
 import { beside } from '../../testutils/bench/load.ts';
+import { itUnless } from '../../testutils/fixtures/prerequisites.ts';
 import { peakBytesOf } from '../../testutils/bench/machine.ts';
 import { API_KEY, fillTo, startQed } from '../../testutils/bench/servers.ts';
 import { withProcesses, type Processes } from '../../testutils/e2e/harness/processes.ts';
@@ -14,7 +15,7 @@ const [CONNECTIONS, WAVES] = [64, 3];
 /** Enough to fill the trees' share, and for V8 to grow its young generation. */
 const IMPORTED_EVENTS = 500_000;
 
-const itOnLinux = process.platform === 'linux' ? it : it.skip;
+const itOnLinux = itUnless(process.platform !== 'linux' && 'needs Linux');
 
 function startSmallest(processes: Processes, directory: string) {
   const archive = ['--archive', join(directory, 'archive')];

@@ -1,5 +1,6 @@
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { itUnless, optional } from '../../testutils/fixtures/prerequisites.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { makeDirectory, makeDirectorySync } from './make-directory.ts';
 
@@ -38,9 +39,9 @@ it('creates siblings concurrently under a missing parent', async () => {
   });
 });
 
-// Other systems have no /proc.
-if (process.platform === 'linux')
-  it('ends where the system makes no directories', async () => {
-    await expect(makeDirectory('/proc/qed/data')).rejects.toMatchObject({ code: 'ENOENT' });
-    expect(() => makeDirectorySync('/proc/qed/data')).toThrow('ENOENT');
-  });
+const itOnLinux = itUnless(process.platform !== 'linux' && optional('/proc needs Linux'));
+
+itOnLinux('ends where the system makes no directories', async () => {
+  await expect(makeDirectory('/proc/qed/data')).rejects.toMatchObject({ code: 'ENOENT' });
+  expect(() => makeDirectorySync('/proc/qed/data')).toThrow('ENOENT');
+});

@@ -1,4 +1,5 @@
 import { existsSync, readdirSync, readlinkSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import { itUnless } from '../../../testutils/fixtures/prerequisites.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
 import { withTempDir } from '../../../testutils/fixtures/temp.ts';
 import { payloadsAt, storedAt } from '../../../testutils/fixtures/segments.ts';
@@ -85,7 +86,9 @@ function isOpen(path: string): boolean {
   });
 }
 
-(existsSync('/proc/self/fd') ? it : it.skip)('neither reads nor keeps a file that was removed', () =>
+const itWithProc = itUnless(!existsSync('/proc/self/fd') && 'there is no /proc');
+
+itWithProc('neither reads nor keeps a file that was removed', () =>
   withTempDir((directory) =>
     withThread<PayloadJob, Uint8Array>('src/storage/segments/payload-thread', async (thread) => {
       const path = `${directory}/file`;

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 export interface Sdk {
   readonly name: 'go' | 'python';
   readonly folder: string;
-  /** Runs all tests, or only the one that adds many events. */
+  /** Runs all tests, or only the one that adds many events. Rejects if one is skipped. */
   readonly test: (environment: Readonly<Record<string, string>>, only?: 'many events') => Promise<string>;
   /** The reason why this machine cannot run it. */
   readonly missing: string | undefined;
@@ -33,7 +33,7 @@ export const sdks: readonly Sdk[] = [
     test: (environment, only) =>
       runTests(
         'go',
-        ['test', '-count=1', ...(only ? ['-v', '-run', 'ManyEvents'] : []), '.'],
+        ['test', '-count=1', '-v', ...(only ? ['-run', 'ManyEvents'] : []), '.'],
         'go',
         environment,
       ),
@@ -47,7 +47,12 @@ export const sdks: readonly Sdk[] = [
         ? undefined
         : 'Python lacks cryptography'),
     test: (environment, only) =>
-      runTests('python3', ['-m', 'unittest', ...(only ? ['-k', 'many_events'] : [])], 'python', environment),
+      runTests(
+        'python3',
+        ['-m', 'unittest', '-v', ...(only ? ['-k', 'many_events'] : [])],
+        'python',
+        environment,
+      ),
   },
 ];
 
@@ -68,6 +73,14 @@ function tooOld(
   }
 }
 
+/**
+ * A skipped test in the verbose output of Go or Python. The exceptions are the single vectors for
+ * requests that the Go SDK never sends.
+ */
+const SKIPPED = /^ *--- SKIP: (?!Test(?:Receipt|Chain)Vectors\/).*|^.* \.\.\. skipped .*/gm;
+/** The lines of verbose output that would bury a failure. */
+const PROGRESS = /^(?:=== .*| *--- PASS: .*|.* \.\.\. ok)\n/gm;
+
 async function runTests(
   command: string,
   args: readonly string[],
@@ -75,7 +88,11 @@ async function runTests(
   environment: Readonly<Record<string, string>>,
 ): Promise<string> {
   const { stdout, stderr } = await runSdkCommand(command, args, join(SDK, folder), environment);
-  return stdout + stderr;
+  const output = stdout + stderr;
+  // Both exit with 0 if a test skips itself because a variable is not set.
+  const skipped = output.match(SKIPPED);
+  if (skipped) throw new Error(`${command} skipped tests:\n${skipped.join('\n')}`);
+  return output;
 }
 
 const running = new Map<number, Promise<unknown>>();
@@ -96,7 +113,8 @@ export async function runSdkCommand(
   if (child.pid !== undefined) running.set(child.pid, closed);
   await closed.finally(() => running.delete(child.pid!));
   if (child.exitCode === 0) return output;
-  throw new Error(`${command} ${args.join(' ')}\n${output.stdout}${output.stderr}`);
+  const printed = (output.stdout + output.stderr).replace(PROGRESS, '');
+  throw new Error(`${command} ${args.join(' ')}\n${printed}`);
 }
 
 /** Kills the commands that are still running, with their descendants. */
