@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
@@ -222,6 +223,22 @@ it('adds the text of an argument unchanged', () =>
   }));
 
 it('sends smaller chunks, in order, if the log refuses the labels of a chunk', () =>
+  withMemoryServer(async (log) => {
+    const rules = Array.from({ length: 15 }, (_, i) => ({ name: `r${i}`, pointer: '/list', type: 'value' }));
+    const headers = { 'api-key': API_KEY, 'content-type': 'application/json' };
+    await fetch(`${log.url}/rules`, { method: 'POST', headers, body: JSON.stringify({ rules }) });
+    const list = Array.from({ length: 16 }, (_, i) => i);
+    const lines = Array.from({ length: 417 }, (_, id) => JSON.stringify({ id, list }));
+    const input = join(log.directory, 'input');
+    writeFileSync(input, lines.join('\n'));
+    expect((await client(log, `import ${input}`)).out).toContain('Added 417 events: versions 1 to 417');
+    for (const at of [0, 208, 209, 416]) {
+      const logged = await (await fetch(`${log.url}/events/${at + 1}`, { headers })).text();
+      expect(logged).toContain(hash('sha256', lines[at]!));
+    }
+  }));
+
+it('splits a chunk again until the log accepts it', () =>
   withMemoryServer(async (log) => {
     let refusals = 0;
     const transport: Transport = (...request) => {

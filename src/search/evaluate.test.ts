@@ -138,7 +138,7 @@ it('agrees with the reference on random events, rules and queries', () => {
   const seed = testSeed();
   const random = seededRandom(seed);
   const queries = Array.from({ length: 500 }, () => parseQuery(randomQuery(random)));
-  for (let i = 0; i < seedCount(50); i++) {
+  for (let i = 0; i < seedCount(100); i++) {
     const event = randomEvent(random);
     const subject = searched(event);
     const sample = Array.from({ length: 20 }, () => random.pick(queries));
@@ -267,7 +267,7 @@ it.each([
 it('lists only fields that a query finds and counts', () => {
   const seed = testSeed();
   const random = seededRandom(seed);
-  for (let i = 0; i < seedCount(100); i++) {
+  for (let i = 0; i < seedCount(200); i++) {
     const payload = encodeUtf8(`{"log":${random.pick(SCALARS)},"b":${randomJson(random, 2)}}`);
     const event = searched(logged(payload));
     for (const [name, value] of fieldsOf({ event: payload })) {

@@ -228,7 +228,7 @@ it('finds any of many needles exactly, also where they overlap', () => {
   const random = seededRandom(seed);
   const word = (letters: string, length: number) =>
     Array.from({ length }, () => random.pick(Array.from(letters))).join('');
-  for (let i = 0; i < seedCount(30); i++) {
+  for (let i = 0; i < seedCount(100); i++) {
     const clause = () => Array.from({ length: 1 + random.below(8) }, () => word('aab.', 2 + random.below(8)));
     const sieve = Array.from({ length: 1 + random.below(3) }, clause);
     const texts = Array.from({ length: 30 }, () => word('aaaAAbB.. \u00e1\u0161', 40));

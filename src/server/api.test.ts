@@ -213,12 +213,13 @@ describe('appends', () => {
 
   it('limits batches to 10,000 events and events to 1 MiB', async () => {
     const most = Array.from({ length: 10_000 }, (_, at) => `${at}`);
+    expect((await addBulk(most)).versions).toEqual([0, 9_999]);
     expect(await rejection(post('/events/bulk', { events: [...most, 'more'] }), 413)).toMatchObject({
       code: 'batch-too-large',
     });
     const large = new Uint8Array(1024 * 1024);
     expect((await expectResponse(post('/events', large, OCTETS), schemas.addedResponse, 201)).version).toBe(
-      0,
+      10_000,
     );
     const larger = new Uint8Array(1024 * 1024 + 1);
     expect(await rejection(post('/events', larger, OCTETS), 413)).toMatchObject({ code: 'body-too-large' });
@@ -228,7 +229,7 @@ describe('appends', () => {
     expect(await rejection(post('/events/bulk', { events: ['x', text] }), 413)).toMatchObject({
       code: 'body-too-large',
     });
-    expect(api.node.reader.version).toBe(0);
+    expect(api.node.reader.version).toBe(10_000);
   });
 
   it('deduplicates a retry and rejects its key for different events', async () => {

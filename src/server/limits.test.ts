@@ -205,7 +205,7 @@ describe('a tenant', () => {
       const status = async (key: string) =>
         (await api.app.inject({ ...probe, headers: { 'api-key': key } })).statusCode;
       const headers = `host: localhost\r\napi-key: ${acme}\r\ncontent-type: application/json\r\n${header}`;
-      const sockets = Array.from({ length: 16 }, () =>
+      const sockets = Array.from({ length: 64 }, () =>
         net.connect(Number(port), '127.0.0.1').on('error', () => undefined),
       );
       try {

@@ -5,7 +5,6 @@ import pino from 'pino';
 import { replaceMethod } from '../../testutils/fakes/replace-method.ts';
 import { administrators, clientOf, postAs } from '../../testutils/fixtures/api-client.ts';
 import { buildColumns, nodeSearch } from '../../testutils/fixtures/node-search.ts';
-import { seedList } from '../../testutils/fixtures/seeds.ts';
 import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { QedError } from '../base/errors.ts';
@@ -17,7 +16,6 @@ import { NOTHING_UNSEARCHED, parseProvenPage } from '../search/wire.ts';
 import { type VersionRange } from '../storage/sealed/object.ts';
 import { split } from '../storage/segments/layout.ts';
 import { Payloads } from '../storage/segments/payloads.ts';
-import { testSearchIsolation } from './search-isolation.suite.ts';
 import { pageResponse, statsResponse } from './search-schemas.ts';
 
 let api: TestApi;
@@ -399,5 +397,3 @@ it('counts each search as a read, and never logs its query', async () => {
     'confidential',
   );
 });
-
-describe.each(seedList(1))('isolation, seed %i', (seed) => testSearchIsolation(seed, 'sample'));

@@ -15,9 +15,8 @@ afterEach(() => api.close());
 
 const GZIP = { 'content-encoding': 'gzip' };
 const KEY = { 'idempotency-key': 'batch 1' };
-const WHOLE_PART = `${'x'.repeat(EVENT_BYTES_MAX)}\n`.repeat(2);
-/** Three records in two parts. */
-const LARGE = `${WHOLE_PART}x\n`;
+/** Needs two parts. */
+const LARGE = `{"a":"${'x'.repeat(EVENT_BYTES_MAX - 8)}"}\n`.repeat(3);
 
 function post(payload: string | Buffer, headers = {}, query = 'timeout=30s') {
   return api.app.inject({
@@ -49,7 +48,7 @@ it.each<[string | undefined, string, string[]]>([
 it('truncates an oversized record, and keeps its short members', async () => {
   const long = 'x'.repeat(EVENT_BYTES_MAX);
   const event = JSON.stringify({ requestURI: `/api/v1/secrets?${long}`, user: { username: 'mallory' } });
-  const wide = `{${`"a":"${'x'.repeat(256)}",`.repeat(EVENT_BYTES_MAX / 256)}"b":1}`;
+  const wide = `{${'"a":1,'.repeat(EVENT_BYTES_MAX / 4)}"b":1}`;
   const response = await post(`{"kind":"EventList","items":[{},${event},${wide},"${long}"]}`);
   expect(response.json()).toEqual({ accepted: 4 });
   const markOf = (text: string) => ({
@@ -71,8 +70,7 @@ it('truncates an oversized record, and keeps its short members', async () => {
 });
 
 it('logs nothing from an invalid request', async () => {
-  const wholePart = `{"a":"${'x'.repeat(EVENT_BYTES_MAX - 8)}"}\n`.repeat(2);
-  expect((await post(`${wholePart}{}\n{`)).json()).toEqual({
+  expect((await post(`${LARGE}{`)).json()).toEqual({
     code: 'bad-request',
     message: 'record 4: invalid JSON',
   });
@@ -89,16 +87,17 @@ it('logs nothing from an invalid request', async () => {
 it('deduplicates only with an idempotency key', async () => {
   await Promise.all([post('a'), post('a')]);
   expect(size()).toBe(2);
-  expect([await statusOf('a', KEY), await statusOf('a', KEY), await statusOf('b', KEY)]).toEqual([
+  expect([await statusOf(LARGE, KEY), await statusOf(LARGE, KEY), await statusOf('b', KEY)]).toEqual([
     200, 200, 409,
   ]);
-  expect(size()).toBe(3);
+  expect(size()).toBe(5);
 });
 
 it('logs each record once when a key is reused with additional records', async () => {
   expect([await statusOf('a\n', KEY), await statusOf('a\nb\n', KEY), size()]).toEqual([200, 409, 1]);
   const key = { 'idempotency-key': 'batch 2' };
-  expect([await statusOf(WHOLE_PART, key), size()]).toEqual([200, 3]);
+  const wholePart = LARGE.slice(0, (2 * LARGE.length) / 3);
+  expect([await statusOf(wholePart, key), size()]).toEqual([200, 3]);
   expect([await statusOf(LARGE, key), size()]).toEqual([200, 4]);
   expect([await statusOf(`${LARGE}{}`, key), size()]).toEqual([409, 4]);
 });

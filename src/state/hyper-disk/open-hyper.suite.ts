@@ -36,16 +36,12 @@ export async function open(disk: MemoryDisk, path: string, memory?: number): Pro
   return { log, events };
 }
 
-/** Adds records of `events` events each, and returns the last event of each. */
-export async function add(
-  log: StateMachine,
-  records: number,
-  { seed = 21, events = 1000 } = {},
-): Promise<readonly Uint8Array[]> {
+/** Adds records of 1,000 events, and returns the last event of each. */
+export async function add(log: StateMachine, records: number, seed = 21): Promise<readonly Uint8Array[]> {
   const random = seededRandom(seed);
   const last: Uint8Array[] = [];
   for (let i = 0; i < records; i++) {
-    const eventDigests = random.bytes(32 * events);
+    const eventDigests = random.bytes(32 * 1000);
     last.push(eventDigests.slice(-32));
     await applyRecord(log, log.position + 1, { time: START, requests: [{ key: undefined, eventDigests }] });
   }

@@ -10,15 +10,13 @@ import { memoryDisk, openMemoryStore } from '../../storage/memory.ts';
 import { TABLES } from '../../features/tables.ts';
 import { add, leafFiles, MEMORY, open, progress, rootOf } from './open-hyper.suite.ts';
 
-const SMALL = { events: 100 };
-
 it('loads the image, and rebuilds if it is corrupt or from another log', async () => {
   await withTempDir(async (dir) => {
     const path = join(dir, 'hyper');
     const image = join(path, 'image');
     const disk = memoryDisk();
     const { log } = await open(disk, path);
-    await add(log, 1, SMALL);
+    await add(log, 1);
     const root = rootOf(log);
     await log.close();
     const whole = readFileSync(image);
@@ -59,7 +57,7 @@ it('loads the image, and rebuilds if it is corrupt or from another log', async (
       const { log: again, events } = await open(disk, path);
       const damage = events.some(({ kind }) => kind === 'image-corrupt');
       expect([what, rootOf(again), damage]).toEqual([what, root, outcome === 'damaged']);
-      expect([what, progress(events)]).toEqual([what, outcome === 'used' ? Infinity : SMALL.events]);
+      expect([what, progress(events)]).toEqual([what, outcome === 'used' ? Infinity : 1_000]);
       await again.close();
       expect(existsSync(image)).toBe(true);
     }
@@ -70,7 +68,7 @@ it('ignores an image that is ahead of a rolled-back log', async () => {
   await withTempDir(async (dir) => {
     const path = join(dir, 'hyper');
     const first = await open(memoryDisk(), path);
-    await add(first.log, 2, SMALL);
+    await add(first.log, 2);
     await first.log.close();
     const disk = memoryDisk();
     const shorter = await openStateMachine({
@@ -78,16 +76,15 @@ it('ignores an image that is ahead of a rolled-back log', async () => {
       store: openMemoryStore(disk),
       hash: nativeHash,
     });
-    await add(shorter, 1, SMALL);
+    await add(shorter, 1);
     await shorter.close();
     const { log, events } = await open(disk, path);
-    expect([log.balloon.size, events.map(({ kind }) => kind)]).toEqual([SMALL.events, ['rebuilding']]);
+    expect([log.balloon.size, events.map(({ kind }) => kind)]).toEqual([1000, ['rebuilding']]);
     await log.close();
   });
 });
 
 describe('with little memory', () => {
-  const [events, memory] = [250, Math.floor(MEMORY / 4)];
   const disk = memoryDisk();
   const last: Uint8Array[] = [];
   let [path, root] = ['', ''];
@@ -95,15 +92,15 @@ describe('with little memory', () => {
   // A log with most leaves in files, compared with the same one in memory.
   beforeAll(async () => {
     path = mkdtempSync(join(tmpdir(), 'qed-test-'));
-    const { log } = await open(disk, path, memory);
+    const { log } = await open(disk, path, MEMORY);
     const inMemory = await openStateMachine({ tables: TABLES, store: openMemoryStore(), hash: nativeHash });
     for (let seed = 0; seed < 2; seed++) {
-      last.push(...(await add(log, 5, { seed, events })));
-      await add(inMemory, 5, { seed, events });
+      last.push(...(await add(log, 5, seed)));
+      await add(inMemory, 5, seed);
       expect(rootOf(log)).toBe(rootOf(inMemory));
     }
     for (const [i, digest] of last.entries())
-      expect(log.balloon.membership(digest).proof.version).toBe(events * (i + 1) - 1);
+      expect(log.balloon.membership(digest).proof.version).toBe(1000 * (i + 1) - 1);
     root = rootOf(log);
     await log.close();
   });
@@ -113,10 +110,10 @@ describe('with little memory', () => {
     await withTempDir(async (dir) => {
       cpSync(path, dir, { recursive: true });
       expect(leafFiles(dir).length).toBeGreaterThan(0);
-      const again = await open(disk, dir, memory);
+      const again = await open(disk, dir, MEMORY);
       expect([rootOf(again.log), again.events]).toEqual([root, []]);
       for (const [i, digest] of last.entries())
-        expect(again.log.balloon.membership(digest).proof.version).toBe(events * (i + 1) - 1);
+        expect(again.log.balloon.membership(digest).proof.version).toBe(1000 * (i + 1) - 1);
       await again.log.close();
       expect(leafFiles(dir).length).toBeLessThan(4);
     });
@@ -137,7 +134,7 @@ describe('with little memory', () => {
         const hurtPath = join(dir, `hurt-${i}`);
         cpSync(path, hurtPath, { recursive: true });
         for (const name of leafFiles(hurtPath)) damage(join(hurtPath, name));
-        const hurt = await open(disk, hurtPath, memory);
+        const hurt = await open(disk, hurtPath, MEMORY);
         const codes = last.map((digest) => codeOf(() => hurt.log.balloon.membership(digest)));
         const isHealed = hurt.events.some(({ kind }) => kind === 'image-corrupt');
         expect(isHealed || codes.includes('store-corrupt')).toBe(true);
@@ -145,7 +142,7 @@ describe('with little memory', () => {
         expect(existsSync(join(hurtPath, 'image.damaged'))).toBe(true);
         // Once the image is quarantined, the rebuild is the same for any damage.
         if (i > 0) continue;
-        const healed = await open(disk, hurtPath, memory);
+        const healed = await open(disk, hurtPath, MEMORY);
         expect(rootOf(healed.log)).toBe(root);
         for (const digest of last) expect(healed.log.balloon.membership(digest).proof.exists).toBe(true);
         await healed.log.close();

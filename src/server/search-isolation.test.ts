@@ -4,6 +4,7 @@ import { administrators, clientOf, postAs } from '../../testutils/fixtures/api-c
 import { createKey } from '../../testutils/fixtures/logged-keys.ts';
 import { buildColumns } from '../../testutils/fixtures/node-search.ts';
 import { seededRandom, type Random } from '../../testutils/fixtures/random.ts';
+import { seedList } from '../../testutils/fixtures/seeds.ts';
 import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts';
 import { type PageJson } from '../search/wire.ts';
 
@@ -53,14 +54,7 @@ function forge(cursor: string, random: Random): string {
   return Buffer.from(parts.join()).toString('base64url');
 }
 
-interface Scenario {
-  readonly seed: number;
-  readonly isToken: boolean;
-  readonly period: number;
-  readonly queriesFor: (hasColumns: boolean) => readonly string[];
-}
-
-async function responses({ seed, isToken, period, queriesFor }: Scenario, world: number): Promise<string[]> {
+async function responses(seed: number, world: number, isToken: boolean, period: number): Promise<string[]> {
   const api = await openTestApi({
     storeEvents: true,
     segmentLength: 256,
@@ -82,7 +76,7 @@ async function responses({ seed, isToken, period, queriesFor }: Scenario, world:
     };
     for (const hasColumns of [false, true]) {
       if (hasColumns) await buildColumns(api);
-      for (const q of queriesFor(hasColumns)) {
+      for (const q of QUERIES) {
         await ask('/search/stats', {
           q,
           by: ['word', 'secret0'],
@@ -97,10 +91,9 @@ async function responses({ seed, isToken, period, queriesFor }: Scenario, world:
           order: random.pick(['asc', 'desc']),
         };
         await ask('/search', page);
-        if (/secret|wort/.test(q)) continue;
         // The cursor of an administrator, who searches all tenants.
         const { next } = (await postAs(api, 'root', '/search', page)).json<PageJson>();
-        await ask('/search', { ...page, cursor: forge(next!, random) });
+        if (!/secret|wort/.test(q)) await ask('/search', { ...page, cursor: forge(next!, random) });
       }
     }
     return bodies;
@@ -109,20 +102,16 @@ async function responses({ seed, isToken, period, queriesFor }: Scenario, world:
   }
 }
 
-/** A sample sends each query either with or without columns, by turns for credentials and seeds. */
-export function testSearchIsolation(seed: number, extent: 'sample' | 'all'): void {
+describe.each(seedList(1))('seed %i', (seed) => {
   it.each([
-    ['a bound key', false, 3, 0],
-    ['a token with a label', true, 3, 1],
-    ['a token with so few events that their chain is read', true, 15, 0],
-  ])('responds alike to %s, whatever is outside its scope', async (_name, isToken, period, turn) => {
-    const queriesFor = (hasColumns: boolean) =>
-      QUERIES.filter((_, at) => extent === 'all' || (at + seed + turn) % 2 === Number(hasColumns));
-    const scenario = { seed, isToken, period, queriesFor };
-    const seen = await responses(scenario, 1);
-    expect(await responses(scenario, 2)).toEqual(seen);
+    ['a bound key', false, 3],
+    ['a token with a label', true, 3],
+    ['a token with so few events that their chain is read', true, 15],
+  ])('responds alike to %s, whatever is outside its scope', async (_name, isToken, period) => {
+    const seen = await responses(seed, 1, isToken, period);
+    expect(await responses(seed, 2, isToken, period)).toEqual(seen);
     for (const text of [/"json":/, /"erased":[1-9]/, /"unknown-field"/, /"name":"word"/])
       expect(seen.join()).toMatch(text);
     expect(seen.join()).not.toMatch(/globex|secret\d\d|"x"/);
   });
-}
+});

@@ -1,3 +1,0 @@
-import { testSearchIsolation } from './search-isolation.suite.ts';
-
-testSearchIsolation(1, 'all');
