@@ -98,6 +98,18 @@ it("hides an erased payload before it is purged, but not for another tenant's er
   expect(storeContains(store, 'event 1.')).toBe(true);
 });
 
+it('hides an unpurged payload wherever a read starts and ends', async () => {
+  const events = payloadRequest(textsOf(0, 520));
+  const { store, files } = await published(signedLog([events]));
+  await publishLog(store, signedLog([events, erasureOf(2)]));
+  const expected = textsOf(0, 5).map((text, version) => (version === 2 ? { erasedBy: 520 } : itemOf(text)));
+  const { payloads } = files.readers();
+  for (let from = 0; from < expected.length; from++)
+    for (let to = from + 1; to <= expected.length; to++)
+      expect(await payloads.items(from, to)).toEqual(expected.slice(from, to));
+  expect(storeContains(store, 'event 2.')).toBe(true);
+});
+
 it('returns large payloads in bounded pages', async () => {
   const events = Array.from({ length: 3 }, () => random.bytes(600_000));
   const { files } = await published(signedLog([payloadRequest(events)]));

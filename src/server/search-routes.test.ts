@@ -397,3 +397,32 @@ it('counts each search as a read, and never logs its query', async () => {
     'confidential',
   );
 });
+
+it('pages through a small tenant in both orders, across the steps of its chain', async () => {
+  await add(...many(2_048, (i) => ({ event: 'e', tenant: i % 15 === 0 ? 'small' : 'large' })));
+  // The tenant secret is version 0.
+  const own = many(137, (i) => 1 + 15 * i);
+  let chainSteps = 0;
+  replaceMethod(api.state.search, 'answer', (answer, question, versions, signal) => {
+    if (Array.isArray(versions)) chainSteps += 1;
+    return answer(question, versions, signal);
+  });
+  expect([(await search.stats({ tenant: 'small' })).count, chainSteps]).toEqual([own.length, 3]);
+  for (const order of ['asc', 'desc'] as const)
+    for (const limit of [63, 64, 65, 200]) {
+      const { versions } = await search.all({ tenant: 'small', order, limit });
+      expect(versions).toEqual(order === 'asc' ? own : own.toReversed());
+    }
+});
+
+it('counts the days of each tenant under a date rule, whichever tenant has searched before', async () => {
+  const days = Object.entries({ acme: '2020-01-01', globex: '2020-02-01' });
+  await postAs(api, 'k', '/rules', { rules: [{ name: 'date', pointer: '/when', type: 'date' }] });
+  await add(...days.flatMap(([tenant, day]) => many(100, () => ({ tenant, json: { when: `${day}T10:00:00Z` } }))));
+  await buildColumns(api);
+  for (const tenant of ['acme', 'globex', undefined])
+    for (const [owner, day] of days) {
+      const { count } = await search.stats({ since: day, until: day, ...(tenant && { tenant }) });
+      expect([tenant, day, count]).toEqual([tenant, day, owner === (tenant ?? owner) ? 100 : 0]);
+    }
+});

@@ -3,6 +3,7 @@ import { administrators, clientOf, postAs, withApi } from '../../../testutils/fi
 import { createBoundKey } from '../../../testutils/fixtures/bound-key.ts';
 import { refusalOf } from '../../../testutils/fixtures/refusal.ts';
 import { type TestApi } from '../../../testutils/fixtures/test-node.ts';
+import { type ArchiveProgress } from '../../node/node.ts';
 import { verifyFile, type Client, type ErasureProgress } from '../index.ts';
 
 const reason = 'case 17';
@@ -94,3 +95,21 @@ it('erases nothing without a reason, or with an invalid wait', () =>
       );
     expect((await run({ reason, waitSeconds: 600 })).erased).toBe(2);
   }));
+
+it.each([0, 1, 2])('reports an Object Lock that affects only request %i of three', (lockedRequest) => {
+  let lockedVersion = NaN;
+  const archive: ArchiveProgress = {
+    archivePurged: () => Infinity,
+    archiveLocks: ({ first, end }) =>
+      Promise.resolve(
+        first <= lockedVersion && lockedVersion < end ? { objects: 1, until: Infinity } : undefined,
+      ),
+  };
+  return withApi({ api: { access: administrators('admin'), ...archive } }, async (api) => {
+    const admin = clientOf(api, { apiKey: 'admin', allowIncomplete: false });
+    await admin.addBulk(['ann', 'ann', 'ann'], { tenants: ['acme', 'globex', 'initech'] });
+    lockedVersion = api.state.balloon.size + lockedRequest;
+    const preview = await admin.previewErasure('ann', { allTenants: true });
+    await expect(preview.run({ reason })).rejects.toThrow('Object Lock retains 1 object');
+  });
+});

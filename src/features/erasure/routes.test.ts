@@ -122,3 +122,20 @@ it.each([
     expect(await run('r')).toBe(0);
   });
 });
+
+it('applies the minimum age to the youngest version, however many older ones are named', () => {
+  const [oldEvents, minimumAgeMs] = [1_100, 60_000];
+  let now = Date.now();
+  return withApi({ api: { access }, now: () => now }, async (api) => {
+    await postAs(api, 'wendy', '/events/bulk', { events: Array<string>(oldEvents).fill('old') });
+    now += minimumAgeMs;
+    await postAs(api, 'wendy', '/events', { event: 'young' });
+    await postAs(api, 'wendy', '/retention', { minimumAgeMs });
+    // The node loads 512 headers at a time.
+    for (const older of [0, 511, 512, 513, 1_024, oldEvents]) {
+      const { body } = await erase(api, { ranges: [[oldEvents - older, oldEvents]] });
+      expect([older, body]).toEqual([older, expect.stringContaining('has not reached the minimum age')]);
+    }
+    expect((await erase(api, { ranges: [[0, oldEvents - 1]] })).json()).toMatchObject({ ignored: [] });
+  });
+});

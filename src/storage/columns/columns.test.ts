@@ -212,3 +212,47 @@ it.each([
   const source = columnsOf([rowOf(0, line), rowOf(1, 'error: not found')], { tenantColumns: 8 });
   expect(answerFromColumns(questionOf(text), source)).toMatchObject({ count: 1, ask: [] });
 });
+
+it.each(['event', 'log'] as const)('includes both ends of any range of %s time', (time) => {
+  const rows = listOf(3, (version) => rowOf(version, '{}'));
+  const source = columnsOf(rows);
+  const edges = rows.flatMap((row) => [row.time - 1, row.time, row.time + 1]);
+  for (const since of edges)
+    for (const until of edges) {
+      const { count } = answerFromColumns(questionOf('', { range: { time, bounds: { since, until } } }), source);
+      const inRange = rows.filter((row) => row.time >= since && row.time <= until);
+      expect({ since, until, count }).toEqual({ since, until, count: inRange.length });
+    }
+});
+
+it('counts an event once for a value, however it repeats the value', () => {
+  const events = [
+    'user=ann user=ann',
+    '{"message":"user=ann user=ann"}',
+    '{"message":"user=ann","log":"user=ann"}',
+    '{"user":["ann","ann"]}',
+    '{"user":"ann","user":"ann"}',
+    '{"user":{"id":"ann","name":"ann"}}',
+  ];
+  for (const event of events)
+    for (const given of [[], ['user:ann']]) {
+      const { by } = answerFromColumns(questionOf('', { by: ['user'] }), columnsOf([rowOf(0, event, { given })]));
+      expect([event, topValues(by[0]!, 2)]).toEqual([event, [{ value: 'ann', count: 1 }]]);
+    }
+});
+
+it('accounts for every value in merged counts, whichever counter has dropped some', () => {
+  const sizes = [1_000, Infinity];
+  for (const partBytes of sizes)
+    for (const totalBytes of sizes) {
+      const total = new Counter(totalBytes);
+      for (const first of [0, 50]) {
+        const part = new Counter(partBytes);
+        for (let i = 0; i < 100; i++) part.add(`value${first + i}`);
+        total.merge(part.result());
+      }
+      const { counts, dropped, isApproximate } = total.result();
+      expect(counts.reduce((sum, count) => sum + count, dropped)).toBe(200);
+      expect(isApproximate).toBe(Math.min(partBytes, totalBytes) < Infinity);
+    }
+});
