@@ -22,17 +22,20 @@ it.each([
 });
 
 // A bundle has 256 entries.
-it.each([1, 255, 256, 257, 299])('finds an erasure at version %i only from a copy that lacks it', async (erasure) => {
-  const sizes = [1, 2, 255, 256, 257, 258, 299, 300];
-  const batches = sizes.map((size, i) => {
-    const first = sizes[i - 1] ?? 0;
-    return first === erasure ? erasureOf(0) : payloadRequest(Array<string>(size - first).fill('a'));
-  });
-  const [store, log] = [memoryObjectStore(), signedLog(batches)];
-  await publishLog(store, log);
-  for (const { version, historyDigest } of log.snapshots) {
-    const copied = { size: version + 1, root: historyDigest };
-    const hasErasure = watchErasures(archiveFiles(store), trustKey(log.signer.verifier), copied);
-    expect([version, await hasErasure()]).toEqual([version, version < erasure]);
-  }
-});
+it.each([1, 255, 256, 257, 299])(
+  'finds an erasure at version %i only from a copy that lacks it',
+  async (erasure) => {
+    const sizes = [1, 2, 255, 256, 257, 258, 299, 300];
+    const batches = sizes.map((size, i) => {
+      const first = sizes[i - 1] ?? 0;
+      return first === erasure ? erasureOf(0) : payloadRequest(Array<string>(size - first).fill('a'));
+    });
+    const [store, log] = [memoryObjectStore(), signedLog(batches)];
+    await publishLog(store, log);
+    for (const { version, historyDigest } of log.snapshots) {
+      const copied = { size: version + 1, root: historyDigest };
+      const hasErasure = watchErasures(archiveFiles(store), trustKey(log.signer.verifier), copied);
+      expect([version, await hasErasure()]).toEqual([version, version < erasure]);
+    }
+  },
+);

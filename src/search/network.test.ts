@@ -25,7 +25,11 @@ it('finds exactly the addresses of a range, and its needle excludes none of them
       const texts = spellingsOf(base ^ (1 << (31 - flippedBit)));
       const found = texts.filter((text) => locateAddresses(network, text, 1).length > 0);
       const excluded = found.filter((text) => needle && text.search(needle) < 0);
-      expect({ range, found, excluded }).toEqual({ range, found: flippedBit < prefixBits ? [] : texts, excluded: [] });
+      expect({ range, found, excluded }).toEqual({
+        range,
+        found: flippedBit < prefixBits ? [] : texts,
+        excluded: [],
+      });
     }
   }
 });

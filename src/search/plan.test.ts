@@ -23,7 +23,14 @@ const PAYLOADS = [
   '2026-03-05T10:00:00Z user=ann',
   JSON.stringify({ user: [...Array(20).keys(), 'ann'] }),
 ];
-const QUERIES = ['', 'user:ann', 'user=ann OR user=bob', 'user=ann OR eve', 'user=ann label:user:ann', '-user=ann'];
+const QUERIES = [
+  '',
+  'user:ann',
+  'user=ann OR user=bob',
+  'user=ann OR eve',
+  'user=ann label:user:ann',
+  '-user=ann',
+];
 const SINCE = Date.UTC(2026, 2, 1);
 const [MIDDLE, LAST] = [10, 20];
 
@@ -65,7 +72,11 @@ it.each(Object.entries(HISTORIES))('reads each possible match exactly once if th
       const truthOf = matcher(request);
       const possible = log.filter(({ event }) => truthOf(event) !== false);
       const read = steps.flatMap((step) => possible.filter((row) => reads(step, row)));
-      const describeRows = (rows: readonly Row[]) => ({ text, bounds, versions: rows.map(({ version }) => version) });
+      const describeRows = (rows: readonly Row[]) => ({
+        text,
+        bounds,
+        versions: rows.map(({ version }) => version),
+      });
       expect(describeRows(read)).toEqual(describeRows(possible));
     }
 });

@@ -4,7 +4,8 @@ import { seedCount } from '../../../testutils/fixtures/seeds.ts';
 import { versionsFrom } from '../../state/payloads.ts';
 import { mergeRanges, type Ranges } from './ranges.ts';
 
-const versionsOf = (ranges: Ranges) => ranges.flatMap(([first, last]) => versionsFrom(first, last - first + 1));
+const versionsOf = (ranges: Ranges) =>
+  ranges.flatMap(([first, last]) => versionsFrom(first, last - first + 1));
 
 it('merges any ranges into the fewest that have the same versions', () => {
   const range = fc.tuple(fc.nat(40), fc.nat(10)).map(([first, more]) => [first, first + more] as const);

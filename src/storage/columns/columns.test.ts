@@ -219,7 +219,10 @@ it.each(['event', 'log'] as const)('includes both ends of any range of %s time',
   const edges = rows.flatMap((row) => [row.time - 1, row.time, row.time + 1]);
   for (const since of edges)
     for (const until of edges) {
-      const { count } = answerFromColumns(questionOf('', { range: { time, bounds: { since, until } } }), source);
+      const { count } = answerFromColumns(
+        questionOf('', { range: { time, bounds: { since, until } } }),
+        source,
+      );
       const inRange = rows.filter((row) => row.time >= since && row.time <= until);
       expect({ since, until, count }).toEqual({ since, until, count: inRange.length });
     }
@@ -228,6 +231,8 @@ it.each(['event', 'log'] as const)('includes both ends of any range of %s time',
 it('counts an event once for a value, however it repeats the value', () => {
   const events = [
     'user=ann user=ann',
+    'user=ann {"user":"ann"}',
+    'login {"user":{"id":"ann","name":"ann"}}',
     '{"message":"user=ann user=ann"}',
     '{"message":"user=ann","log":"user=ann"}',
     '{"user":["ann","ann"]}',
@@ -236,7 +241,10 @@ it('counts an event once for a value, however it repeats the value', () => {
   ];
   for (const event of events)
     for (const given of [[], ['user:ann']]) {
-      const { by } = answerFromColumns(questionOf('', { by: ['user'] }), columnsOf([rowOf(0, event, { given })]));
+      const { by } = answerFromColumns(
+        questionOf('', { by: ['user'] }),
+        columnsOf([rowOf(0, event, { given })]),
+      );
       expect([event, topValues(by[0]!, 2)]).toEqual([event, [{ value: 'ann', count: 1 }]]);
     }
 });
