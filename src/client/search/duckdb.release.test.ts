@@ -7,7 +7,7 @@ import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import { withTempDir } from '../../../testutils/fixtures/temp.ts';
 import { type TestApi } from '../../../testutils/fixtures/test-node.ts';
 import { fieldOf } from '../../base/json.ts';
-import { itUnless } from '../../../testutils/fixtures/prerequisites.ts';
+import { describeUnless } from '../../../testutils/fixtures/prerequisites.ts';
 
 const hasDuckDb = spawnSync('python3', ['-c', 'import duckdb']).status === 0;
 const RUN_SQL = `import duckdb, json, sys
@@ -62,15 +62,15 @@ function randomQuery(random: ReturnType<typeof seededRandom>, lines: readonly st
   return { query, options: { from: since, to: until, order, ...days }, sql };
 }
 
-itUnless(!hasDuckDb && 'Python has no duckdb')('agrees with DuckDB', () =>
-  withTempDir(async (directory) => {
-    const path = writeCloudTrail(directory);
-    for (const share of [0, 0.5, 1])
-      await withApi({ now: Date.now, api: { access: administrators('key') } }, (api) =>
-        compare(api, path, share),
-      );
-  }),
-);
+describeUnless(!hasDuckDb && 'Python has no duckdb')('compared with DuckDB', () => {
+  it.each([0, 0.5, 1])('finds the same events if a share of %d precedes the rules', (share) =>
+    withTempDir((directory) =>
+      withApi({ now: Date.now, api: { access: administrators('key') } }, (api) =>
+        compare(api, writeCloudTrail(directory), share),
+      ),
+    ),
+  );
+});
 
 /** `share` of the events precede the rules. */
 async function compare(api: TestApi, path: string, share: number): Promise<void> {
