@@ -123,6 +123,9 @@ function explain(message: string, args: readonly string[], command: Command): Pr
       what: commands.length > 0 ? `specify a command: ${commands.join(', ')}` : `${missing} must be given`,
     };
   }
+  // The heading above this line differs in the bundle, which lacks the locale files of yargs.
+  const [, dependent, required] = /^ ([\w-]+) -> ([\w-]+)/m.exec(message) ?? [];
+  if (dependent && required) return { what: `${dashed(dependent)} requires ${dashed(required)}` };
   const [, flag = '', given, choices] =
     /^ *Argument: ([^\s,]*), Given: (.*), Choices: (.*)/m.exec(message) ?? [];
   if (flag === '') return { what: message };

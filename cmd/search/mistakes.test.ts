@@ -270,3 +270,25 @@ it('finds nothing in an empty log, with the verdict PARTIAL', () =>
       ]);
     }
   }));
+
+it('does not claim that a node which was never asked reports no matches', () =>
+  withLog(async (log) => {
+    expect((await qed(log, 'search delete --quick -n 0')).err).toContain('PARTIAL: nothing was searched');
+    expect((await qed(log, 'search absent --quick')).err).toContain('the node reports 0 matches');
+  }));
+
+it('does not accuse the node of withholding the tenant secret', () =>
+  withLog(async (log) => {
+    const { err } = await qed(log, 'search delete --system');
+    expect(err).toContain('1 digest-only event could not be searched');
+    expect(err).not.toContain('withheld');
+  }));
+
+it.each([
+  ['--header a:b', '--header requires --post'],
+  [`--tenant-key ${'0'.repeat(32)}`, '--tenant-key requires --tenant'],
+])('names the flag that %s lacks', (flag, message) =>
+  withLog(async (log) => {
+    expect((await qed(log, `search ${flag}`)).err).toContain(message);
+  }),
+);

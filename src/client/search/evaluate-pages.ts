@@ -2,10 +2,12 @@
 import { Lru } from '../../base/lru.ts';
 import { type Hash } from '../../crypto/hash.ts';
 import { labelDigest } from '../../protocol/labels.ts';
+import { listsPayload } from '../../protocol/proofs/list-proof.ts';
 import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
 import { matcher } from '../../search/evaluate.ts';
 import { SearchedEvent } from '../../search/event.ts';
 import { rulesAt } from '../../search/rule-history.ts';
+import { type Unsearched } from '../../search/wire.ts';
 import { type Progress } from './progress.ts';
 import { type Owner, type Source, type SourcePage } from './source.ts';
 import { CAUSE_BY_STATUS } from './unsearched.ts';
@@ -24,6 +26,12 @@ export interface HitPage extends Pick<SourcePage, 'proofs'> {
 }
 
 const LABELS_CACHED_MAX = 1_024;
+
+function causeOf({ status, kind }: VerifiedEvent): keyof Unsearched {
+  if (status) return CAUSE_BY_STATUS[status];
+  // Even an honest node lists only the digest of the tenant secret.
+  return listsPayload(kind) ? 'withheld' : 'notStored';
+}
 
 export async function* evaluatePages(source: Source, progress: Progress): AsyncGenerator<HitPage, void> {
   const matches = matcher(progress.request, (event) => progress.countTime(event));
@@ -46,7 +54,7 @@ export async function* evaluatePages(source: Source, progress: Progress): AsyncG
       if (searched) progress.observe(searched, owner, result === true);
       progress.advance(event.version);
       if (result === undefined) {
-        progress.unsearched[CAUSE_BY_STATUS[event.status ?? 'withheld']]++;
+        progress.unsearched[causeOf(event)]++;
         progress.hasUnknownTenant ||= owner?.isUnknown === true;
         unknown.push(event);
       }

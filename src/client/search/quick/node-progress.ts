@@ -108,11 +108,11 @@ export class NodeProgress {
 
   get status(): QuickStatus {
     const { matches, at, last, isSameLanguage } = this;
-    const { query, now } = this.#request;
+    const { query, now, limit } = this.#request;
     const [scope, next] = [this.#scope, this.#next];
     const rules = scope?.owner ? describeRules(query, scope.owner.history) : [];
     const withoutScope = this.#isLogEmpty ? EMPTY_LOG : 'nothing was searched';
-    const headline = scope ? this.#describeAnswer(scope) : withoutScope;
+    const headline = scope && limit > 0 ? this.#describeAnswer(scope) : withoutScope;
     const caveats = [
       ...(scope?.checks ?? []).map(({ message }) => message),
       ...describeUnsearched(this.#unsearched),
