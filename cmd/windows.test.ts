@@ -50,6 +50,27 @@ it('audits an archive, and resumes from the state directory', () =>
     expect(await qedIn(directory, audit)).toContain('Verify: OK');
   }));
 
+it.each(['utf8', 'utf16le'] as const)(
+  'compares a checkpoint in %s with a byte order mark and CRLF',
+  (encoding) =>
+    withAuditFiles(async (directory) => {
+      await qedIn(directory, 'audit ./archive --save ./checkpoint');
+      const path = join(directory, 'checkpoint');
+      const text = `\ufeff${fs.readFileSync(path, 'utf8').replaceAll('\n', '\r\n')}`;
+      const compare = () => qedIn(directory, 'audit ./archive --compare ./checkpoint');
+      fs.writeFileSync(path, text, encoding);
+      expect(await compare()).toContain('Verify: OK');
+      fs.writeFileSync(path, text.replace('\n', '\n1'), encoding);
+      await expect(compare()).rejects.toThrow('signature-invalid');
+    }),
+);
+
+it('does not call a checkpoint a failed proof', () =>
+  withAuditFiles(async (directory) => {
+    await qedIn(directory, 'audit ./archive --save ./checkpoint');
+    await expect(qedIn(directory, 'verify ./checkpoint')).rejects.toThrow(/exited with 2: .*--compare/s);
+  }));
+
 it('copies an archive, and searches the copy', () =>
   withAuditFiles(async (directory) => {
     const locations = ['--from', join(directory, 'archive'), '--to', join(directory, 'copy')];

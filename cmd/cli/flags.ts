@@ -3,6 +3,7 @@ import { type Options } from 'yargs';
 import { readFileSync } from 'node:fs';
 import { trimTrailingSlashes } from '../../src/base/address.ts';
 import { parseDuration } from '../../src/base/duration.ts';
+import { decodeTextFile } from '../../src/crypto/encoding.ts';
 import { parsePolicy, type Policy } from '../../src/crypto/policy.ts';
 import { reasonOf, usage } from '../../src/base/errors.ts';
 
@@ -53,11 +54,8 @@ export function readBytes(path: string, flag: string, hint?: string): Uint8Array
   }
 }
 
-/** Also accepts what editors and PowerShell write on Windows: CRLF, a byte order mark, UTF-16. */
 export function readText(path: string, flag: string, hint?: string): string {
-  const bytes = readBytes(path, flag, hint);
-  const isUtf16 = bytes[0] === 0xff && bytes[1] === 0xfe;
-  return new TextDecoder(isUtf16 ? 'utf-16le' : 'utf-8').decode(bytes).replaceAll('\r\n', '\n');
+  return decodeTextFile(readBytes(path, flag, hint));
 }
 
 export function readPolicy(path: string | undefined, flag: string): Policy | undefined {

@@ -3,7 +3,7 @@ import { open } from 'node:fs/promises';
 import { CHECKPOINT } from '../../../src/archive/signed-notes.ts';
 import { QedError, reasonOf } from '../../../src/base/errors.ts';
 import { fieldOf } from '../../../src/base/json.ts';
-import { decodeJson, decodeUtf8, encodeUtf8 } from '../../../src/crypto/encoding.ts';
+import { decodeJson, decodeTextFile, encodeUtf8 } from '../../../src/crypto/encoding.ts';
 import { type File } from '../../../src/storage/archive-files.ts';
 import { startsProof } from '../../../src/verify/saved/format.ts';
 import { type ExternalSource } from './external-checkpoints.ts';
@@ -15,10 +15,11 @@ const START_BYTES = 4 * 1024 * 1024;
 export function checkpointFileSource(path: string): ExternalSource {
   async function get(wanted: string): Promise<File | undefined> {
     if (wanted !== CHECKPOINT) return undefined;
-    const bytes = await readStart(path);
-    const line = decodeUtf8(bytes.subarray(0, bytes.indexOf(0x0a) + 1)) ?? '';
+    // The signature is checked after this conversion, so it cannot hide a change.
+    const text = decodeTextFile(await readStart(path));
+    const line = text.slice(0, text.indexOf('\n') + 1);
     const note = startsProof(line) && fieldOf(fieldOf(decodeJson(line), 'head'), 'checkpoint');
-    return { bytes: typeof note === 'string' ? encodeUtf8(note) : bytes };
+    return { bytes: encodeUtf8(typeof note === 'string' ? note : text) };
   }
   return { files: { name: path, get, close: () => Promise.resolve() }, isCompared: true, publishes: false };
 }

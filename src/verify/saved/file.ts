@@ -64,6 +64,9 @@ export function openFile(context: FileContext) {
   };
 }
 
+/** An origin, a size and a root hash, each on its own line. */
+const START_OF_CHECKPOINT = /^\S+\r?\n\d+\r?\n[A-Za-z\d+/]{43}=\r?\n/;
+
 function* readFile(context: FileContext): LineReader<OpenedFile> {
   const { expected, trust, primitives, now } = context;
   const { hash } = primitives;
@@ -83,6 +86,10 @@ function* readFile(context: FileContext): LineReader<OpenedFile> {
     text += line;
     if (text.length > EVIDENCE_BYTES_MAX) throw unknownFormat();
   }
+  if (START_OF_CHECKPOINT.test(text))
+    throw new QedError('bad-request', 'the file is a checkpoint, not a proof', {
+      hint: 'Pass it to qed audit with --compare.',
+    });
   if (!text.startsWith(TLOG_PROOF_MARK)) return openEvidence(decodeJson(text), context);
   const proof = parseTlogProof(text);
   const history = new FileHistory(trust, proof.checkpoint, primitives);
