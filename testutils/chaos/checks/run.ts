@@ -31,6 +31,9 @@ function refuse(problem: string): never {
 }
 
 function readArguments() {
+  // npm keeps such an option, but passes on its value, which would count as a path.
+  if (process.env['npm_config_tests'] || process.env['npm_config_workers'])
+    refuse('Put -- before the options, or npm takes them for its own.');
   // One more than there are cores, because many tests wait for timers.
   const workers = { type: 'string', default: String(availableParallelism() + 1) } as const;
   try {
@@ -59,6 +62,14 @@ function listTests(selection: readonly string[]): string[] {
   return lines.filter((line) => line.endsWith('.test.ts'));
 }
 
+function selectTests(patterns: readonly string[]): string[] {
+  const tests = patterns.flatMap((pattern) => {
+    const found = listTests([pattern]);
+    return found.length > 0 ? found : refuse(`No file of npm test matches ${pattern}.`);
+  });
+  return [...new Set(tests)];
+}
+
 const { values, positionals } = readArguments();
 if (values.help) {
   console.log(USAGE);
@@ -67,9 +78,7 @@ if (values.help) {
 if (!/^[1-9]\d?$/.test(values.workers)) refuse('--workers must be from 1 to 99.');
 const checks = selectChecks(positionals.length > 0 ? positionals : SECURITY_CODE);
 const files = [...new Set(checks.map(({ file }) => file))];
-const testFiles = listTests(values.tests ?? ['--findRelatedTests', ...files]);
-if (values.tests && testFiles.length === 0)
-  refuse(`No file of npm test matches ${values.tests.join(' or ')}.`);
+const testFiles = values.tests ? selectTests(values.tests) : listTests(['--findRelatedTests', ...files]);
 
 const runners = Array.from({ length: Number(values.workers) }, () => new TestRunner());
 // Killed tests cannot remove their temporary files, so those go here too.

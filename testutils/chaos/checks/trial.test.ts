@@ -32,6 +32,24 @@ describe('a check', () => {
   test('is not caught by a failure before it was reached', async () => {
     expect(await statusIf(({ off }) => off === ID, [])).toBe('survived');
   });
+
+  test.each([
+    ['survived', 'only once', (_job: Job, runs: number) => runs === 1],
+    ['survived', 'from now on', () => true],
+    ['caught', 'whenever the check is off', ({ off }: Job) => off === ID],
+  ])('counts as %s if a test that does not trigger it fails %s', async (status, _, fails) => {
+    const baseline = { ...BASELINE, triggers: [{ id: ID, test: 0 }] };
+    let runs = 0;
+    const run = (job: Job) =>
+      Promise.resolve({ ...baseline, failure: fails(job, ++runs) ? 'failed' : undefined });
+    expect(await tryWithout(ID, [baseline], run)).toMatchObject({ status });
+  });
+
+  test('is caught by a test that reaches it only after the earlier ones', async () => {
+    const run = ({ tests, off }: Job) =>
+      Promise.resolve(tests ? { ...BASELINE, triggers: [] } : { ...BASELINE, failure: off && 'failed' });
+    expect(await tryWithout(ID, [BASELINE], run)).toMatchObject({ status: 'caught' });
+  });
 });
 
 describe('the summary', () => {

@@ -38,16 +38,23 @@ function planAttempt(id: string, baseline: Run): Attempt {
 /** Returns the failure that switching off the check causes, if any. */
 async function attempt(id: string, plan: Attempt, run: RunTests): Promise<string | undefined> {
   const { baseline, tests, expectedMs } = plan;
-  const causedBy = ({ failure, triggers }: Run) =>
-    triggers.some((one) => one.id === id) ? failure : undefined;
+  const isReached = ({ triggers }: Run) => triggers.some((one) => one.id === id);
   if (tests) {
     const job = { file: baseline.file, tests, timeoutMs: timeoutFor(expectedMs) };
     const without = await run({ ...job, off: id });
-    if (without.failure === undefined) return undefined;
-    // The selected tests could fail only because they depend on the skipped ones.
-    if ((await run(job)).failure === undefined) return causedBy(without);
+    // The selected tests could miss the check, or fail, because they depend on the skipped ones.
+    if (isReached(without) && (without.failure === undefined || (await run(job)).failure === undefined))
+      return without.failure;
   }
-  return causedBy(await run({ file: baseline.file, off: id, timeoutMs: timeoutFor(baseline.ms) }));
+  const job = { file: baseline.file, timeoutMs: timeoutFor(baseline.ms) };
+  const without = await run({ ...job, off: id });
+  if (without.failure === undefined || !isReached(without)) return undefined;
+  const lastFinished = without.testMs.length - 1;
+  if (without.triggers.some((one) => one.id === id && one.test !== undefined && one.test >= lastFinished))
+    return without.failure;
+  // The test that failed has not triggered the check, so it may just be flaky.
+  if ((await run(job)).failure !== undefined) return undefined;
+  return (await run({ ...job, off: id })).failure;
 }
 
 /** `baselines` are passing runs of whole files, with all checks on. */
