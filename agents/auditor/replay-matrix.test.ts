@@ -158,3 +158,15 @@ it('reports a missing payload whose hold was hidden behind an old head', () =>
     expect(agent.rootAt(4)).toBeDefined();
     await close();
   }));
+
+it('reports a missing payload whose hold was hidden from the previous audit', () =>
+  withTempDir(async (statePath) => {
+    const lifetimeMs = 60_000;
+    const [free, held] = [retention({ lifetimeMs }), retention({ lifetimeMs, hold: true })];
+    async function judge(...batches: Scenario['batches']): Promise<string> {
+      const { checks } = await auditOf(build({ batches, payload: [1, null] }), { statePath });
+      return summary(checks.filter(({ status }) => status !== 'verified'));
+    }
+    expect(await judge(free, event)).toBe('accepted');
+    expect(await judge(free, event, held)).toMatch(/^payload-withheld: .*as expired, but a hold covers it/);
+  }));

@@ -143,6 +143,13 @@ it('reports a snapshot of another key', async () => {
   expect([kinds(at), at.signed]).toEqual([['inconsistent store http://store version 0 note-unsigned'], []]);
 });
 
+it('reports the store of another origin as a mistake of configuration', async () => {
+  const { at } = start([snapshotOf(0, signedLog([[new Uint8Array(32)]], { origin: 'example.org/old' }))]);
+  await turnsOn(at);
+  expect(kinds(at)).toEqual(['outage store http://store trust-outdated']);
+  expect(at.alerts[0]!.message).toContain('the store belongs to example.org/old, not example.org/log');
+});
+
 it('finds insertions in every page, even more than a page of them', async () => {
   const long = logOf(600);
   const all = Array.from({ length: 600 }, (_, version) => snapshotOf(version, long));
@@ -210,7 +217,7 @@ it('reports lag until the store catches up', async () => {
   const { at, watch } = start(range(0, 3));
   for (const one of range(0, 6)) watch.expect(one);
   at.skewMs += 30_000;
-  await until('the lag is reported', () => at.alerts.length > 0);
+  await turnsOn(at);
   expect(kinds(at)).toEqual(['lag store http://store undefined']);
   at.cleared.splice(0);
   at.holds = range(0, 6);

@@ -116,6 +116,16 @@ it('stores delivered snapshots and returns them unchanged', async () => {
   expect(await get(store, '/snapshot?v=8')).toMatchObject({ status: 404, json: { code: 'version-unknown' } });
 });
 
+it('serves its newest checkpoint, or says that it has none', async () => {
+  const store = await open();
+  expect(await get(store, '/checkpoint')).toMatchObject({
+    status: 404,
+    json: { code: 'not-found', message: 'there is no snapshot yet' },
+  });
+  await post(store, '/batch', batch([1, 3]));
+  expect((await store.app.inject('/checkpoint')).body).toBe(snapshotOf(3).checkpoint);
+});
+
 it('keeps the first snapshot of a version, and both sides of a conflict', async () => {
   const store = await open();
   await post(store, '/batch', batch([5, 7]));

@@ -5,15 +5,21 @@ import { refusalOf } from '../../testutils/fixtures/refusal.ts';
 import { NATIVE, signedLog, witness } from '../../testutils/fixtures/signed-log.ts';
 import { addSignatures } from '../crypto/note.ts';
 import { thresholdPolicy } from '../crypto/policy.ts';
-import { createClient, type ClientOptions } from './client.ts';
+import { parseSignedSnapshot } from '../protocol/proofs/proof.ts';
+import { createClient, openSession, type ClientOptions } from './client.ts';
+import { latest } from './proof-requests.ts';
+import { checkPinned } from './session.ts';
 import { PUBLISHED_MAX } from './witness-quorum.ts';
 
 const log = signedLog([[digestOf('a')], [digestOf('b')]]);
 const { time, historyDigest } = log.snapshots[1]!;
 
 /** `responses` has the JSON for each path. */
-function connect(responses: Readonly<Record<string, unknown>>, options: Partial<ClientOptions> = {}) {
-  return createClient({
+function optionsFor(
+  responses: Readonly<Record<string, unknown>>,
+  options: Partial<ClientOptions> = {},
+): ClientOptions {
+  return {
     endpoints: ['http://log.example'],
     discover: false,
     trust: log.trust,
@@ -21,8 +27,10 @@ function connect(responses: Readonly<Record<string, unknown>>, options: Partial<
     transport: (_method, url) => Promise.resolve(jsonResponse(200, responses[new URL(url).pathname] ?? {})),
     ...fakeClock(time),
     ...options,
-  });
+  };
 }
+
+const connect = (...args: Parameters<typeof optionsFor>) => createClient(optionsFor(...args));
 
 it('rejects a snapshot that ends before the requested version', async () => {
   const served = (version: number) => connect({ '/snapshots/1': log.signedSnapshot(version) }).snapshot(1);
@@ -30,6 +38,21 @@ it('rejects a snapshot that ends before the requested version', async () => {
   expect(await refusalOf(() => served(0))).toBe(
     'query-mismatch: the snapshot ends at version 0 and does not cover 1',
   );
+});
+
+it('rejects a further page from another snapshot, and recognizes a fork in it', async () => {
+  const session = openSession(
+    optionsFor({ '/snapshots/latest': log.signedSnapshot(1), '/proofs/incremental': log.incremental(0, 1) }),
+  );
+  const pinned = (await latest(session)).signedSnapshot;
+  const pageFrom = (version: number, of = log) =>
+    checkPinned(session, parseSignedSnapshot(of.signedSnapshot(version)), pinned);
+  await pageFrom(1);
+  expect(await refusalOf(() => pageFrom(0))).toBe(
+    'query-mismatch: the page is not from the pinned snapshot of version 1',
+  );
+  const fork = signedLog([[digestOf('a')], [digestOf('c')]]);
+  expect(await refusalOf(() => pageFrom(1, fork))).toMatch(/^consistency-mismatch: /);
 });
 
 it('rejects suggestions that are not a list of names', async () => {

@@ -231,6 +231,34 @@ describe('an audit', () => {
       expect((await auditLog(log, { statePath })).status).toBe('verified');
     }));
 
+  it('reports once that a recovery has lost audited events', () =>
+    withTempDir(async (statePath) => {
+      const [kept, lost, added] = batches(2, 2, 3);
+      const before = signedLog([kept!, lost!]);
+      const after = signedLog([kept!, added!], { origin: 'example.org/next', seed: 2 });
+      const cut = {
+        verifier: trust.log,
+        size: 2,
+        root: before.snapshots[0]!.historyDigest,
+        isRevoked: false,
+      };
+      const options = { statePath, trust: { ...trustKey(after.trust.log), past: [cut] } };
+      expect(complaints(await auditLog(before, { statePath }))).toEqual([]);
+      expect(complaints(await auditLog(after, options))).toEqual([
+        expect.stringMatching(/were lost in a recovery.* history-lost$/),
+      ]);
+      expect(complaints(await auditLog(after, options))).toEqual([]);
+    }));
+
+  it('fails if the stored head conflicts with the log', async () => {
+    const error = new QedError('consistency-mismatch', 'the roots differ');
+    const comparison: HeadComparison = { relation: 'conflicting', error, evidence: undefined };
+    const heads = { size: 3, compare: () => Promise.resolve(comparison), advance: () => Promise.resolve() };
+    const audited = await auditLog(signedLog(content.slice(0, 1)), { heads });
+    expect(audited.status).toBe('failed');
+    expect(complaints(audited)[0]).toMatch(/roots differ.* consistency-mismatch$/);
+  });
+
   it('rejects a wiped log', () =>
     withTempDir(async (statePath) => {
       const note = signText(`example.org/log\n0\n${encodeBase64(hash.digest(new Uint8Array(0)))}\n`);

@@ -2,10 +2,11 @@
 import { filesOfLog } from '../../../testutils/fakes/memory-files.ts';
 import { signedTreeOf } from '../../../testutils/fixtures/log-source.ts';
 import { payloadRequest } from '../../../testutils/fixtures/records.ts';
-import { signedLog } from '../../../testutils/fixtures/signed-log.ts';
+import { NATIVE, signedLog } from '../../../testutils/fixtures/signed-log.ts';
 import { encodeUtf8 } from '../../../src/crypto/encoding.ts';
 import { nativeHash as hash } from '../../../src/crypto/hash-node.ts';
 import { rootAt } from '../../../src/trees/history/reader.ts';
+import { verifyEvidence } from '../../../src/verify/evidence/verify.ts';
 import { comparePublished } from './published-snapshots.ts';
 
 const log = signedLog([payloadRequest(['a']), payloadRequest(['b'])]);
@@ -42,4 +43,19 @@ it.each([
   const checks = await compareWith(lists);
   expect(checks).toMatchObject([{ status: 'incomplete', code }]);
   expect(checks[0]!.message).toContain(reason);
+});
+
+it('proves a fork between two snapshots that are ahead of the audited checkpoint', async () => {
+  const [one, other] = ['c', 'd'].map((last) =>
+    signedLog(['a', 'b', last].map((event) => payloadRequest([event]))).signedSnapshot(2),
+  );
+  const failureWith = async (...ahead: unknown[]) =>
+    (await compareWith({ snapshots: [first, second, ...ahead] })).find(({ status }) => status === 'failed');
+  expect(await failureWith(one, one)).toBeUndefined();
+  const failure = await failureWith(one, other);
+  expect(failure).toMatchObject({
+    code: 'consistency-mismatch',
+    message: 'store has two histories for version 2. The log has signed both.',
+  });
+  expect(verifyEvidence(failure?.evidence, log.trust, NATIVE).conclusive).toBe(true);
 });

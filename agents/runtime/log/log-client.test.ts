@@ -58,3 +58,11 @@ it('returns no latest snapshot for an empty log', async () => {
   const client = clientOf(() => [404, '{"code":"log-empty","message":"nothing"}']);
   expect(await client.latest()).toBeUndefined();
 });
+
+it('calls the log unreachable until one of its URLs is known', async () => {
+  const source = createSnapshotSource({ urls: [], transport: jest.fn(), now: () => 0 });
+  const client = createLogClient(source, () => 0);
+  const error = { code: 'unreachable', message: 'no URL of the log is known' };
+  await expect(client.latest()).rejects.toMatchObject(error);
+  await expect(client.published(0, 1, 1_000)).rejects.toMatchObject(error);
+});

@@ -2,7 +2,9 @@ import { codeOfPromise } from '../../../testutils/fixtures/error-code.ts';
 import { keyOfSeed } from '../../../testutils/fixtures/signed-log.ts';
 import { createLogSigner } from '../../../src/crypto/signer.ts';
 import { openMemoryStore } from '../../../src/storage/memory.ts';
-import { openTrustResolver } from './resolve-trust.ts';
+import { type AlertInput } from '../alerts/alerts.ts';
+import { watchConditions } from '../alerts/conditions.ts';
+import { openTrustResolver, watchVkey } from './resolve-trust.ts';
 import { type Verifier } from '../../../src/crypto/vkey.ts';
 import { trustKey } from '../../../src/verify/trust.ts';
 
@@ -18,4 +20,23 @@ it.each(['given', 'observed'])('pins the key that was first %s', async (how) => 
   await store.write([]);
   expect((await open()).log).toMatchObject({ vkey: own!.vkey, how: 'pinned' });
   expect(await codeOfPromise(open(other!.verifier))).toBe('trust-outdated');
+});
+
+it.each([
+  ["the log's key", own!, []],
+  ['another key of the same origin', other!, [{ kind: 'inconsistent' }]],
+  [
+    'another origin',
+    createLogSigner('example.org/log2', keyOfSeed(2)),
+    [{ kind: 'outage', code: 'trust-outdated' }],
+  ],
+])('judges a node that advertises %s', (_, { vkey }, expected) => {
+  const alerts: AlertInput[] = [];
+  const conditions = watchConditions({
+    raise: (alert) => void alerts.push(alert),
+    clear: () => undefined,
+    now: () => 0,
+  });
+  expect(watchVkey(conditions, 'node', vkey, own!.verifier)).toBe(expected.length === 0);
+  expect(alerts).toMatchObject(expected);
 });

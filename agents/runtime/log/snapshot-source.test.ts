@@ -1,4 +1,6 @@
-// Tests which URLs agents query and which receive the API key.
+// Tests which URLs agents query, which receive the API key, and which lists they accept.
+import { logOf } from '../../../testutils/fakes/stub-log.ts';
+import { encodeUtf8 } from '../../../src/crypto/encoding.ts';
 import { type Transport } from '../../../src/client/transport/transport.ts';
 import { createSnapshotSource, type SnapshotSource } from './snapshot-source.ts';
 
@@ -32,4 +34,32 @@ it('uses URLs from gossip when no key or no endpoint is configured', async () =>
     expect([...keys.keys()]).toContain('http://outsider');
     expect([...keys.values()].filter((key) => key !== undefined)).toEqual([]);
   }
+});
+
+describe('a page of up to two snapshots from version 1', () => {
+  const log = logOf(4);
+  const listOf = (...versions: number[]) => versions.map(log.signedSnapshot);
+
+  function read(snapshots: unknown) {
+    const bytes = encodeUtf8(JSON.stringify({ snapshots }));
+    const transport: Transport = () =>
+      Promise.resolve({ status: 200, headers: { 'content-type': 'application/json' }, bytes });
+    return createSnapshotSource({ urls: ['http://log'], transport, now: () => 0 }).published(1, 2, 1_000);
+  }
+
+  it('may skip a version, or repeat one to show a fork', async () => {
+    for (const list of [listOf(1, 3), listOf(2, 2)]) expect(await read(list)).toHaveLength(2);
+  });
+
+  it.each([
+    ['is not a list', {}, 'server-failed', 'malformed'],
+    ['is too long', listOf(1, 2, 3), 'server-failed', 'malformed'],
+    ['starts too early', listOf(0, 1), 'proof-malformed', 'not in order'],
+    ['goes backwards', listOf(3, 2), 'proof-malformed', 'not in order'],
+  ])('is refused if it %s', (_, list, code, reason) =>
+    expect(read(list)).rejects.toMatchObject({
+      code,
+      message: `the list of published snapshots is ${reason}`,
+    }),
+  );
 });

@@ -6,11 +6,11 @@ import { tileBytes } from '../../../src/trees/history/tlog-tiles.ts';
 import { verifyEvidence } from '../../../src/verify/evidence/verify.ts';
 import { logOf } from '../../../testutils/fakes/stub-log.ts';
 import { seededRandom, testSeed, type Random } from '../../../testutils/fixtures/random.ts';
-import { NATIVE } from '../../../testutils/fixtures/signed-log.ts';
+import { NATIVE, signedLog } from '../../../testutils/fixtures/signed-log.ts';
 import { type AlertInput } from '../alerts/alerts.ts';
 import { type LogClient } from '../log/log-client.ts';
 import { HeadTracker } from './head-tracker.ts';
-import { trustKey } from '../../../src/verify/trust.ts';
+import { trustKey, type PastKey } from '../../../src/verify/trust.ts';
 import { seedCount } from '../../../testutils/fixtures/seeds.ts';
 
 const SIZE = 12;
@@ -36,11 +36,11 @@ function createWorld(random: Random) {
     tile: (name) => Promise.resolve(tileBytes(log.balloon.view, name)),
   }));
 
-  function restart(): Promise<HeadTracker> {
+  function restart(past: readonly PastKey[] = []): Promise<HeadTracker> {
     crashDisk(disk, random.below(2));
     const store = openMemoryStore(disk);
     return HeadTracker.open({
-      trust: trustKey(trust.log),
+      trust: { ...trustKey(trust.log), past },
       log: trust.log,
       primitives: NATIVE,
       state: {
@@ -96,4 +96,16 @@ it.each([1, 2, 3, 4, 8])('has conclusive evidence of a fork from size %i', async
   await tracker.verify(signed[0]![size - 1]!);
   await tracker.verify(signed[1]![SIZE - 1]!);
   expect(verifyEvidence(forks()[0]?.evidence, trust, NATIVE).conclusive).toBe(true);
+});
+
+it.each([
+  ['has a head if it continues', logs[0]!, signed[0]!.at(-1)],
+  ['has no head if it contradicts', logs[1]!, undefined],
+])('a recovered log %s the past root', async (_, { snapshots }, head) => {
+  const verifier = signedLog([], { origin: 'example.org/old', seed: 2 }).trust.log;
+  const past = { verifier, size: 5, root: snapshots[4]!.historyDigest, isRevoked: false };
+  const tracker = await createWorld(seededRandom(1)).restart([past]);
+  await tracker.verify(signed[0]!.at(-1)!);
+  await tracker.link();
+  expect(tracker.head).toEqual(head);
 });

@@ -116,6 +116,14 @@ it('queries the log only when gossip may have left a gap', async () => {
   expect(at.requested).toBe(2);
 });
 
+it('takes gossip without asking or blaming the log while it knows no URL', async () => {
+  const at = { ...world(), urls: [], isBroken: true };
+  const journal = await openJournal(openMemoryStore(), 10_000);
+  start(at, journal).offer(snapshotOf(0));
+  await has(journal, 1);
+  expect(at).toMatchObject({ requested: 0, failures: [] });
+});
+
 it('sorts out-of-order gossip', async () => {
   const at = world();
   const journal = await openJournal(openMemoryStore(), 10_000);

@@ -37,6 +37,7 @@ import {
 import { keyOf, ROW } from '../../storage/segments/layout.ts';
 import { filesOf } from '../../storage/segments/sealed-files.ts';
 import { storeFiles } from '../../storage/segments/store-files.ts';
+import { put } from '../../storage/store.ts';
 import { appendEntries, emptyHistory } from '../../trees/history/append.ts';
 import { ENTRY_HEADER_AT } from '../../trees/history/entry.ts';
 import { encodeState, readState, seekKey, STATE_KEY } from '../balloon-rows.ts';
@@ -44,9 +45,11 @@ import { onDisk } from '../hyper-disk/open-index.suite.ts';
 import { openStateMachine } from '../open-state-machine.ts';
 import { versionsFrom } from '../payloads.ts';
 import { type StateMachine } from '../state-machine.ts';
+import { DIVERGED_KEY, IMPORTING_KEY } from '../state-rows.ts';
 import { exportSnapshot } from './export.ts';
 import { FRAME, snapshotReader, type Frame } from './format.ts';
 import { completeSnapshot, prepareTarget, unpackSnapshot, type SnapshotTarget } from './install.ts';
+import { derivedKindOf } from './rows.ts';
 import { encodeBundle, encodeEntriesObject, lostBundle } from '../../storage/sealed/entries-object.ts';
 import { type Gaps } from '../../storage/sealed/gaps.ts';
 
@@ -251,12 +254,67 @@ it('rejects a false descriptor of an evicted segment', () => {
   return expect(install(forge, Infinity)).rejects.toThrow('misdescribes the segment');
 });
 
+it('rejects another storage version, and another size than the manifest declares', () =>
+  withTempDir(async (path) => {
+    const target = targetAt(path);
+    const unpack = (part: Uint8Array, size: number) =>
+      unpackSnapshot(target, ReadableStream.from([part]), size);
+    await expect(unpack(flipped(source.part, 0), 796)).rejects.toThrow('it has another storage version');
+    await expect(unpack(source.part, 797)).rejects.toThrow(
+      `${INVALID}: it has 796 entries, but the manifest declares 797`,
+    );
+    await unpack(source.part, 796);
+  }));
+
+it('names a segment that its source lacks, and can continue from another', () =>
+  withTempDir(async (path) => {
+    const target = targetAt(path);
+    const completeFrom = (objects: readonly ObjectSource[]) =>
+      completeSnapshot(target, { sources: [() => Promise.resolve(objects)], from: 0 });
+    await unpackSnapshot(target, ReadableStream.from([source.part]));
+    await expect(completeFrom([])).rejects.toMatchObject({
+      code: 'not-found',
+      message: 'cannot download the segment at version 0: the source lacks it',
+    });
+    expect(await completeFrom(source.objects)).toEqual([]);
+  }));
+
+it.each([
+  ['is catching up', IMPORTING_KEY],
+  ['has diverged', DIVERGED_KEY],
+])('takes no snapshot of a node that %s', (_, mark) =>
+  withTempDir(async (path) => {
+    const target = targetAt(path);
+    const state = await openStateMachine(target);
+    try {
+      await append(state, secretRequest);
+      await target.store.write([put(mark, Uint8Array.of(1))]);
+      await expect(exportSnapshot(state, 2 ** 20).next()).rejects.toMatchObject({
+        code: 'busy',
+        message: 'cannot take a state snapshot: this node is catching up or has diverged',
+      });
+    } finally {
+      await state.close();
+    }
+  }),
+);
+
 describe('with a gap', () => {
   const GAP = [{ first: 0, end: 256 }];
 
   it.each([0, Infinity])('accepts an honest snapshot, with local segments from version %d', (from) =>
     install((frames) => frames, from, undefined, GAP),
   );
+
+  it('rejects a later seek row that is redirected into it, where rows are not counted', () => {
+    const redirect = editFrames(FRAME.row, ([type, key, value]) => {
+      const isLater = derivedKindOf(key) === 'seek row' && snapshotReader(value).u64() >= SEGMENT;
+      return [[type, key, isLater ? encodeU64(9) : value]];
+    });
+    return expect(install(redirect, 0, undefined, GAP)).rejects.toThrow(
+      /the seek row .* does not match the log/,
+    );
+  });
 
   it('rejects a gap that nothing lists', () =>
     withTempDir(async (path) => {
@@ -356,6 +414,7 @@ it.each<[string, Forgery, string]>([
     editFrames(FRAME.end, ([type, key]) => [[type, key, encodeU64(797)]]),
     'its last frame is malformed',
   ],
+  ['no last frame', editFrames(FRAME.end, () => []), 'it is truncated'],
   [
     'a truncated last frame',
     editFrames(FRAME.end, ([type, key, value]) => [[type, key, value.subarray(1)]]),
