@@ -30,7 +30,7 @@ const words = (text: string): ReadonlySet<string> => new Set(text.split(/\s+/));
 /** The functions and classes that make or report a finding. Add new ones here. */
 const FINDING_MAKERS = words(`QedError alert continuedBatch ended errorCheck fail falseCheckpoint
   falseDerivedLabels falseTime forbidden forked incomplete inconclusive onConflict raise raiseAbout refusal
-  rejected splitView unknown violation violationCheck`);
+  onContradiction rejected reportInconsistency reportTampering splitView unknown violation violationCheck`);
 /** The constants and variables that hold one. */
 const FINDING_NAMES = words(`INVALID INVALID_TOKEN SECRET_MISSING SUSPENDED conflict damage failure fork
   invalid problem rejection`);
