@@ -1,4 +1,5 @@
 // The lines of a saved proof: docs/reference/spec.md, section 9.
+import { QedError } from '../../base/errors.ts';
 import { fieldOf, type Fields } from '../../base/json.ts';
 import { decodeJson } from '../../crypto/encoding.ts';
 import { guarded, malformed, readObject } from '../../protocol/proofs/proof.ts';
@@ -34,6 +35,16 @@ function countQuotes(json: string): number {
   return count;
 }
 
+/** A regular expression could overflow its stack on a long line. */
+function* splitAfterNewlines(text: string): Generator<string, void> {
+  for (let start = 0; start < text.length;) {
+    const newline = text.indexOf('\n', start);
+    const end = newline < 0 ? text.length : newline + 1;
+    yield text.slice(start, end);
+    start = end;
+  }
+}
+
 /** Yields the lines with their terminators. Only the last one can lack it. */
 export async function* splitLines(file: ProofFile): AsyncGenerator<string, void> {
   // A lenient decoder would accept any invalid bytes in place of a logged U+FFFD.
@@ -46,8 +57,14 @@ export async function* splitLines(file: ProofFile): AsyncGenerator<string, void>
     }
   }
   let line = '';
+  let isFirst = true;
   for await (const chunk of typeof file === 'string' ? [file] : file) {
-    for (const [piece] of (typeof chunk === 'string' ? chunk : decode(chunk)).matchAll(/[^\n]+\n?|\n/g)) {
+    if (isFirst && chunk[0] === 0xff && chunk[1] === 0xfe)
+      throw new QedError('bad-request', 'the file was converted to UTF-16', {
+        hint: 'Save the proof again with --save, and not with > in PowerShell.',
+      });
+    isFirst = false;
+    for (const piece of splitAfterNewlines(typeof chunk === 'string' ? chunk : decode(chunk))) {
       line += piece;
       if (line.length > LINE_CHARS_MAX) throw malformed('a line', 'is too long');
       if (!piece.endsWith('\n')) continue;

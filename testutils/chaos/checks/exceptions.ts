@@ -25,13 +25,14 @@ const PROTOCOL: readonly Exception[] = ['brace', 'bracket'].map((end) => ({
   reason: `INVALID is the offset of no byte, so the check for a comma or closing ${end} returns it too.`,
 }));
 
-/** The verifiers of queries, saved files and evidence, and access control. */
-const VERIFIERS: readonly Exception[] = [];
-
 /** The TypeScript client. */
-const CLIENT: readonly Exception[] = [];
+const CLIENT: readonly Exception[] = [
+  {
+    file: 'src/client/search/evaluate-pages.ts',
+    condition: 'listsPayload(kind)',
+    reason:
+      'Every source requests the payloads that a node lists, so such an event has a status and returns earlier.',
+  },
+];
 
-/** The agents, replay and state snapshots. */
-const AUDIT: readonly Exception[] = [];
-
-export const EXCEPTIONS: readonly Exception[] = [...PROTOCOL, ...VERIFIERS, ...CLIENT, ...AUDIT];
+export const EXCEPTIONS: readonly Exception[] = [...PROTOCOL, ...CLIENT];

@@ -1,0 +1,26 @@
+// Splitting a saved proof into lines.
+import { setFlagsFromString } from 'node:v8';
+import { splitLines, type ProofFile } from './format.ts';
+
+async function linesOf(file: ProofFile): Promise<string[]> {
+  const lines = [];
+  for await (const line of splitLines(file)) lines.push(line);
+  return lines;
+}
+
+// V8 enters this mode by itself in a large program. A repetition then needs stack for each match.
+it('reads a long line after V8 has stopped optimizing regular expressions', async () => {
+  setFlagsFromString('--no-regexp-optimization');
+  try {
+    const lines = await linesOf(['a\n\nb', `${'x'.repeat(20_000_000)}\nc`]);
+    expect(lines.map(({ length }) => length)).toEqual([2, 1, 20_000_002, 1]);
+  } finally {
+    setFlagsFromString('--regexp-optimization');
+  }
+});
+
+it('does not call a file forged because PowerShell has saved it as UTF-16', async () => {
+  const converted = Buffer.from('\ufeff{}\r\n', 'utf16le');
+  await expect(linesOf([converted])).rejects.toMatchObject({ code: 'bad-request' });
+  await expect(linesOf([Buffer.from('{}\n'), converted])).rejects.toMatchObject({ code: 'proof-malformed' });
+});
