@@ -1,7 +1,7 @@
 // The peak resident memory of a real node with the smallest --memory. It depends on the version of
-// Node, so the workflow runs this on each that is supported. The node runs as npm installs it,
-// without the allocator settings of the image and the systemd unit, which lower the peak.
+// Node, so the workflow runs this on each that is supported. The node runs as npm installs it.
 import { randomBytes } from 'node:crypto';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { MEMORY_MIN, MIB } from '../../src/base/memory/budget.ts';
@@ -21,6 +21,14 @@ function startSmallest(processes: Processes, directory: string) {
   const archive = ['--archive', join(directory, 'archive')];
   return startQed(processes, join(directory, 'log'), ['--memory', `${MEMORY_MIN / MIB}M`, ...archive]);
 }
+
+itOnLinux('configures the allocator in the same process, if Node can', () =>
+  withProcesses(async (processes, directory) => {
+    const qed = await startSmallest(processes, directory);
+    const environment = readFileSync(`/proc/${qed.pid()}/environ`, 'latin1');
+    expect(environment.includes('MALLOC_TRIM_THRESHOLD_=')).toBe('execve' in process);
+  }),
+);
 
 /** Nearly the largest body, which does not compress. */
 function bulkBody(count: number): Buffer {

@@ -11,7 +11,7 @@ import { nodeTransport, type NodeTransport } from '../../src/client/transport/tr
 import { formatTilePath } from '../../src/trees/history/tlog-tiles.ts';
 import { describeMachine, megabytes, ownBytesOf, slope } from '../bench/machine.ts';
 import { withProcesses } from '../e2e/harness/processes.ts';
-import { ALLOCATOR_ENV } from '../fixtures/allocator.ts';
+import { ALLOCATOR_ENV } from '../../cmd/start/allocator.ts';
 import { seededRandom, type Random } from '../fixtures/random.ts';
 
 const SAMPLES = 120;

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { readCompose } from './harness/deployment.ts';
 import { readRules } from './harness/monitoring.ts';
-import { ALLOCATOR_ENV } from '../fixtures/allocator.ts';
+import { ALLOCATOR_ENV } from '../../cmd/start/allocator.ts';
 import { ROOT } from '../project/sources.ts';
 import { optionsOf, read, testDeployment } from './deploy.suite.ts';
 
