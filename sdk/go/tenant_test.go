@@ -1,6 +1,7 @@
 package qed
 
 import (
+	"bytes"
 	"context"
 	"encoding/base64"
 	"encoding/hex"
@@ -264,4 +265,26 @@ func TestReadsSelectATenant(t *testing.T) {
 	wantCode(t, err, "bad-request")
 	_, err = connect(t, config).Add(ctx, data, WithTenant(DefaultTenant))
 	wantCode(t, err, "bad-request")
+}
+
+func TestTenantSecretVectors(t *testing.T) {
+	var vectors struct {
+		VKey    string
+		Tenant  struct{ Name, Key string }
+		Secrets []eventCase
+	}
+	readVectors(t, "secrets", &vectors)
+	equal(t, len(vectors.Secrets) > 0, true)
+	for _, c := range vectors.Secrets {
+		t.Run(c.Why, func(t *testing.T) {
+			node := through(func(*http.Request) (*http.Response, error) {
+				return &http.Response{StatusCode: 200, Body: io.NopCloser(bytes.NewReader(c.Response))}, nil
+			})
+			client := connect(t, Config{Endpoints: []string{"http://a.example"}, VKey: vectors.VKey, HTTPClient: node})
+			key, err := client.TenantKey(context.Background(), vectors.Tenant.Name)
+			if wantCode(t, err, c.Code); err == nil {
+				equal(t, hex.EncodeToString(key), vectors.Tenant.Key)
+			}
+		})
+	}
 }

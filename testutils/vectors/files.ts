@@ -8,6 +8,7 @@ import { makeReceiptVectors } from './receipts.ts';
 import { makeRuleVectors } from './rules.ts';
 import { makeTrustVectors } from './trust.ts';
 import { makeSavedVectors } from './saved.ts';
+import { makeSecretVectors } from './secrets.ts';
 
 export const GENERATORS = {
   headers: makeHeaderVectors,
@@ -17,6 +18,7 @@ export const GENERATORS = {
   chains: makeChainVectors,
   memberships: makeMembershipVectors,
   saved: makeSavedVectors,
+  secrets: makeSecretVectors,
   trust: makeTrustVectors,
 };
 

@@ -25,14 +25,12 @@ from .errors import (
 )
 from .head import Tracker
 from .headers import Payload, Tenant, bytes_of, lookup_digest
-from .payloads import LoggedEvent, check_list
+from .payloads import LoggedEvent, check_list, parse_tenant_secret
 from .proofs import (
     LIST,
     MEMBERSHIP,
     PAGE_MAX,
     SignedSnapshot,
-    read_canonical,
-    read_digest,
     read_membership,
 )
 from .query import Labels, Query, clauses_of, has_tenant
@@ -233,8 +231,7 @@ class Client:
                 raise withheld
             require(found.count != 0, "tenant-key-missing", "the log has no named tenants yet")
             require(found.count == 1, "log-invalid", "the log has more than one tenant secret")
-            value = read_canonical(found.events[0].payload, "salt", "secret")
-            self._secret = read_digest(value["secret"])
+            self._secret = parse_tenant_secret(found.events[0].payload)
         return Tenant.derive(self._secret, name)
 
     # --- appends

@@ -180,6 +180,16 @@ class Accounting:
         return Erasure(version, reason)
 
 
+def parse_tenant_secret(payload: bytes | None) -> bytes:
+    """The payload is proven, so a malformed one is the fault of the log, not of the response."""
+    try:
+        value = read_canonical(payload, "salt", "secret")
+        read_digest(value["salt"], 16)
+        return read_digest(value["secret"])
+    except VerificationError:
+        raise VerificationError("log-invalid", "the tenant secret is malformed") from None
+
+
 def _parse_erasure(payload: bytes | None) -> tuple[list[range], str]:
     invalid = VerificationError("erasure-mismatch", "an erasure has a missing or invalid payload")
     try:

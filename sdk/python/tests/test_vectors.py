@@ -11,6 +11,7 @@ from dataclasses import replace
 from hashlib import sha256
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 from qed_client import (
     Client,
@@ -52,6 +53,7 @@ from qed_client.receipts import (
     open_append,
     read_append,
 )
+from qed_client.transport import Node
 from qed_client.trees import are_included, consistency_roots, digest_of, is_included, read_pruned
 from qed_client.trust import Trust, read_trust
 from qed_client.verify import check_membership, check_snapshot
@@ -217,6 +219,18 @@ class VectorsTest(unittest.TestCase):
                 self.assertEqual([event.status for event in events], expected)
 
         self.check(vectors["lists"], check)
+
+    def test_tenant_secrets(self) -> None:
+        vectors = load("secrets")
+
+        def check(case: Vectors) -> None:
+            response = json.dumps(case["response"]).encode()
+            with patch.object(Node, "send", return_value=(200, {}, response)):
+                tenant = Client("http://log", vkey=vectors["vkey"]).tenant(vectors["tenant"]["name"])
+            if case["holds"]:
+                self.assertEqual(tenant, tenant_of(vectors))
+
+        self.check(vectors["secrets"], check)
 
     def test_chains(self) -> None:
         vectors = load("chains")

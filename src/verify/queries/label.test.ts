@@ -1,12 +1,18 @@
 // The arguments of label queries, and the tenant secret of a log that signs anything.
 import { outcomeOf } from '../../../testutils/fixtures/error-code.ts';
 import { hex, ReferenceLog, SECRET, SEED, START } from '../../../testutils/reference/log.ts';
+import { readVectorFile } from '../../../testutils/vectors/files.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
+import { type ChainRequest } from '../../protocol/proofs/chain-query.ts';
 import { clausesOf, type LabelQuery } from './label-run.ts';
 import { labelQuery, tenantSecretOf, type LabelPage } from './label.ts';
 
-function firstPage(log: ReferenceLog, labels: LabelQuery, limit: number): LabelPage {
+interface Log {
+  readonly chain: (request: ChainRequest) => unknown;
+}
+
+function firstPage(log: Log, labels: LabelQuery, limit: number): LabelPage {
   const query = labelQuery(
     { clauses: clausesOf(labels), tenant: undefined, interval: {}, order: 'desc', limit, payloads: true },
     { hash: nativeHash, clock: () => ({ now: START }) },
@@ -18,15 +24,13 @@ function firstPage(log: ReferenceLog, labels: LabelQuery, limit: number): LabelP
   throw new Error('the query returned no page');
 }
 
-const secretPayload = (secret: string): string => JSON.stringify({ salt: SEED, secret });
-
-function logWithSecrets(...payloads: string[]): ReferenceLog {
+function honestLog(): ReferenceLog {
   const log = new ReferenceLog();
-  for (const payload of payloads) log.append([{ payload }], { kind: KIND['tenant-secret'] });
+  log.append([{ payload: JSON.stringify({ salt: SEED, secret: SECRET }) }], { kind: KIND['tenant-secret'] });
   return log;
 }
 
-const honest = logWithSecrets(secretPayload(SECRET));
+const honest = honestLog();
 
 it.each<[LabelQuery, number, string]>([
   ['a', 0, 'accepted'],
@@ -42,21 +46,18 @@ it.each<[LabelQuery, number, string]>([
 });
 
 describe('the tenant secret', () => {
-  const secretIn = (log: ReferenceLog) => hex(tenantSecretOf(firstPage(log, 'qed:tenant-secret', 1)));
+  const secretIn = (log: Log) => hex(tenantSecretOf(firstPage(log, 'qed:tenant-secret', 1)));
 
   it('is read from its chain', () => expect(secretIn(honest)).toBe(SECRET));
 
-  it.each([
-    ['logged twice', [secretPayload(SECRET), secretPayload('11'.repeat(32))]],
-    ['malformed', [secretPayload('11')]],
-  ])('is rejected if it is %s', (_name, payloads) => {
-    expect(outcomeOf(() => secretIn(logWithSecrets(...payloads)))).toBe(
-      'log-invalid: the tenant secret is malformed or was logged more than once',
+  it.each(readVectorFile('secrets').secrets)('follows the vector: $why', ({ holds, code, response }) => {
+    expect(outcomeOf(() => secretIn({ chain: () => response }))).toBe(
+      holds ? 'accepted' : `${code}: the tenant secret is malformed or was logged more than once`,
     );
   });
 
   it('is reported as withheld if its payload is missing', () => {
-    const log = logWithSecrets(secretPayload(SECRET));
+    const log = honestLog();
     log.rows[0]!.isDeleted = true;
     expect(outcomeOf(() => secretIn(log))).toBe('payload-withheld: the log withheld the tenant secret');
   });
