@@ -45,6 +45,11 @@ it('leaves no erased name or value after kill -9 during a build, and rebuilds a 
         .map((name) => join(segments, name));
     const columnsWith = (text: string) =>
       filesContaining(segments, encodeUtf8(text)).filter((path) => path.endsWith('.columns'));
+    // A search makes the node build temporary files, which those of the sealed segments replace.
+    const isBuilt = () =>
+      columnsWith('"isSealed":true').length === SEGMENTS &&
+      columnsWith('visit').length === SEGMENTS + 1 &&
+      columnFiles().length === SEGMENTS + 1;
 
     const first = await start();
     const versions = Array.from({ length: EVENTS }, (_, n) => n);
@@ -62,11 +67,11 @@ it('leaves no erased name or value after kill -9 during a build, and rebuilds a 
     const stats = { count: EVENTS - ranges.length, unsearched: { erased: ranges.length } };
     expect(await post('/search/stats', { q: 'kind=visit' })).toMatchObject(stats);
     await until('it is purged', () => filesContaining(data, encodeUtf8('measles')).length === 0);
-    await until('all columns are built', () => columnsWith('visit').length === SEGMENTS + 1);
+    await until('all columns are built', isBuilt);
     const texts = columnFiles().flatMap((path) => decodeColumnFile(readFileSync(path)).texts);
     expect(texts.filter((text) => /diagnosis|measles/.test(text))).toEqual([]);
 
     truncateSync(columnFiles()[0]!, 300);
     expect(await post('/search/stats', { q: 'kind=visit' })).toMatchObject(stats);
-    await until('it is rebuilt', () => columnsWith('visit').length === SEGMENTS + 1);
+    await until('it is rebuilt', isBuilt);
   }));
