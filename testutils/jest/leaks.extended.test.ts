@@ -7,7 +7,7 @@ import { ROOT } from '../project/sources.ts';
 
 const LEAKING = `const { createServer } = require('node:net');
 it('passes', () => {
-  setTimeout(() => undefined, 100);
+  setTimeout(() => undefined, 123);
   setInterval(() => undefined, 77_000).unref();
   setInterval(() => undefined, 88_000);
   createServer().listen(0, '127.0.0.1');
@@ -32,7 +32,8 @@ it('fails a file that leaks, and says where each handle was created', () =>
     expect(stderr).toMatch(/interval of 88000 ms\n.*leaking\.test\.cjs:5:/);
     expect(stderr).toMatch(/server at .*"port":\d+\}\n.*leaking\.test\.cjs:6:/);
     expect(stderr).toMatch(/timer of 55 ms\n.*leaking\.test\.cjs:7:/);
-    expect(stderr).not.toMatch(/of (100|77000) ms/);
+    // The durations are unusual, because the report can also list a timer of Jest's own reporter.
+    expect(stderr).not.toMatch(/of (123|77000) ms/);
     expect(status).toBe(1);
     return Promise.resolve();
   }));
