@@ -1,7 +1,7 @@
-// `npm run bench restart -- --baseline ROOT --dir DIRECTORY [--events N] [--rounds N]
+// `npm run bench restart -- --dir DIRECTORY [--baseline ROOT] [--events N] [--rounds N]
 // [--memory SIZE]`: the time from `kill -9` at the worst moment until a node is ready, in this
 // build and in another built checkout. The directory has `log` and `log-raft` of a stopped node, as
-// the search benchmark leaves them in `search-N`. Each build works on a copy, without an archive.
+// the growth benchmark leaves them in `search-N`. Each build works on a copy, without an archive.
 //
 // The worst moment is just before an image of the hyper tree replaces the last one. Each build
 // appends at least `--events` at full speed, and is killed when its next image is complete. Every
@@ -38,7 +38,7 @@ const { values } = parseArgs({
 });
 const count = z.coerce.number().int().positive();
 const { baseline, dir, events, rounds } = z
-  .object({ baseline: z.string(), dir: z.string(), events: count, rounds: count })
+  .object({ baseline: z.string().optional(), dir: z.string(), events: count, rounds: count })
   .parse(values);
 const flags = values.memory === undefined ? [] : ['--memory', values.memory];
 
@@ -90,7 +90,8 @@ async function crash(qed: Qed, trees: string, saved: string) {
 await withProcesses(async (processes, directory) => {
   console.log(`${describeMachine()}; median (minimum to maximum)`);
   const sides = [];
-  for (const [name, options] of Object.entries({ 'this build': {}, baseline: { build: baseline } })) {
+  const builds = { 'this build': {}, ...(baseline === undefined ? {} : { baseline: { build: baseline } }) };
+  for (const [name, options] of Object.entries(builds)) {
     const path = join(directory, `copy-${sides.length}`);
     for (const suffix of ['', '-raft']) cpSync(join(dir, `log${suffix}`), path + suffix, { recursive: true });
     const qed = await startQed(processes, path, flags, options);
@@ -119,9 +120,10 @@ await withProcesses(async (processes, directory) => {
   for (const { name, seconds, cpu } of sides)
     console.log(`${name}: ready after ${spread(seconds, 1)} s, with ${spread(cpu, 1)} s of CPU`);
   const [own, other] = sides.map(({ seconds }) => seconds);
+  if (!other) return;
   console.log(
     `ratio ${spread(
-      own!.map((one, round) => one / other![round]!),
+      own!.map((one, round) => one / other[round]!),
       2,
     )}`,
   );
