@@ -239,6 +239,8 @@ it.each(['', ' --json', ' --quick', ' --quick --json', ' --strict'])(
       const notesOn = async (field: string) => (await qed(log, `search --count-by ${field}${flags}`)).err;
       expect(await notesOn('vreb')).toContain('Note: no match has the field "vreb"');
       expect(await notesOn('verb,n')).toContain('count by each field separately');
+      expect(await notesOn('tenant')).toContain('so search each tenant separately');
+      expect(await notesOn('writer')).toContain("an event's writer is not one of its fields");
       expect(await notesOn('verb')).not.toContain('Note');
     }),
 );

@@ -155,6 +155,7 @@ it('rejects a verifying client before spooling, so that it can turn to a node', 
     const refusal = { code: 'bad-request', hint: expect.stringContaining('Nothing was logged') as string };
     await expect(client.add('a')).rejects.toMatchObject(refusal);
     await expect(client.addBulk(['a', 'b'])).rejects.toMatchObject(refusal);
+    await expect(client.info()).rejects.toMatchObject(refusal);
     for (const { reason } of (await Promise.allSettled(
       ['a', 'b', 'c'].map((event) => client.add(event)),
     )) as PromiseRejectedResult[])

@@ -31,14 +31,10 @@ export async function buildGatewayApi(gateway: Gateway, options: Omit<AppOptions
 
   // A verifying writer would take a 202 for a failure, and log its events again through a node.
   app.addHook('preHandler', (request, _reply, done) => {
-    if (request.headers[ORIGIN_HEADER] === undefined) done();
-    else
-      done(
-        new QedError('bad-request', 'this endpoint is a gateway, which returns no receipts to verify', {
-          hint: 'Nothing was logged. Use a node as the endpoint, or queue events with the gateway client of an SDK or with plain HTTP.',
-        }),
-      );
+    done(request.headers[ORIGIN_HEADER] === undefined ? undefined : notANode());
   });
+  // A client without the log's key asks for this first.
+  app.get('/info', open, () => Promise.reject(notANode()));
 
   const acceptPart: AddPart = (key, read) => gateway.take(toSpoolRequest(key, read));
 
@@ -102,6 +98,12 @@ export async function buildGatewayApi(gateway: Gateway, options: Omit<AppOptions
   app.get('/healthcheck', open, (_request, reply) => sendHealth(reply, DELIVERY_GRACE_MS));
   metricsRoute(app, registry);
   return app;
+}
+
+function notANode(): QedError {
+  return new QedError('bad-request', 'this endpoint is a gateway, which returns no receipts to verify', {
+    hint: 'Nothing was logged. Use a node as the endpoint, or queue events with the gateway client of an SDK or with plain HTTP.',
+  });
 }
 
 /** Each attempt would get a new salt, and a gateway keeps no delivered payload to compare. */

@@ -6,10 +6,18 @@ export type OptionNote = Pick<Note, 'kind' | 'message'>;
 /** For a field that all `matches` lack. A comma is no error, because a name can have one. */
 export function countByNotes(field: string, matches: number, missing: number): readonly OptionNote[] {
   if (matches === 0 || missing < matches) return [];
-  const advice = field.includes(',')
-    ? 'the comma is read as part of the name, so count by each field separately'
-    : 'check its spelling';
+  const advice = adviceOn(field);
   return [{ kind: 'unknown-field', message: `no match has the field ${JSON.stringify(field)}; ${advice}` }];
+}
+
+function adviceOn(field: string): string {
+  if (field.includes(',')) return 'the comma is read as part of the name, so count by each field separately';
+  // Results show these two beside the fields.
+  if (field === 'tenant')
+    return "an event's tenant is not one of its fields, so search each tenant separately";
+  if (field === 'writer')
+    return "an event's writer is not one of its fields, but is listed with each match in JSON";
+  return 'check its spelling';
 }
 
 /** In 1973. A smaller number is more likely a year, a date or seconds. */
