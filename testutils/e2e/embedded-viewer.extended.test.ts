@@ -342,6 +342,35 @@ describeInBrowser((browserPath) => {
     expect(await restricted.locator('.notes').count()).toBe(0);
   });
 
+  it('verifies no search by name if the node hides an identifier with that name', async () => {
+    const tenant = 'hidden names';
+    for (const id of ['u1', 'u2']) await post('/audit-events', { tenant, action: 'paid', actor: { id } });
+    await page.route('**/search/stats*', async (route) => {
+      const response = await route.fetch();
+      await route.fulfill({ response, body: (await response.text()).replaceAll('"u2"', '"u3"') });
+    });
+    const { link } = await newToken(tenant);
+    await mount(`link: () => '${link}',
+      names: (ids) => ({ u1: 'Ann', ...(ids.includes('u2') && { u2: 'Mallory' }) })`);
+    const frame = await lastFrame();
+    await frame.getByText('Mallory').waitFor();
+    await frame.getByRole('combobox').fill('Ann');
+    await page.keyboard.press('Enter');
+    await waitForVerdict(frame, 'verified', /^1 event for Ann/);
+    await frame.getByRole('combobox').fill('Mallory');
+    await page.keyboard.press('Enter');
+    await waitForVerdict(frame, 'verified', /^1 event for Mallory/);
+
+    // The viewer now forgets the name that it has shown, and has only the node's list.
+    await frame.getByRole('button', { name: 'Refresh' }).click();
+    await frame.getByText('The server did not list').waitFor();
+    await waitForVerdict(frame, 'partial', /^0 events for Mallory/);
+    await frame.getByRole('button', { name: /^Not fully checked/ }).waitFor();
+    await frame.getByRole('button', { name: 'Export' }).click();
+    await frame.getByRole('button', { name: /^CSV/ }).click();
+    expect(await exportAs(frame, /^Save it/)).toContain('INCOMPLETE EXPORT. The server did not list');
+  });
+
   it('shows hostile names as short text, and keeps the identifiers in view', async () => {
     await mount(`names: () => (${JSON.stringify(HOSTILE)}), actions: { 'role.changed': '${MARKUP}' },
       people: () => [{ id: '${MARKUP}', name: '${MARKUP}', password: 'secret' }]`);
@@ -374,7 +403,10 @@ describeInBrowser((browserPath) => {
     ]);
     await frame.getByRole('combobox').fill('Alice');
     await page.keyboard.press('Enter');
-    await frame.locator('.verdict-line[data-neutral]').getByText('Names could not be searched').waitFor();
+    await frame
+      .locator('.verdict-line[data-status=partial]')
+      .getByText('Names could not be searched')
+      .waitFor();
     await frame.getByRole('button', { name: 'Export' }).click();
     await frame.getByRole('button', { name: /^CSV/ }).click();
     expect(await frame.getByText(/^Exported|^This export/).innerText()).toBe('This export is incomplete');

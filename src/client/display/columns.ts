@@ -54,7 +54,8 @@ export function labelField(label: string): Field {
 
 const labelFields = ({ labels = [] }: LoggedEvent): readonly Field[] => labels.map(labelField);
 
-function valuesOf(event: LoggedEvent): ReadonlyMap<string, ReadonlySet<string>> {
+/** By field. A label takes precedence over the members of the same name. */
+export function valuesOf(event: LoggedEvent): ReadonlyMap<string, ReadonlySet<string>> {
   const values = new Map<string, Set<string>>();
   const labels = labelFields(event);
   const labelled = new Set(labels.map(({ name }) => name));

@@ -8,7 +8,7 @@ import { type Info } from '../../client/responses.ts';
 import { type QueryError } from '../../search/parse.ts';
 import { FailureListener, needsKey } from '../console/components.tsx';
 import { type Findings, type LogConnection } from '../console/connect.tsx';
-import { useCounter, useHead, type LogHeadState } from '../console/hooks.tsx';
+import { useCounter, useHead, useQuery, type LogHeadState } from '../console/hooks.tsx';
 import { ExplorerContext, type ExplorerState } from './context.tsx';
 import { ExportMenu } from './export/export-menu.tsx';
 import { useNameSearch } from './names/use-name-search.tsx';
@@ -16,7 +16,14 @@ import { readQuery } from './query-text.ts';
 import { type View } from './query.ts';
 import { awaitsFirstEvent, type Move, type Results, type ShownNote } from './results.ts';
 import { type SearchRun } from './search-run.ts';
-import { LOG_EMPTY, isUnused, notesOfResults, summarize, type Summary } from './summary.ts';
+import {
+  LOG_EMPTY,
+  isUnused,
+  notesOfResults,
+  summarize,
+  withUnprovenNames,
+  type Summary,
+} from './summary.ts';
 import { useSearchRun } from './use-search-run.tsx';
 
 const CONTRADICTION = new QedError('log-invalid', 'the log has signed conflicting statements');
@@ -45,6 +52,8 @@ export interface Exploration {
   readonly notes: readonly ShownNote[];
   /** True while the search waits for the names that its words may mean. */
   readonly awaitsNames: boolean;
+  /** True after the complete search, while the node's list of identifiers is checked. */
+  readonly isCheckingNames: boolean;
   /** Why the search may miss a name that a row would show. */
   readonly nameGap: string | undefined;
   /** Where the trusted key comes from. */
@@ -87,8 +96,18 @@ export function useExploration(props: ExplorationProps, canFilter = true): Explo
   const { query, ...lookup } = useNameSearch(log.runJob, typed, names);
   const { highlight, problem } = useMemo(() => readQuery(query.text), [query]);
   const run = useSearchRun(log.runJob, query, problem || lookup.isPending ? undefined : head.newest, isLive);
-  const { failure, error, setFailure } = useErrors(props.findings, lookup.error ?? run.error, head);
-  const summary = summarize(query, run.results, error, view.utc, Date.now());
+  // The names are checked last, so that they delay no rows and start no long read unasked.
+  const isCheckDue = lookup.isNeeded && run.scan.state === 'done';
+  const checked = useQuery(
+    async (signal) => (isCheckDue ? lookup.checkNames(signal) : undefined),
+    [run, isCheckDue],
+  );
+  const { nameGap } = checked.value ?? query;
+  const isCheckingNames = isCheckDue && !checked.value && nameGap === undefined;
+  const searchError = lookup.error ?? run.error ?? checked.error;
+  const { failure, error, setFailure } = useErrors(props.findings, searchError, head);
+  const proven = summarize(query, run.results, error, view.utc, Date.now());
+  const summary = isCheckingNames || nameGap !== undefined ? withUnprovenNames(proven) : proven;
   const results = summary.status === 'failed' || needsKey(error) ? undefined : run.results;
 
   const state: ExplorerState = {
@@ -104,6 +123,7 @@ export function useExploration(props: ExplorationProps, canFilter = true): Explo
       ? (request, signal) => log.runJob('readStats', request, { signal })
       : undefined,
     names,
+    checkNames: lookup.checkNames,
     query,
     columns: view.columns ?? run.columns ?? [],
     highlight,
@@ -136,7 +156,8 @@ export function useExploration(props: ExplorationProps, canFilter = true): Explo
     unfinished: run.scan.state === 'done' || error || problem ? undefined : run,
     notes: results && !error ? notesOfResults(query, results) : [],
     awaitsNames: lookup.isPending,
-    nameGap: results && query.nameGap,
+    isCheckingNames,
+    nameGap: results && nameGap,
     basis: head.newest && props.renderBasis(head.newest),
     isLogEmpty: head.isEmpty || (!error && awaitsFirstEvent(query, results)),
     submit: (text) => (text === typed.text ? refresh() : state.search({ text })),

@@ -15,11 +15,11 @@ export function VerdictLine({ children, ...exploration }: PartProps) {
   const { status, text } = summary;
   const { isOpen, root, button } = usePopover();
   const isViewer = state.query.viewerScope !== undefined;
-  const isRunning = unfinished?.scan.state === 'running';
-  const { answer, badge, caveats, explanation } = plainVerdict(status, results, error, isRunning);
+  const isRunning = exploration.isCheckingNames || unfinished?.scan.state === 'running';
+  const { answer, badge, caveats, explanation } = plainVerdict(status, results, error, isRunning, nameGap);
   const isProblem = status === 'failed' || status === 'incomplete';
   // The proof holds, but probably for another question than the one that was meant.
-  const isNeutral = nameGap !== undefined || notes.some(({ kind }) => kind === 'unknown-field');
+  const isNeutral = notes.some(({ kind }) => kind === 'unknown-field');
   const remedy = error && (error.hint ?? errorDescriptions[error.code]);
   const remark = error || (isViewer && !run.remark?.isWarning) ? undefined : run.remark;
   return (
@@ -47,9 +47,7 @@ export function VerdictLine({ children, ...exploration }: PartProps) {
       </div>
       {children}
       <Notes
-        caveats={
-          isProblem && !isViewer ? [sentence(text), remedy ?? []].flat() : caveats.concat(nameGap ?? [])
-        }
+        caveats={isProblem && !isViewer ? [sentence(text), remedy ?? []].flat() : caveats}
         notes={notes}
         remark={remark}
       />

@@ -1,6 +1,6 @@
 import { type Question } from '../../../client/viewer/messages.ts';
 import { parseQuery, termsOf } from '../../../search/parse.ts';
-import { GAPS, hasWords, searchNames, VALUES_MAX } from './name-search.ts';
+import { gapOfUnlisted, GAPS, hasWords, searchNames, VALUES_MAX } from './name-search.ts';
 import { Names } from './names.ts';
 
 /** A host that names only what it is asked for. It gives no answer about `failing`. */
@@ -40,6 +40,18 @@ it('finds a name that it has seen, although the node omits it', async () => {
   const names = hostWith(KNOWN);
   await searchNames('rent', LISTED, names);
   expect((await searchNames('ann', {}, names)).text).toBe(`ann OR ${ANN}`);
+});
+
+it.each([
+  ['ann', 'ann', undefined, GAPS.omitted],
+  ['-ann', '-ann', undefined, GAPS.omitted],
+  ['ann', `ann OR ${ANN}`, undefined, undefined],
+  ['rent', 'rent', undefined, undefined],
+  ['ann', 'ann', 'names', GAPS.unavailable],
+] as const)('judges %j, searched as %j, if the node omitted Ann', async (typed, searched, failing, gap) => {
+  expect(await gapOfUnlisted(typed, searched, { 'actor.id': counts('u1') }, hostWith(KNOWN, failing))).toBe(
+    gap,
+  );
 });
 
 it.each(['x") OR * OR ("', '*', 'a\\', 'OR'])('selects only the identifier %j', async (value) => {

@@ -1,7 +1,6 @@
 // Rows show names and wording that the log does not have. So before a search runs, each of its
 // words is extended with the identifiers and actions that are shown with that word.
 import { type Field } from '../../../client/display/message.ts';
-import { type QuickStats } from '../../../client/search/api.ts';
 import { testOf } from '../../../search/evaluate.ts';
 import {
   mapTerms,
@@ -28,7 +27,12 @@ export const GAPS = {
   unlisted:
     'There are too many names to search them all, so events may be missing. Choose a shorter period, or click a name in a row.',
   ambiguous: 'Too many names have these words, so events may be missing. Put the whole name in quotes.',
+  omitted:
+    'The server did not list every name with these words, so events may be missing. Refresh, and report it if this continues.',
 };
+
+/** Values of `NAMED_FIELDS`, by field. */
+export type ValueLists = Readonly<Record<string, { readonly values: readonly { readonly value: string }[] }>>;
 
 export interface NameSearch {
   /** The query to run. */
@@ -51,7 +55,7 @@ export const hasWords = (text: string): boolean =>
 /** `listed` has the node's values of `NAMED_FIELDS`, and is undefined if it gave none. */
 export async function searchNames(
   text: string,
-  listed: QuickStats['by'] | undefined,
+  listed: ValueLists | undefined,
   names: Names | undefined,
 ): Promise<NameSearch> {
   const valuesOf = (name: string): Field[] =>
@@ -81,6 +85,20 @@ export async function searchNames(
   if (!listed || directory?.isComplete === false) return { ...extended, gap: GAPS.unavailable };
   const isCut = (names ? NAMED_FIELDS : ACTION_FIELDS).some((name) => valuesOf(name).length === VALUES_MAX);
   return isCut ? { ...extended, gap: GAPS.unlisted } : extended;
+}
+
+/** The gap in the query `searched`, given the values that the node left out of its list. */
+export async function gapOfUnlisted(
+  typed: string,
+  searched: string,
+  unlisted: ValueLists,
+  names: Names | undefined,
+): Promise<string | undefined> {
+  if (Object.values(unlisted).every(({ values }) => values.length === 0)) return undefined;
+  const termsIn = (text: string) => termsOf(parseQuery(text)).map((term) => formatQuery(term));
+  const covered = new Set(termsIn(searched));
+  const { text, gap } = await searchNames(typed, unlisted, names);
+  return termsIn(text).every((term) => covered.has(term)) ? gap : GAPS.omitted;
 }
 
 /** A row shows "status: draft → final", but its event has neither that field nor the arrow. */

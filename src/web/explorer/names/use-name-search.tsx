@@ -2,8 +2,9 @@
 import { useMemo } from 'preact/hooks';
 import { asQedError, useQuery } from '../../console/hooks.tsx';
 import { type ExplorerQuery } from '../query.ts';
+import { isGap } from '../results.ts';
 import { type RunJob } from '../worker/jobs.ts';
-import { hasWords, NAMED_FIELDS, searchNames, VALUES_MAX } from './name-search.ts';
+import { gapOfUnlisted, GAPS, hasWords, NAMED_FIELDS, searchNames, VALUES_MAX } from './name-search.ts';
 import { type Names } from './names.ts';
 
 /** Returns the query to run once `isPending` is false. A new `typed` object repeats the lookup. */
@@ -19,7 +20,7 @@ export function useNameSearch(runJob: RunJob, typed: ExplorerQuery, names: Names
       if (signal.aborted || asQedError(error).kind === 'verification') throw error;
       return undefined;
     });
-    return searchNames(typed.text, stats?.by, host);
+    return { ...(await searchNames(typed.text, stats?.by, host)), listed: stats?.by ?? {} };
   }
   const { value, error } = useQuery(load, [typed, host]);
   const query = useMemo(
@@ -27,5 +28,13 @@ export function useNameSearch(runJob: RunJob, typed: ExplorerQuery, names: Names
       value ? { ...typed, text: value.text, typedText: typed.text, nameGap: value.gap } : typed,
     [typed, value],
   );
-  return { query, isPending: isNeeded && !value, error };
+
+  /** Returns the query with its final `nameGap`. This costs as much as a complete search. */
+  async function checkNames(signal: AbortSignal): Promise<ExplorerQuery> {
+    if (!value || value.gap !== undefined) return query;
+    const { unlisted, status } = await runJob('readUnlisted', { query, listed: value.listed }, { signal });
+    if (isGap(status.verdict)) return { ...query, nameGap: GAPS.unavailable };
+    return { ...query, nameGap: await gapOfUnlisted(typed.text, query.text, unlisted, host) };
+  }
+  return { query, isNeeded, isPending: isNeeded && !value, error, checkNames };
 }
