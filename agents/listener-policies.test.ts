@@ -21,7 +21,7 @@ const LISTENERS: readonly [name: string, build: () => Promise<App>, open: string
   [
     'gateway',
     () => buildGatewayApi(unused, options),
-    PROBES,
+    `${PROBES} /info`,
     '+/audit-events +/events +/events/bulk +/events/bulk/digests +/v1/logs +/ingest +/drain',
   ],
   [

@@ -88,8 +88,15 @@ it('joins the bytes of a short body that arrive one by one', async () => {
 });
 
 it('disconnects a client that sends thousands of 1-byte chunks', async () => {
-  const socket = server.open(undefined, CHUNKED, '1\r\n \r\n'.repeat(3_000)).resume();
-  await until('it is disconnected', () => socket.destroyed || server.seen.bytes === 3_000);
+  const socket = server.open(undefined, CHUNKED).setNoDelay().resume();
+  await until('the request has arrived', () => server.seen.requests === 1);
+  // One at a time, because the parser of Node 26 itself joins the chunks that arrive together.
+  for (let i = 0; i < 10_000 && !socket.destroyed; i++) {
+    socket.write('1\r\n \r\n');
+    await setImmediate();
+    await setImmediate();
+  }
+  expect(socket.destroyed).toBe(true);
   expect(server.seen.bytes).toBeLessThan(3_000);
 });
 
