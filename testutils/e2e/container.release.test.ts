@@ -168,7 +168,8 @@ describeUnless(whyNoContainers())('the image', () => {
 
   it('ends a command without a signal handler on SIGTERM', async () => {
     const waiting = await start('waiting', '--network=none --interactive', 'add --file=-');
-    await until('qed runs', async () => (await podman('top', waiting, 'args')).includes('node '));
+    // The command replaces its arguments with this title once it has started.
+    await until('qed runs', async () => /^qed add/m.test(await podman('top', waiting, 'args')));
     expect(await stop(waiting)).toBe(143);
   });
 
