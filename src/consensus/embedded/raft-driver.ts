@@ -32,6 +32,9 @@ const RAFT: Partial<NodeOptions> = {
   heartbeatTicks: 1,
   asyncStorageWrites: true,
   checkQuorum: true,
+  // All followers pause together to apply a large record, and an election would not help them.
+  // Waiting is safe, because a quorum confirms every append and read.
+  quorumTimeouts: 3,
   preVote: true,
   readOnly: 'safe',
   stepDownOnRemoval: true,

@@ -162,6 +162,35 @@ it.each([100, 20_000])(
   },
 );
 
+describe('a leader without responses', () => {
+  /** Busy followers stay silent, but do not campaign: their clocks do not tick either. */
+  async function withBusyFollowers() {
+    const { clock, members } = await formCluster(5);
+    const log = members[0]!.log!;
+    async function pass(ms: number, followers: 'busy' | 'responsive'): Promise<void> {
+      members[0]!.log = followers === 'busy' ? undefined : log;
+      const end = clock.now() + ms;
+      await clock.run(() => clock.now() >= end);
+    }
+    return { log, pass };
+  }
+
+  it('outlasts repeated pauses of almost three election timeouts', async () => {
+    const { log, pass } = await withBusyFollowers();
+    for (let pause = 0; pause < 7; pause++) {
+      await pass(1_900, 'busy');
+      expect(log.status().isLeader).toBe(true);
+      await pass(300, 'responsive');
+    }
+  });
+
+  it('steps down within four election timeouts', async () => {
+    const { log, pass } = await withBusyFollowers();
+    await pass(2_800, 'busy');
+    expect(log.status().isLeader).toBe(false);
+  });
+});
+
 describe('the commit index', () => {
   /** Every message takes 1 ms. Starts just after a heartbeat, so that none interferes. */
   async function quietCluster() {

@@ -77,8 +77,8 @@ export interface ReplicatedLog extends Omit<Engine, 'peers' | 'resign'> {
 /** Also the heartbeat interval, which determines the CPU usage of an idle cluster. */
 export const TICK_MS = 150;
 /**
- * An election timeout of 1.05 to 1.95 s. With less, the pause in which busy nodes apply the largest
- * legal record can cause an election.
+ * An election timeout of 1.05 to 1.95 s. With less, the pause in which a busy leader plans the
+ * largest legal record can cause an election.
  */
 export const ELECTION_TICKS = 7;
 const DEFAULT_RETENTION: Retention = { records: 100_000, bytes: 64 * 1024 * 1024 };

@@ -44,7 +44,9 @@ function checkQuorum(raft: Raft): void {
   for (const [id, { learner, recentActive }] of raft.progress) {
     if (!learner) active.set(id, recentActive);
   }
-  if (voteResult(raft.membership, active) !== 'VoteWon') {
+  const hasQuorum = voteResult(raft.membership, active) === 'VoteWon';
+  raft.quorumMisses = hasQuorum ? 0 : raft.quorumMisses + 1;
+  if (raft.quorumMisses >= raft.options.quorumTimeouts) {
     raft.emit({ type: 'quorum-lost', term: raft.term });
     becomeFollower(raft, raft.term, NONE);
   }

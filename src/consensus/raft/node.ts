@@ -45,6 +45,7 @@ const defaults: Omit<RaftOptions, 'id' | 'storage' | 'random' | 'maxApplyingSize
   maxInflightMessages: 256,
   maxInflightBytes: Infinity,
   checkQuorum: false,
+  quorumTimeouts: 1,
   preVote: false,
   readOnly: 'safe',
   disableProposalForwarding: false,
@@ -295,6 +296,7 @@ function createRaft(given: NodeOptions): Raft {
     readStates: [],
     electionElapsed: 0,
     heartbeatElapsed: 0,
+    quorumMisses: 0,
     randomizedElectionTimeout: 0,
   };
   const membership = checkMembership(initial.membership);
@@ -334,8 +336,8 @@ function checkOptions(given: NodeOptions): RaftOptions {
     'maxInflightBytes must be at least maxSizePerMessage',
   );
   assert(
-    options.readOnly === 'safe' || options.checkQuorum,
-    'lease-based reads need checkQuorum: without it a deposed leader would keep serving reads',
+    options.readOnly === 'safe' || (options.checkQuorum && options.quorumTimeouts === 1),
+    'lease-based reads need checkQuorum with one timeout: otherwise a deposed leader would keep serving reads',
   );
   return { ...options, maxApplyingSize };
 }

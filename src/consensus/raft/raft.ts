@@ -45,10 +45,12 @@ export interface RaftOptions {
   readonly maxInflightMessages: number;
   readonly maxInflightBytes: number;
   /**
-   * The leader steps down after an election timeout without contact with a quorum. Followers with
-   * an active leader ignore vote requests.
+   * The leader steps down when it has lost contact with a quorum. Followers with an active leader
+   * ignore vote requests.
    */
   readonly checkQuorum: boolean;
+  /** How many election timeouts in a row must pass without that contact. */
+  readonly quorumTimeouts: number;
   /**
    * Runs a pre-vote before incrementing the term, so a reconnecting node cannot disrupt the leader.
    */
@@ -102,6 +104,8 @@ export interface Raft {
 
   electionElapsed: number;
   heartbeatElapsed: number;
+  /** The election timeouts in a row in which this leader has not heard from a quorum. */
+  quorumMisses: number;
   /**
    * The number of ticks without a message from a leader after which this node starts an election.
    */

@@ -59,6 +59,7 @@ function reset(raft: Raft, term: number): void {
   raft.leadTransferee = NONE;
   raft.electionElapsed = 0;
   raft.heartbeatElapsed = 0;
+  raft.quorumMisses = 0;
   const { electionTicks, random } = raft.options;
   raft.randomizedElectionTimeout = electionTicks + random(electionTicks);
   raft.votes = new Map();
