@@ -371,6 +371,29 @@ describeInBrowser((browserPath) => {
     expect(await exportAs(frame, /^Save it/)).toContain('INCOMPLETE EXPORT. The server did not list');
   });
 
+  it('checks the names of live events too', async () => {
+    const tenant = 'live names';
+    const pay = (id: string) => post('/audit-events', { tenant, action: 'paid', actor: { id } });
+    await pay('u1');
+    const { link } = await newToken(tenant);
+    await mount(`link: () => '${link}',
+      names: (ids) => ({ u1: 'Ann Lee', ...(ids.includes('u3') && { u3: 'Ann Roy' }) })`);
+    const frame = await lastFrame();
+    await frame.getByText('Ann Lee').waitFor();
+    await frame.getByRole('combobox').fill('Ann');
+    await page.keyboard.press('Enter');
+    await waitForVerdict(frame, 'verified', /^1 event for Ann/);
+    await frame.getByRole('button', { name: 'Live' }).click();
+    for (const id of ['u2', 'u1']) await pay(id);
+    await waitForVerdict(frame, 'verified', /^2 events for Ann/);
+
+    await pay('u3');
+    await frame.getByText('New events have other names').waitFor();
+    await waitForVerdict(frame, 'partial', /^2 events for Ann/);
+    await frame.getByRole('button', { name: 'Refresh' }).click();
+    await waitForVerdict(frame, 'verified', /^3 events for Ann/);
+  });
+
   it('shows hostile names as short text, and keeps the identifiers in view', async () => {
     await mount(`names: () => (${JSON.stringify(HOSTILE)}), actions: { 'role.changed': '${MARKUP}' },
       people: () => [{ id: '${MARKUP}', name: '${MARKUP}', password: 'secret' }]`);

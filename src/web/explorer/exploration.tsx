@@ -8,7 +8,7 @@ import { type Info } from '../../client/responses.ts';
 import { type QueryError } from '../../search/parse.ts';
 import { FailureListener, needsKey } from '../console/components.tsx';
 import { type Findings, type LogConnection } from '../console/connect.tsx';
-import { useCounter, useHead, useQuery, type LogHeadState } from '../console/hooks.tsx';
+import { useCounter, useHead, type LogHeadState } from '../console/hooks.tsx';
 import { ExplorerContext, type ExplorerState } from './context.tsx';
 import { ExportMenu } from './export/export-menu.tsx';
 import { useNameSearch } from './names/use-name-search.tsx';
@@ -95,16 +95,10 @@ export function useExploration(props: ExplorationProps, canFilter = true): Explo
   const typed = useMemo(() => ({ ...view.query }), [JSON.stringify(view.query), attempt]);
   const { query, ...lookup } = useNameSearch(log.runJob, typed, names);
   const { highlight, problem } = useMemo(() => readQuery(query.text), [query]);
-  const run = useSearchRun(log.runJob, query, problem || lookup.isPending ? undefined : head.newest, isLive);
-  // The names are checked last, so that they delay no rows and start no long read unasked.
-  const isCheckDue = lookup.isNeeded && run.scan.state === 'done';
-  const checked = useQuery(
-    async (signal) => (isCheckDue ? lookup.checkNames(signal) : undefined),
-    [run, isCheckDue],
-  );
-  const { nameGap } = checked.value ?? query;
-  const isCheckingNames = isCheckDue && !checked.value && nameGap === undefined;
-  const searchError = lookup.error ?? run.error ?? checked.error;
+  const newest = problem || lookup.isPending ? undefined : head.newest;
+  const run = useSearchRun(log.runJob, query, newest, isLive, lookup.checkNames);
+  const { nameGap, isCheckingNames } = run;
+  const searchError = lookup.error ?? run.error;
   const { failure, error, setFailure } = useErrors(props.findings, searchError, head);
   const proven = summarize(query, run.results, error, view.utc, Date.now());
   const summary = isCheckingNames || nameGap !== undefined ? withUnprovenNames(proven) : proven;
@@ -123,7 +117,7 @@ export function useExploration(props: ExplorationProps, canFilter = true): Explo
       ? (request, signal) => log.runJob('readStats', request, { signal })
       : undefined,
     names,
-    checkNames: lookup.checkNames,
+    checkNames: async (signal) => ({ ...query, nameGap: await lookup.checkNames?.({ from: 0 }, signal) }),
     query,
     columns: view.columns ?? run.columns ?? [],
     highlight,

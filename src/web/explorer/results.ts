@@ -41,7 +41,7 @@ export type Move = 'older' | 'newer';
 /** `scan` and `live` search further versions. */
 export type Step = 'scan' | 'live' | Move;
 
-type Versions = SearchStatus['searched'];
+export type Versions = SearchStatus['searched'];
 
 /** A note of either search. */
 export interface ShownNote extends Pick<Note, 'message' | 'time'> {

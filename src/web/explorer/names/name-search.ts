@@ -27,6 +27,7 @@ export const GAPS = {
   unlisted:
     'There are too many names to search them all, so events may be missing. Choose a shorter period, or click a name in a row.',
   ambiguous: 'Too many names have these words, so events may be missing. Put the whole name in quotes.',
+  added: 'New events have other names with these words. Refresh to include them.',
   omitted:
     'The server did not list every name with these words, so events may be missing. Refresh, and report it if this continues.',
 };

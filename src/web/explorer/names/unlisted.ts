@@ -6,10 +6,16 @@ import { type SearchOptions } from '../../../client/search/api.ts';
 import { searchOptionsOf, type ExplorerQuery } from '../query.ts';
 import { NAMED_FIELDS, VALUES_MAX, type ValueLists } from './name-search.ts';
 
-/** Reads the query's whole period. Returns up to `VALUES_MAX` values of each field. */
+export interface UnlistedRequest {
+  readonly query: ExplorerQuery;
+  readonly versions: { readonly from: number; readonly to?: number };
+  readonly listed: ValueLists;
+}
+
+/** Reads the query's period within `versions`. Returns up to `VALUES_MAX` values of each field. */
 export async function readUnlisted(
   client: ReadClient,
-  { query, listed }: { readonly query: ExplorerQuery; readonly listed: ValueLists },
+  { query, versions, listed }: UnlistedRequest,
   { signal }: Pick<SearchOptions, 'signal'> = {},
 ) {
   const fields = NAMED_FIELDS.map((name) => ({
@@ -17,7 +23,7 @@ export async function readUnlisted(
     known: new Set(listed[name]?.values.map(({ value }) => value)),
     found: new Set<string>(),
   }));
-  const search = client.search('', { ...searchOptionsOf(query), notes: false, signal });
+  const search = client.search('', { ...searchOptionsOf(query), ...versions, notes: false, signal });
   for await (const event of search) {
     const values = valuesOf(event);
     for (const { name, known, found } of fields)

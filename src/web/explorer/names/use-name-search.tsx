@@ -6,6 +6,7 @@ import { isGap } from '../results.ts';
 import { type RunJob } from '../worker/jobs.ts';
 import { gapOfUnlisted, GAPS, hasWords, NAMED_FIELDS, searchNames, VALUES_MAX } from './name-search.ts';
 import { type Names } from './names.ts';
+import { type UnlistedRequest } from './unlisted.ts';
 
 /** Returns the query to run once `isPending` is false. A new `typed` object repeats the lookup. */
 export function useNameSearch(runJob: RunJob, typed: ExplorerQuery, names: Names | undefined) {
@@ -29,12 +30,15 @@ export function useNameSearch(runJob: RunJob, typed: ExplorerQuery, names: Names
     [typed, value],
   );
 
-  /** Returns the query with its final `nameGap`. This costs as much as a complete search. */
-  async function checkNames(signal: AbortSignal): Promise<ExplorerQuery> {
-    if (!value || value.gap !== undefined) return query;
-    const { unlisted, status } = await runJob('readUnlisted', { query, listed: value.listed }, { signal });
-    if (isGap(status.verdict)) return { ...query, nameGap: GAPS.unavailable };
-    return { ...query, nameGap: await gapOfUnlisted(typed.text, query.text, unlisted, host) };
+  /** Returns the query's gap in these versions. This costs as much as a complete search of them. */
+  async function checkNames(versions: UnlistedRequest['versions'], signal: AbortSignal) {
+    if (!value || value.gap !== undefined) return value?.gap;
+    const request = { query, versions, listed: value.listed };
+    const { unlisted, status } = await runJob('readUnlisted', request, { signal });
+    if (isGap(status.verdict)) return GAPS.unavailable;
+    const gap = await gapOfUnlisted(typed.text, query.text, unlisted, host);
+    // The node could not have listed what was logged after the search began.
+    return gap === GAPS.omitted && versions.from > 0 ? GAPS.added : gap;
   }
-  return { query, isNeeded, isPending: isNeeded && !value, error, checkNames };
+  return { query, isPending: isNeeded && !value, error, checkNames: value && checkNames };
 }
