@@ -87,6 +87,12 @@ it('joins the bytes of a short body that arrive one by one', async () => {
   expect(server.seen.chunks).toBeLessThan(12);
 });
 
+it('never passes on a burst of 1-byte chunks one by one', async () => {
+  const socket = server.open(undefined, CHUNKED, `${'1\r\n \r\n'.repeat(3_000)}0\r\n\r\n`).resume();
+  await until('it is disconnected or read', () => socket.destroyed || server.seen.bytes === 3_000);
+  expect(server.seen.chunks).toBeLessThan(12);
+});
+
 it('disconnects a client that sends thousands of 1-byte chunks', async () => {
   const socket = server.open(undefined, CHUNKED).setNoDelay().resume();
   await until('the request has arrived', () => server.seen.requests === 1);
