@@ -9,6 +9,8 @@ x-service: &service # Built by node0. In a public registry, this name is someone
   restart: unless-stopped
   # Allows time to transfer leadership and finish in-flight requests.
   stop_grace_period: 40s
+  # A process cannot exit during a name lookup, which by default takes up to 40 s without a response.
+  dns_opt: ['timeout:2']
   read_only: true
   cap_drop: [ALL]
   security_opt: ['no-new-privileges:true']

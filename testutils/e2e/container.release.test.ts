@@ -64,6 +64,14 @@ async function stop(container: string): Promise<number> {
   return Number(await inspect(container, '.State.ExitCode'));
 }
 
+/** Loses all packets to the gateway and beyond, as Podman may when a container stops. */
+async function silenceNameServers(container: string): Promise<void> {
+  const pid = await inspect(container, '.State.Pid');
+  const ip = (line: string) => execute('nsenter', words(`--target=${pid} --net ip ${line}`));
+  const [, gateway] = /via (\S+ dev \S+)/.exec(await ip('route show default'))!;
+  await ip(`neighbour replace ${gateway} lladdr 02:00:00:00:00:01 nud permanent`);
+}
+
 /** Runs the command outside the container, and requires success. */
 async function qed(...args: readonly string[]): Promise<string> {
   const { exitCode, out, err } = await runQed(args);
@@ -204,6 +212,11 @@ describeUnless(whyNoContainers())('the image', () => {
             await podman('exec', `${prefix}-auditor-1`, 'node', '-e', read),
           ),
         );
+        // The node will look up the lost publisher, and cannot exit until that times out.
+        await silenceNameServers(`${prefix}-node1-1`);
+        await compose('stop publisher');
+        await setTimeout(1_000);
+        await compose('stop --timeout=32 node1');
         await compose('stop');
         const unclean: string[] = [];
         for (const container of containers) {
