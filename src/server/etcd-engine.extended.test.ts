@@ -216,6 +216,7 @@ itHere('rebuilds a node without comparing it with etcd only if its database is m
 itHere('rebuilds a node whose handshake counters are corrupt', () =>
   withEtcd(async (cluster, _etcd, on) => {
     const [a, b] = [await cluster.start('a', on), await cluster.start('b', on)];
+    expect(has(b, 'one')).toBe(false);
     await untilAdded(a, 'one');
     await until('b has the event', () => has(b, 'one'));
     await cluster.stop(a);
