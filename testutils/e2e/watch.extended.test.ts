@@ -67,7 +67,8 @@ async function watchScenario(browser: Browser, file: string): Promise<void> {
   await page.getByRole('button', { name: 'Next' }).click();
   expect(Number(await time.inputValue())).toBeGreaterThan(before);
   await time.press('End');
-  await waitForScreenReaderText(page, /^n5: follower, term \d+/);
+  // n1 led at the start, and was cut off from the majority.
+  await waitForScreenReaderText(page, /^n1: follower, term \d+/);
   expect(await findA11yViolations(page)).toEqual([]);
   expect(errors).toEqual([]);
 }

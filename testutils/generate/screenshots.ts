@@ -1,8 +1,9 @@
 // `npm run generate screenshots -- FILE` writes docs/pictures/*.webp. FILE has the CloudTrail
 // records of github.com/invictus-ir/aws_dataset, one per line. The other events come from qed demo.
-import { writeFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Page } from 'playwright-core';
+import { parseTrace } from '../../src/consensus/trace/format.ts';
 import { readConsole } from '../../src/server/console-routes.ts';
 import { findBrowser, startBrowser } from '../e2e/browser.ts';
 import { withProcesses, type Processes } from '../e2e/harness/processes.ts';
@@ -10,6 +11,7 @@ import { waitForVerdict } from '../e2e/pages.ts';
 import { runQed } from '../fixtures/run-client.ts';
 import { API_KEY, withTestServer, type TestServer } from '../fixtures/test-server.ts';
 import { ROOT } from '../project/sources.ts';
+import { SCENARIO_DIRECTORY } from '../sim/scenarios.ts';
 
 const SCALE = 1.5;
 /** The footer names the software version. */
@@ -80,10 +82,13 @@ async function demoPictures(processes: Processes, directory: string): Promise<vo
 
 /** Captures the partition scenario just after the majority elects a leader. */
 async function watchPicture(): Promise<void> {
+  const { events } = parseTrace(await readFile(join(SCENARIO_DIRECTORY, 'partition.jsonl'), 'utf8'));
+  const leading = events.filter((event) => event.kind === 'state').filter(({ role }) => role === 'leader');
+  const elected = leading.find(({ term }) => term > leading[0]!.term)!;
   const page = await open(`file://${join(ROOT, 'dist/web/watch.html')}`, 720, 1000);
   await page.getByRole('button', { name: 'Network partition' }).click();
   await page.getByRole('button', { name: 'Pause', exact: true }).click();
-  await page.getByRole('slider', { name: 'Time' }).fill('1780');
+  await page.getByRole('slider', { name: 'Time' }).fill(String(elected.at + 10));
   const drawing = (await page.locator('.watch > svg').boundingBox())!;
   await picture(page, 'watch', { y: drawing.y - 8, height: drawing.height + 16 });
 }

@@ -1,6 +1,4 @@
-// `npm run generate scenarios` simulates failure scenarios and writes their traces to
-// src/web/watch/scenarios. The output is deterministic.
-import { mkdirSync, writeFileSync } from 'node:fs';
+// Simulates the failure scenarios that the trace viewer replays. Their traces are deterministic.
 import { join } from 'node:path';
 import { MessageSpans, type MessageSpan } from '../../src/consensus/trace/message-spans.ts';
 import {
@@ -19,7 +17,7 @@ import { bootstrap, watchCores } from './simulate.ts';
 import { Environment } from './environment.ts';
 import { requestOf } from '../fixtures/records.ts';
 
-const OUT = join(ROOT, 'src/web/watch/scenarios');
+export const SCENARIO_DIRECTORY = join(ROOT, 'src/web/watch/scenarios');
 /** The nominal start time of the scenarios. */
 const START = Date.UTC(2026, 0, 1);
 /** Slower than real nodes, so that there are fewer heartbeats in the file. */
@@ -142,29 +140,31 @@ function lineOf({ message, sentAt, endAt, isLost }: MessageSpan): TraceEvent {
   return { ...message, kind: 'sent', at: sentAt, due: endAt };
 }
 
-async function write(
-  name: string,
-  title: string,
-  { seed, size }: { readonly seed: number; readonly size: number },
-  notify: (stage: ScenarioRecorder) => Promise<void>,
-): Promise<void> {
+interface Scenario {
+  readonly file: string;
+  readonly title: string;
+  readonly seed: number;
+  /** The number of nodes. */
+  readonly size: number;
+  readonly play: (stage: ScenarioRecorder) => Promise<void>;
+}
+
+/** Plays a scenario on a new cluster, and returns the text of its file. */
+export async function recordScenario({ title, seed, size, play }: Scenario): Promise<string> {
   const stage = new ScenarioRecorder(seed);
   const undo = watchCores(stage.cluster.checks);
   try {
     await bootstrap(stage.cluster, size);
     await stage.wait(1_000);
     stage.begin();
-    await notify(stage);
+    await play(stage);
   } finally {
     undo();
   }
-  const text = formatTrace(stage.trace(title));
-  mkdirSync(OUT, { recursive: true });
-  writeFileSync(join(OUT, `${name}.jsonl`), text);
-  console.log(`${name}: ${Math.round(text.length / 1000)} kB`);
+  return formatTrace(stage.trace(title));
 }
 
-await write('election', 'The leader crashes', { seed: 1, size: 3 }, async (stage) => {
+async function crashLeader(stage: ScenarioRecorder): Promise<void> {
   const { leader: old } = stage;
   const others = stage.members.filter((member) => member !== old);
   stage.annotate(
@@ -190,9 +190,9 @@ await write('election', 'The leader crashes', { seed: 1, size: 3 }, async (stage
   stage.life(old, 'running');
   await stage.until(() => old.committed === leader.committed);
   await stage.wait(500);
-});
+}
 
-await write('partition', 'Network partition', { seed: 2, size: 5 }, async (stage) => {
+async function partitionNetwork(stage: ScenarioRecorder): Promise<void> {
   const { leader: old } = stage;
   const few = [old, stage.members.find((member) => member !== old)!];
   const many = stage.members.filter((member) => !few.includes(member));
@@ -218,9 +218,9 @@ await write('partition', 'Network partition', { seed: 2, size: 5 }, async (stage
   stage.cut(few, many, false);
   await stage.until(() => few.every(({ committed }) => committed === stage.leader.committed));
   await stage.wait(1_000);
-});
+}
 
-await write('pause', 'The leader pauses and resumes', { seed: 3, size: 3 }, async (stage) => {
+async function pauseLeader(stage: ScenarioRecorder): Promise<void> {
   const { leader: old } = stage;
   const others = stage.members.filter((member) => member !== old);
   stage.annotate(`${nameOf(old.id)} leads.`);
@@ -240,4 +240,10 @@ await write('pause', 'The leader pauses and resumes', { seed: 3, size: 3 }, asyn
   stage.life(old, 'running');
   await stage.until(() => !old.leads && old.committed === stage.leader.committed);
   await stage.wait(700);
-});
+}
+
+export const SCENARIOS: readonly Scenario[] = [
+  { file: 'election.jsonl', title: 'The leader crashes', seed: 1, size: 3, play: crashLeader },
+  { file: 'partition.jsonl', title: 'Network partition', seed: 2, size: 5, play: partitionNetwork },
+  { file: 'pause.jsonl', title: 'The leader pauses and resumes', seed: 3, size: 3, play: pauseLeader },
+];
