@@ -80,15 +80,16 @@ async function demoPictures(processes: Processes, directory: string): Promise<vo
   await tampered.close();
 }
 
-/** Captures the partition scenario just after the majority elects a leader. */
+/** Captures the partition scenario just after the leader that is cut off has stepped down. */
 async function watchPicture(): Promise<void> {
   const { events } = parseTrace(await readFile(join(SCENARIO_DIRECTORY, 'partition.jsonl'), 'utf8'));
-  const leading = events.filter((event) => event.kind === 'state').filter(({ role }) => role === 'leader');
-  const elected = leading.find(({ term }) => term > leading[0]!.term)!;
+  const states = events.filter((event) => event.kind === 'state');
+  const oldLeader = states.find(({ role }) => role === 'leader')!;
+  const stepDown = states.find(({ node, role }) => node === oldLeader.node && role !== 'leader')!;
   const page = await open(`file://${join(ROOT, 'dist/web/watch.html')}`, 720, 1000);
   await page.getByRole('button', { name: 'Network partition' }).click();
   await page.getByRole('button', { name: 'Pause', exact: true }).click();
-  await page.getByRole('slider', { name: 'Time' }).fill(String(elected.at + 10));
+  await page.getByRole('slider', { name: 'Time' }).fill(String(stepDown.at + 10));
   const drawing = (await page.locator('.watch > svg').boundingBox())!;
   await picture(page, 'watch', { y: drawing.y - 8, height: drawing.height + 16 });
 }
