@@ -46,7 +46,7 @@ const TOOLS = {
   generate: {
     chart: 'generate/chart.ts',
     fixture: 'compatibility/generate.ts',
-    scenarios: 'generate/scenarios.ts',
+    scenarios: 'sim/record-scenarios.ts',
     screenshots: 'generate/screenshots.ts',
     vectors: 'vectors/generate.ts',
   },

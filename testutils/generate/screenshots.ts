@@ -11,7 +11,6 @@ import { waitForVerdict } from '../e2e/pages.ts';
 import { runQed } from '../fixtures/run-client.ts';
 import { API_KEY, withTestServer, type TestServer } from '../fixtures/test-server.ts';
 import { ROOT } from '../project/sources.ts';
-import { SCENARIO_DIRECTORY } from '../sim/scenarios.ts';
 
 const SCALE = 1.5;
 /** The footer names the software version. */
@@ -82,7 +81,9 @@ async function demoPictures(processes: Processes, directory: string): Promise<vo
 
 /** Captures the partition scenario just after the leader that is cut off has stepped down. */
 async function watchPicture(): Promise<void> {
-  const { events } = parseTrace(await readFile(join(SCENARIO_DIRECTORY, 'partition.jsonl'), 'utf8'));
+  const { events } = parseTrace(
+    await readFile(join(ROOT, 'src/web/watch/scenarios/partition.jsonl'), 'utf8'),
+  );
   const states = events.filter((event) => event.kind === 'state');
   const oldLeader = states.find(({ role }) => role === 'leader')!;
   const stepDown = states.find(({ node, role }) => node === oldLeader.node && role !== 'leader')!;

@@ -1,4 +1,4 @@
-// The trace viewer presents these recordings as what a cluster does, so they must follow changes to consensus.
+// The trace viewer presents these recordings as what a cluster does, so they must follow consensus.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { recordScenario, SCENARIO_DIRECTORY, SCENARIOS } from './scenarios.ts';

@@ -1,7 +1,7 @@
 // `npm run generate scenarios` records the failure scenarios that the trace viewer replays.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { recordScenario, SCENARIO_DIRECTORY, SCENARIOS } from '../sim/scenarios.ts';
+import { recordScenario, SCENARIO_DIRECTORY, SCENARIOS } from './scenarios.ts';
 
 mkdirSync(SCENARIO_DIRECTORY, { recursive: true });
 for (const scenario of SCENARIOS) {
