@@ -33,7 +33,7 @@ import {
   type RollbackDetector,
 } from './safety/disk-rollback-detector.ts';
 import { startReadiness, type Readiness, logStall } from './readiness.ts';
-import { createBackpressure } from './maintenance/backpressure.ts';
+import { createBackpressure } from './write/backpressure.ts';
 import { openPipeline, type Pipeline } from './write/pipeline.ts';
 import { createSnapshotSigner } from './read/snapshot-signer.ts';
 import { snapshotService } from './snapshot/transfer.ts';

@@ -5,7 +5,7 @@ import { KIND } from '../../protocol/entry-kinds.ts';
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
 import { QedError } from '../../base/errors.ts';
 import { checkConditionalAppends } from '../../base/versions.ts';
-import { type Backpressure } from '../maintenance/backpressure.ts';
+import { type Backpressure } from './backpressure.ts';
 import { type Added } from './proposer.ts';
 import { checkRequest } from './validate-request.ts';
 import { type NodeContext, type Writer } from '../node.ts';

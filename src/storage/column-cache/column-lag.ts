@@ -9,7 +9,7 @@
 //   not searched    above 3 s            above 3.6 s
 //
 // Urgent builds are a last resort without searches, because their files are built again later.
-// In node/maintenance, backpressure.ts delays the appends, and columns.ts runs the builds.
+// node/write/backpressure.ts delays the appends, and node/maintenance/columns.ts runs the builds.
 import { STATE, type Content } from './column-file.ts';
 
 /**

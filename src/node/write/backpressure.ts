@@ -7,8 +7,8 @@ import { type Peer } from '../../consensus/peers/peer.ts';
 import { entryCountOf, requestBytes, type AppendRequest } from '../../state/record.ts';
 import { type NodeContext, type Sender } from '../node.ts';
 import { PEER_API } from '../peer-api.ts';
-import { proposerLimits } from '../write/proposer.ts';
-import { isBulk } from '../write/request-queue.ts';
+import { proposerLimits } from './proposer.ts';
+import { isBulk } from './request-queue.ts';
 
 /** However far behind the columns are, the waiting requests together proceed at about this rate. */
 const EVENTS_PER_SECOND_MIN = 2_000;
