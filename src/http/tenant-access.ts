@@ -1,11 +1,13 @@
 // Restricts requests to the tenant and label of a bound credential. Errors depend only on the
-// request and the credential, so they reveal nothing about other tenants.
+// request, the credential and its own tenant, so they reveal nothing about other tenants.
 import { type IncomingHttpHeaders } from 'node:http';
 import { QedError } from '../base/errors.ts';
 import { DIGEST_BYTES } from '../crypto/hash.ts';
 import { isTenantKind, KIND } from '../protocol/entry-kinds.ts';
+import { gapLabels, ruleNameOf } from '../protocol/label-rules/derive.ts';
 import { type ChainRequest, type ChainSelector } from '../protocol/proofs/chain-query.ts';
 import { BOUND_KEY_PREFIX, TOKEN_PREFIX, UNBOUND_HEADER } from '../protocol/tenant.ts';
+import { type ChainRead } from '../state/chains/chain-prover.ts';
 import { type AppendRequest } from '../state/request.ts';
 import {
   checkAccess,
@@ -43,17 +45,41 @@ export function bindEvents<Events extends Pick<AppendRequest, 'eventDigests' | '
  * Authorizes every selector, because heads reveal headers. Returns the query with its tenant.
  * A query for only policies or rules keeps the default tenant, whose settings all tenants inherit.
  */
-export function authorizeChains(access: Access, credential: Credential, query: ChainRequest): ChainRequest {
+export function authorizeChains(access: Access, credential: Credential, query: ChainRequest): ChainRead {
   const chains: readonly ChainSelector[] = query.chains ?? [query];
-  for (const { kind = KIND.client, label, tenantId } of chains) {
+  const isPinned = (query.at ?? query.head ?? query.position) !== undefined;
+  for (const chain of chains) {
+    const { kind = KIND.client, tenantId } = chain;
     checkAccess(access, tenantId === undefined ? permissionFor(kind) : 'read-private', credential);
-    if (credential.label !== undefined && label !== credential.label && kind !== KIND.rules)
-      throw new QedError('forbidden', 'the token is bound to another label');
+    // A pinned request presumes a head, and its errors would confirm a guessed one.
+    if (isOutsideLabel(credential, chain) && (isPinned || !isGapChain(credential, chain))) throw otherLabel();
   }
   const hasEvents = chains.some(({ kind = KIND.client }) => kind === KIND.client || kind === KIND.erasure);
-  if (!isBound(credential) || (query.tenant === undefined && !hasEvents)) return query;
-  return { ...query, tenant: tenantFor(credential, query.tenant) };
+  const keepsTenant = !isBound(credential) || (query.tenant === undefined && !hasEvents);
+  return {
+    ...query,
+    tenant: keepsTenant ? query.tenant : tenantFor(credential, query.tenant),
+    checkNonEmpty(chain) {
+      if (isOutsideLabel(credential, chain)) throw otherLabel();
+    },
+  };
 }
+
+/** A token for one label may read that label's chain, and the rules that derive labels. */
+function isOutsideLabel({ label }: Credential, chain: ChainSelector): boolean {
+  return label !== undefined && chain.label !== label && chain.kind !== KIND.rules;
+}
+
+/**
+ * A gap chain has the events that may lack the token's label because a rule could not index them.
+ * The token may learn that such a chain is empty, and nothing else about it.
+ */
+function isGapChain({ label = '' }: Credential, chain: ChainSelector): boolean {
+  const name = ruleNameOf(label);
+  return name !== undefined && gapLabels(name).some((gap) => gap === chain.label);
+}
+
+const otherLabel = () => new QedError('forbidden', 'the token is bound to another label');
 
 function permissionFor(kind: number): Permission {
   if (isTenantKind(kind)) return 'read-tenant';

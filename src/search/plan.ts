@@ -1,6 +1,6 @@
 // Chooses the chains that a search reads. It skips only events that evaluate to false.
 import { kindOfChainName } from '../protocol/entry-kinds.ts';
-import { unindexedLabel, UNPARSED_LABEL } from '../protocol/label-rules/derive.ts';
+import { gapLabels } from '../protocol/label-rules/derive.ts';
 import { isRuleName, type LabelRule } from '../protocol/label-rules/rule.ts';
 import { CHAINS_MAX, type ChainSelector, type Interval } from '../protocol/proofs/chain-query.ts';
 import { DATE_RULE, hasDateRule, isPathOnly, rulesCover } from './event.ts';
@@ -119,9 +119,6 @@ function fieldChains(name: string, labels: readonly string[], period: Period): C
   if (!rulesCover(name, period.rules, period.current)) return undefined;
   return [...labels, ...gapLabels(name)].map((label) => ({ label }));
 }
-
-/** The labels of events whose values of this name are not all indexed. */
-const gapLabels = (name: string) => [unindexedLabel(name), UNPARSED_LABEL];
 
 function union(operands: readonly (Chains | undefined)[]): Chains | undefined {
   if (operands.includes(undefined)) return undefined;

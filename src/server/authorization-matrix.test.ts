@@ -136,7 +136,7 @@ beforeAll(async () => {
   keys['orphaned'] = await token('revoked', { tenant: 'acme' });
   await postAs(api, 'root', '/keys/revoked/revoke', {});
   keys['acme-token'] = await token('admin', { tenant: 'acme' });
-  keys['label-token'] = await token('acme', { label: 'a' });
+  keys['label-token'] = await token('acme', { label: 'id:a' });
   keys['default-token'] = await token('local', {});
   keys['expired'] = await token('acme', { ttlSeconds: 2 });
   settings = { publicProofs: true };
@@ -273,11 +273,14 @@ describe.each<[string, Partial<Access>, Group[]]>([
       await expectQuery(readers, { tenant: 'acme', kind });
       await expectQuery([...readers, 'globex', 'default-token'], { kind });
     }
-    await expectQuery([...acme, 'label-token'], { tenant: 'acme', label: 'a' });
-    await expectQuery(acme, { tenant: 'acme', chains: [{ label: 'a' }, { label: 'b' }] });
+    await expectQuery([...acme, 'label-token'], { tenant: 'acme', label: 'id:a' });
+    await expectQuery(acme, { tenant: 'acme', chains: [{ label: 'id:a' }, { label: 'b' }] });
+    for (const label of ['qed:unindexed:id', 'qed:unparsed'])
+      await expectQuery([...acme, 'label-token'], { tenant: 'acme', label });
+    await expectQuery(acme, { tenant: 'acme', label: 'qed:unindexed:other' });
     await expectQuery([...AUDITORS, 'append', 'erase'], { kind: KIND['tenant-secret'] });
     for (const kind of Object.values(KIND).filter((one) => one >= KIND['tenant-secret']))
-      await expectQuery(AUDITORS, { chains: [{ label: 'a' }, { kind }] });
+      await expectQuery(AUDITORS, { chains: [{ label: 'id:a' }, { kind }] });
   });
 
   it.each(['/search', '/search/stats'])('authorizes the tenant of %s', async (path) => {

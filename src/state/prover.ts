@@ -1,7 +1,6 @@
 // Proves receipts, ranges and chain queries. The caller authorises the request.
 import { assert } from '../base/errors.ts';
 import { equalBytes } from '../crypto/encoding.ts';
-import { type ChainRequest } from '../protocol/proofs/chain-query.ts';
 import {
   listsPayload,
   resolveListQuery,
@@ -16,7 +15,7 @@ import { inclusionsProof, type ProofMemo } from '../trees/history/reader.ts';
 import { readEntry } from './balloon.ts';
 import { runReads, type Reads } from './chains/reads.ts';
 import { type StateReader } from './state-machine.ts';
-import { draftChain } from './chains/chain-prover.ts';
+import { draftChain, type ChainRead } from './chains/chain-prover.ts';
 import {
   draftPage,
   eventAt,
@@ -47,7 +46,7 @@ export function createProver(source: ProofSource & Pick<StateReader, 'entries'>,
     list: (query: ListRequest, at?: number) => prove(at, draftList(source, query, at)),
     select: (versions: readonly number[], at: number, encoding?: PageEncoding) =>
       prove(at, draftSelection(source, versions, at, encoding)),
-    chain: (request: ChainRequest) => prove(request.at, draftChain(source, request)),
+    chain: (request: ChainRead) => prove(request.at, draftChain(source, request)),
   };
 }
 

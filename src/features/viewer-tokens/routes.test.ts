@@ -10,6 +10,7 @@ import { createClient } from '../../client/index-node.ts';
 import { type LabelQuery } from '../../verify/queries/label-run.ts';
 import { parseViewerLink } from '../../client/viewer-token.ts';
 import { nativeDigest } from '../../crypto/hash-node.ts';
+import { KIND } from '../../protocol/entry-kinds.ts';
 import { macKey, signToken } from './token.ts';
 
 const access = administrators('root', 'other');
@@ -57,6 +58,87 @@ it('reads one tenant or one label, and nothing else', () =>
       });
     }
   }));
+
+describe('a token for one label, and the chains of events that its rule could not index', () => {
+  const [own, unindexed, unparsed] = ['id:0', 'qed:unindexed:id', 'qed:unparsed'];
+  const bulk = JSON.stringify({ id: Array.from({ length: 17 }, (_, i) => i) });
+  const refusal = { code: 'forbidden', message: 'the token is bound to another label' };
+  const withToken = (work: (api: TestApi, token: string) => Promise<void>) =>
+    withLog(async (api) => {
+      await postAs(api, 'root', '/rules', { rules: [{ name: 'id', pointer: '/id', type: 'value' }] });
+      await postAs(api, 'root', '/events', { event: '{"id":0}', tenant: 'acme' });
+      await work(
+        api,
+        (await issue(api, 'root', { tenant: 'acme', label: own })).json<{ token: string }>().token,
+      );
+    });
+  const ask = async (api: TestApi, key: string, query: object) =>
+    (await postAs(api, key, '/proofs/label', query)).json<unknown>();
+
+  it("gets the ordinary proof of absence in its own tenant, and the tenant's rules", () =>
+    withToken(async (api, token) => {
+      for (const event of [bulk, 'text']) await postAs(api, 'root', '/events', { event, tenant: 'globex' });
+      for (const query of [
+        { label: unindexed },
+        { label: unparsed },
+        { chains: [own, unindexed, unparsed].map((label) => ({ label })), read: 0 },
+        { chains: [{ kind: KIND.rules }, { kind: KIND.rules, inherited: true }], read: 1 },
+      ]) {
+        const expected = await ask(api, 'root', { ...query, tenant: 'acme' });
+        expect(expected).toHaveProperty('heads');
+        expect(await ask(api, token, { ...query, tenant: 'acme' })).toEqual(expected);
+      }
+      expect(await statusOf(api, token, { label: unparsed })).toBe(200);
+    }));
+
+  it.each([
+    [unindexed, bulk, unparsed],
+    [unparsed, 'text', unindexed],
+  ])('gets the same refusal for every request once %s has an event', (label, event, other) =>
+    withToken(async (api, token) => {
+      await postAs(api, 'root', '/events', { event, tenant: 'acme' });
+      const at = api.node.reader.version!;
+      for (const query of [
+        { label },
+        { label, limit: 0, payloads: false },
+        { label, to: at - 1 },
+        { label, since: Date.now() + 60_000 },
+        { chains: [{ label: own }, { label }], read: 0 },
+        { chains: [{ label: other }, { label }], among: 1 },
+        { chains: [{ kind: KIND.rules }, { label }] },
+        // The errors of a pinned request would tell a right guess from a wrong one.
+        { label, at, head: at },
+        { label, at, head: at - 1 },
+        { label, at: at - 1, head: at - 1 },
+        { label, at, head: at, position: 1 },
+      ])
+        expect([query, await ask(api, token, query)]).toEqual([query, expect.objectContaining(refusal)]);
+      expect(await statusOf(api, token, { label: other })).toBe(200);
+    }),
+  );
+
+  it('is refused if the chain gets its first event after the request was authorized', () =>
+    withToken(async (api, token) => {
+      const { chain } = api.node.reader;
+      jest.spyOn(api.node.reader, 'chain').mockImplementation(async (...args) => {
+        await postAs(api, 'root', '/events', { event: bulk, tenant: 'acme' });
+        return chain(...args);
+      });
+      expect(await ask(api, token, { label: unindexed })).toMatchObject(refusal);
+    }));
+
+  it('may ask about no other empty chain', () =>
+    withToken(async (api, token) => {
+      for (const label of ['qed:unindexed:other', 'qed:unindexed:', 'qed:unindexed:id:0', 'id:1'])
+        expect(await ask(api, token, { label })).toMatchObject(refusal);
+      expect(await statusOf(api, token, { label: unparsed, tenant: 'globex' })).toBe(403);
+      // No rule can derive these labels.
+      for (const label of ['id', ':0', 'a b:0', 'gateway:1', unindexed]) {
+        const issued = await issue(api, 'root', { tenant: 'acme', label });
+        expect(await statusOf(api, issued.json<{ token: string }>().token, { label: unparsed })).toBe(403);
+      }
+    }));
+});
 
 it('returns a link that verifies the trail, if the request has a valid console URL', () =>
   withLog(async (api) => {

@@ -3,7 +3,7 @@ import { equalBytes } from '../../crypto/encoding.ts';
 import { type Header } from '../header.ts';
 import { gatewayLabel, NO_LABEL } from '../labels.ts';
 import { parseWriter } from '../writer-identity.ts';
-import { type LabelRule } from './rule.ts';
+import { isRuleName, type LabelRule } from './rule.ts';
 import { compilePointers, DEPTH_MAX, scanJson, type CompiledPointers } from './scanner.ts';
 
 /** Maximum distinct labels of one rule for one event. */
@@ -22,6 +22,17 @@ export const UNPARSED_MEMBER = {
 /** Labels events for which the rule yields too many labels or an unreadable date. */
 export function unindexedLabel(ruleName: string): string {
   return `qed:unindexed:${ruleName}`;
+}
+
+/** The gap labels of a rule mark the events whose values it has not all indexed. */
+export function gapLabels(ruleName: string): readonly string[] {
+  return [unindexedLabel(ruleName), UNPARSED_LABEL];
+}
+
+/** The name in a label `name:value`, or undefined if no rule could have derived the label. */
+export function ruleNameOf(label: string): string | undefined {
+  const name = label.slice(0, Math.max(0, label.indexOf(':')));
+  return isRuleName(name) ? name : undefined;
 }
 
 export interface DerivedLabel {

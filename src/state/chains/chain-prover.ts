@@ -9,6 +9,7 @@ import {
   resolveChainRequest,
   shortestChain,
   type ChainRequest,
+  type ChainSelector,
   type ResolvedChainRequest,
 } from '../../protocol/proofs/chain-query.ts';
 import { type Snapshot } from '../../protocol/proofs/proof.ts';
@@ -18,9 +19,20 @@ import { both, type Reads } from './reads.ts';
 import { draftPage, eventAt, pinSnapshot, type Draft, type ProofSource } from '../event-page.ts';
 import { corrupt } from '../../storage/store.ts';
 
+export interface ChainRead extends ChainRequest {
+  /**
+   * Called for each chain that has a head in the proof's snapshot, before anything of that chain is
+   * read. Throws to refuse the request. A pinned request proves no heads, and skips this check.
+   */
+  readonly checkNonEmpty?: ((chain: ChainSelector) => void) | undefined;
+}
+
 type OpenedChain = Pick<ChainProof, 'index' | 'heads' | 'read'> & { readonly chain: Chain };
 
-export function* draftChain(source: ProofSource, input: ChainRequest): Reads<Draft<ChainProof>> {
+export function* draftChain(
+  source: ProofSource,
+  { checkNonEmpty, ...input }: ChainRead,
+): Reads<Draft<ChainProof>> {
   const request = resolveChainRequest(input);
   const { hash } = source.balloon.view;
   const snapshot = pinSnapshot(source, request.at);
@@ -30,7 +42,7 @@ export function* draftChain(source: ProofSource, input: ChainRequest): Reads<Dra
   const ids = request.chains.map((selector) => chainIdOf(hash, selector, tenant));
   const { chain, ...opened } =
     request.head === undefined
-      ? yield* openCurrent(source, ids, request, snapshot)
+      ? yield* openCurrent(source, ids, { ...request, checkNonEmpty }, snapshot)
       : yield* openPinned(source, ids[0]!, request.head, snapshot);
   const { bounds, candidates } = yield* select(source, chain, request, snapshot);
   const matches = createMatcher(hash, request.match, tenant);
@@ -55,7 +67,7 @@ export function* draftChain(source: ProofSource, input: ChainRequest): Reads<Dra
 function* openCurrent(
   source: ProofSource,
   ids: readonly ChainId[],
-  { read: requested, among }: ResolvedChainRequest,
+  { chains, read: requested, among, checkNonEmpty }: ResolvedChainRequest & ChainRead,
   snapshot: Snapshot,
 ): Reads<OpenedChain> {
   const { view, index: tree } = source.balloon;
@@ -64,6 +76,7 @@ function* openCurrent(
   if (!checkPruned(view.hash, keysQuery(keys), index, snapshot.indexDigest))
     throw corrupt('the label index does not match its digest');
   const latest = keys.map((key) => tree.latest(key));
+  for (const [i, chain] of chains.entries()) if (latest[i]) checkNonEmpty?.(chain);
   const read = requested ?? shortestChain(latest.slice(0, among).map((head) => head?.count ?? 0));
   yield latest.flatMap((head) => (head ? [head.version] : []));
   const heads = latest.map((head) => (head ? eventAt(source, head.version) : null));
