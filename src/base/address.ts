@@ -21,11 +21,12 @@ export function isLoopbackUrl(url: string): boolean {
 }
 
 export function trimTrailingSlashes(url: string): string {
-  // Without the lookbehind, every slash of a run would start another attempt.
+  // The lookbehind keeps the match linear: without it, each slash of a run would start a new
+  // attempt.
   return url.replace(/(?<!\/)\/+$/, '');
 }
 
-/** Undefined unless the server listens on a TCP port. */
+/** The server's TCP port, or undefined if it does not listen on one. */
 export function boundPort(server: Server): number | undefined {
   const address = server.address();
   return typeof address === 'object' ? address?.port : undefined;
@@ -38,7 +39,10 @@ export function boundPort(server: Server): number | undefined {
  */
 export const PORT_RANGES = { listeners: [10_081, 20_000], localClusters: [20_000, 28_000] } as const;
 
-/** False for wildcards, and for characters that would change a content security policy. */
+/**
+ * True for a plain HTTP or HTTPS origin. Refuses wildcards, and characters that would change a
+ * content security policy.
+ */
 export function isEmbedOrigin(text: string): boolean {
   return /^https?:\/\/[\w.-]+(?::\d+)?$/.test(text) && URL.canParse(text) && new URL(text).origin === text;
 }

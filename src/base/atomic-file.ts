@@ -24,7 +24,10 @@ const canSyncDirectory = (): boolean => process.platform !== 'win32';
 /** Matches the names that `temporaryPath` returns. */
 const TEMPORARY = /^(.+)\.[0-9a-f]{8}\.new$/;
 const LOCK_RETRY_MS = 20;
-/** A lock covers one write, so its owner was killed or is suspended. */
+/**
+ * Age at which a lock is stale. A lock covers only one write, so the owner of an older lock was
+ * killed or is suspended.
+ */
 const LOCK_STALE_MS = 10_000;
 const RENAME_ATTEMPTS = 40;
 const RENAME_RETRY_MS = 50;
@@ -76,7 +79,8 @@ export function editFileAtomicSync(given: string, edit: () => Content): void {
 }
 
 function tryLock(path: string, temporary: string): boolean {
-  // Only the second test is needed for safety. The first keeps waiters from blocking each other.
+  // Only the second check for other writers is needed for safety. The first keeps waiting processes
+  // from blocking each other.
   if (hasOtherWriter(path, temporary)) return false;
   writeFileSync(temporary, '', { mode: 0o600, flag: 'wx' });
   if (!hasOtherWriter(path, temporary)) return true;
@@ -84,7 +88,7 @@ function tryLock(path: string, temporary: string): boolean {
   return false;
 }
 
-/** Removes stale temporary files. */
+/** True if another writer has a temporary file for `path`. Also removes stale temporary files. */
 function hasOtherWriter(path: string, own: string): boolean {
   return readdirSync(dirname(path)).some((name) => {
     if (name === basename(own) || TEMPORARY.exec(name)?.[1] !== basename(path)) return false;
@@ -146,7 +150,7 @@ export async function syncDirectory(path: string): Promise<void> {
   await directory.sync().finally(() => directory.close());
 }
 
-/** Unique, because several processes may replace the same file concurrently. */
+/** A random temporary name, because several processes may replace the same file concurrently. */
 export function temporaryPath(path: string): string {
   return `${path}.${randomBytes(4).toString('hex')}.new`;
 }

@@ -1,6 +1,9 @@
 // Binary search.
 
-/** The first integer in [low, high) from which on `test` passes, or `high`. */
+/**
+ * The lowest integer in [low, high) that passes `test`, or `high` if none does. Once an integer
+ * passes, all higher ones must.
+ */
 export function bisect(low: number, high: number, test: (at: number) => boolean): number {
   while (low < high) {
     const middle = Math.floor((low + high) / 2);

@@ -24,7 +24,10 @@ function writeU32(bytes: Uint8Array, at: number, value: number): void {
   bytes[at + 3] = value;
 }
 
-/** Undefined if fewer than 8 bytes remain at offset `at`, or the value exceeds 2^53 - 1. */
+/**
+ * Reads the u64 at offset `at`. Returns undefined if fewer than 8 bytes remain there, or the value
+ * exceeds 2^53 - 1.
+ */
 export function readU64(bytes: Uint8Array, at = 0): number | undefined {
   if (at < 0 || at + U64_BYTES > bytes.length) return undefined;
   const high = readU32(bytes, at);
@@ -43,28 +46,36 @@ export function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
-/** Unlike `readU64`, rounds a value above 2^53 - 1, to at least 2^53. */
+/**
+ * Reads a u64. Unlike `readU64`, accepts a value above 2^53 - 1, and rounds it to at least 2^53.
+ */
 export function getU64(view: DataView, at: number): number {
   return view.getUint32(at) * 2 ** 32 + view.getUint32(at + 4);
 }
 
-/** Unlike `writeU64`, does not validate the value. */
+/** Writes a u64. Unlike `writeU64`, does not validate the value. */
 export function setU64(view: DataView, at: number, value: number): void {
   view.setUint32(at, Math.floor(value / 2 ** 32));
   view.setUint32(at + 4, value);
 }
 
-/** `length` must be a multiple of 4. For a digest, this is faster than a byte loop or `set`. */
+/**
+ * Copies `length` bytes, a multiple of 4, in 32-bit words. For a digest, this is faster than a byte
+ * loop or `set`.
+ */
 export function copyWords(source: DataView, from: number, out: DataView, at: number, length: number): void {
   for (let i = 0; i < length; i += 4) out.setInt32(at + i, source.getInt32(from + i, true), true);
 }
 
-/** -1 for other characters. A lookup is faster than range checks, which digests mispredict. */
+/**
+ * The value of each hex digit by character code, and -1 for other characters. A lookup is faster
+ * than range checks, whose branches the CPU mispredicts on random digests.
+ */
 const hexValues = Int8Array.from({ length: 128 }, (_, code) =>
   '0123456789abcdef'.indexOf(String.fromCharCode(code)),
 );
 
-/** Lower-case hex of exactly `length` bytes, or of any number of bytes. */
+/** Decodes lower-case hex, of exactly `length` bytes if given. Undefined for any other text. */
 export function decodeHex(text: string, length = text.length / 2): Uint8Array | undefined {
   if (text.length !== length * 2 || !Number.isInteger(length)) return undefined;
   const bytes = new Uint8Array(length);
@@ -77,7 +88,9 @@ export function decodeHex(text: string, length = text.length / 2): Uint8Array | 
   return bytes;
 }
 
-/** Reads from front to back. Returned byte strings are views of the input, not copies. */
+/**
+ * Reads a byte array from front to back. Returned byte strings are views of the input, not copies.
+ */
 export class ByteReader {
   readonly #bytes: Uint8Array;
   readonly #malformed: (reason: string) => Error;
@@ -115,7 +128,7 @@ export class ByteReader {
     return readU64(this.#bytes, this.#advance(U64_BYTES)) ?? this.fail('an integer exceeds 2^53 - 1');
   }
 
-  /** Minimal unsigned LEB128, at most 2^53 - 1. */
+  /** Reads a minimally encoded unsigned LEB128 number of at most 2^53 - 1. */
   varint(): number {
     if ((this.#bytes[this.#offset] ?? 128) < 128) return this.#bytes[this.#offset++]!;
     for (let value = 0, scale = 1; scale <= 2 ** 49; scale *= 128) {
@@ -138,7 +151,7 @@ export class ByteReader {
   }
 
   bytes(length: number): Uint8Array {
-    // Twice as fast as `subarray`.
+    // Constructing the view from the cached buffer is twice as fast as `subarray`.
     if (!this.#buffer) {
       this.#buffer = this.#bytes.buffer;
       this.#start = this.#bytes.byteOffset;
@@ -181,7 +194,9 @@ export class ByteReader {
   }
 }
 
-/** Preallocated, because capturing a stack trace costs more than decoding a message. */
+/**
+ * The error is preallocated, because capturing a stack trace costs more than decoding a message.
+ */
 const MALFORMED = new Error('malformed input');
 const malformedInput = (): Error => MALFORMED;
 
@@ -259,7 +274,7 @@ export class ByteWriter {
     return this;
   }
 
-  /** For a few bytes, this is faster than creating a view. */
+  /** Appends `length` bytes of `source`. For a few bytes, this is faster than creating a view. */
   copy(source: Uint8Array, from: number, length: number): this {
     const at = this.#reserve(length);
     const bytes = this.#bytes;
@@ -267,7 +282,7 @@ export class ByteWriter {
     return this;
   }
 
-  /** See `copyWords`. */
+  /** Appends `length` bytes of `source` in 32-bit words: see `copyWords`. */
   words(source: DataView, from: number, length: number): this {
     const at = this.#reserve(length);
     copyWords(source, from, (this.#view ??= viewOf(this.#bytes)), at, length);
@@ -291,7 +306,7 @@ export class ByteWriter {
     return this;
   }
 
-  /** May replace the buffer. */
+  /** Makes room for `length` more bytes, and returns their offset. May replace the buffer. */
   #reserve(length: number): number {
     this.#offset += length;
     if (this.#offset > this.#bytes.length) {

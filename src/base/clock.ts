@@ -3,9 +3,9 @@
 import { startTimer } from './sleep.ts';
 
 export interface Clock {
-  /** Milliseconds since an arbitrary start. They never go backwards. */
+  /** Milliseconds since an arbitrary start. The value never goes backwards. */
   readonly now: () => number;
-  /** Calls back once, after this many milliseconds. Returns a function that cancels it. */
+  /** Calls `run` once, after `ms`. Returns a function that cancels the call. */
   readonly after: (ms: number, run: () => void) => () => void;
   /** Calls back once, after the event loop has handled pending I/O. */
   readonly soon: (run: () => void) => void;
@@ -40,8 +40,8 @@ export async function withTimeout<Result>(
 }
 
 /**
- * Runs `work` with a signal that aborts when any of these does. Unlike `AbortSignal.any` in
- * Node 20, this leaves nothing on a long-lived signal.
+ * Runs `work` with a signal that aborts when any of `signals` does. Unlike `AbortSignal.any` in
+ * Node 20, this leaves no reference on a long-lived signal.
  */
 export async function withAnySignal<Result>(
   signals: readonly (AbortSignal | undefined)[],
@@ -70,8 +70,8 @@ export async function waitAtMost<Result>(ms: number, work: Promise<Result>): Pro
 }
 
 /**
- * Avoids `AbortSignal.any`: Node 20 garbage-collects an unreferenced `AbortSignal.timeout`, which
- * then never fires.
+ * Creates a signal that aborts after `ms` or when `signal` does. Avoids `AbortSignal.any`, because
+ * Node 20 garbage-collects an unreferenced `AbortSignal.timeout`, which then never fires.
  */
 function createTimeout(
   ms: number,

@@ -148,7 +148,7 @@ export function isErrorCode(code: unknown): code is ErrorCode {
   return typeof code === 'string' && Object.hasOwn(rows, code);
 }
 
-/** What `record` generated for the first attempt of an audit event. */
+/** The salt and time that `record` generated for the first attempt to send an audit event. */
 export interface OriginalValues {
   readonly salt: string;
   readonly occurredAt: string;
@@ -159,11 +159,14 @@ export class QedError extends Error {
   readonly code: ErrorCode;
   /** What the user should do next, if the message does not make it clear. */
   readonly hint: string | undefined;
-  /** Sent as Retry-After. */
+  /** How long to wait before a retry. Sent as the Retry-After header. */
   declare readonly retryAfterSeconds?: number;
-  /** For `key-reused`, if the events differ in nothing else. Not verified. */
+  /**
+   * For `key-reused`: the salt and time of the first attempt, if the two events differ in nothing
+   * else. These values are not verified.
+   */
   declare readonly original?: OriginalValues;
-  /** For an invalid query, the index of the error in it. */
+  /** For an invalid query, the position of the error in the query's text. */
   declare readonly position?: number;
 
   constructor(
@@ -182,7 +185,8 @@ export class QedError extends Error {
     this.hint = options.hint;
     if (options.retryAfterSeconds !== undefined) this.retryAfterSeconds = options.retryAfterSeconds;
     if (options.position !== undefined) this.position = options.position;
-    // Not enumerable, so that logging the error does not keep a salt beyond its erasure.
+    // `original` is not enumerable, so that logging the error does not keep a salt beyond its
+    // erasure.
     if (options.original) Object.defineProperty(this, 'original', { value: options.original });
   }
 
@@ -241,7 +245,7 @@ const REASONS: Readonly<Record<string, string>> = {
   EAI_AGAIN: 'DNS lookup failed',
 };
 
-/** What OpenSSL makes of a plain HTTP response, depending on its version. */
+/** Matches OpenSSL's error for a plain HTTP response. The wording depends on OpenSSL's version. */
 const PLAIN_HTTP = /SSL routines.{0,100}(?:wrong version number|packet length too long)/;
 
 /** The cause of a system or network error, for a message that already names the file or address. */
@@ -255,7 +259,10 @@ export function reasonOf(thrown: unknown): string {
   return /^E[A-Z]+: (.*?), [a-z]+(?: '|$)/s.exec(message)?.[1] ?? message;
 }
 
-/** The codes of a proxy's errors, before the request is sent. Only a refusal is permanent. */
+/**
+ * Error codes for a proxy that fails or refuses before the request is sent. Only a refusal is
+ * permanent.
+ */
 export const PROXY_FAILED = 'ERR_PROXY_FAILED';
 export const PROXY_REFUSED = 'ERR_PROXY_REFUSED';
 
@@ -282,8 +289,8 @@ interface ErrorLike {
 }
 
 /**
- * True also for errors of another realm, such as a frame or a test environment, for which
- * `instanceof` is false.
+ * True for anything with a message. Unlike `instanceof`, this recognizes errors of another realm,
+ * such as a frame or a test environment.
  */
 function isError(thrown: unknown): thrown is ErrorLike {
   return (

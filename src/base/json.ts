@@ -52,7 +52,10 @@ export function createJsonReader(malformed: (what: string, reason: string) => Er
     return fields;
   }
 
-  /** Reads the length once and the items by index: a hostile iterator could be endless. */
+  /**
+   * Copies a list. Reads its length once and its items by index, because a hostile iterator could
+   * be endless.
+   */
   function readList(json: unknown, what: string, lengthMax: number): readonly unknown[] {
     const list = itemsOf(json);
     const { length } = list;
@@ -77,7 +80,7 @@ export function createJsonReader(malformed: (what: string, reason: string) => Er
   return { readFields, readObject, readList, readDigest, readNumber };
 }
 
-/** Throws `store-corrupt` unless the schema accepts the JSON in this file of a data directory. */
+/** Parses a JSON file of a data directory. Throws `store-corrupt` unless the schema accepts it. */
 export function parseStored<Value>(
   path: string,
   bytes: Uint8Array,
@@ -94,7 +97,10 @@ export function parseStored<Value>(
   }
 }
 
-/** The offset of a string's closing quote. Most of a body is strings, so this validates nothing. */
+/**
+ * The offset of a JSON string's closing quote. For speed, the string is not validated: strings make
+ * up most of a request body.
+ */
 export function stringEnd(bytes: Uint8Array, start: number): number {
   const { length } = bytes;
   for (let at = start; at < length; at++) {
@@ -105,7 +111,10 @@ export function stringEnd(bytes: Uint8Array, start: number): number {
   return length;
 }
 
-/** Checks the prototype chain's depth, because each realm has its own Object.prototype. */
+/**
+ * True for a plain object. Checks the depth of the prototype chain, because each realm has its own
+ * Object.prototype.
+ */
 export function isPlainObject(value: unknown): value is Readonly<Record<string, unknown>> {
   if (typeof value !== 'object' || value === null) return false;
   const prototype: unknown = Object.getPrototypeOf(value);

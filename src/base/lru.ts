@@ -1,7 +1,7 @@
 // A cache that evicts the least recently used values once their total weight exceeds a capacity.
 
 export interface LruOptions<Value> {
-  /** 1 by default. */
+  /** Returns the weight of a value. Default: 1. */
   readonly weigh?: (value: Value) => number;
   readonly dispose?: (value: Value) => void;
 }
@@ -17,7 +17,10 @@ export class Lru<Key, Value extends object> {
     this.#options = options;
   }
 
-  /** The returned value stays in the cache until the next call, even if it exceeds the capacity. */
+  /**
+   * Returns the cached value, or loads it. The value stays in the cache until the next call, even
+   * if it exceeds the capacity.
+   */
   get(key: Key, load: () => Value): Value {
     const value = this.#values.get(key) ?? load();
     if (!this.#values.delete(key)) {
@@ -28,7 +31,7 @@ export class Lru<Key, Value extends object> {
     return value;
   }
 
-  /** Does not count as a use. */
+  /** Returns the cached value without marking it as recently used. */
   peek(key: Key): Value | undefined {
     return this.#values.get(key);
   }
@@ -50,7 +53,10 @@ export class Lru<Key, Value extends object> {
     for (const key of this.#values.keys()) this.delete(key);
   }
 
-  /** A large cache evicts several values, because a Map is slow to find its first key. */
+  /**
+   * Evicts the oldest values. A large cache evicts several at once, because a Map is slow to find
+   * its first key.
+   */
   #evict(): void {
     const target = this.#capacity - Math.floor(this.#capacity / 128);
     for (const oldest of this.#values.keys()) {
@@ -60,7 +66,10 @@ export class Lru<Key, Value extends object> {
   }
 }
 
-/** Concurrent callers share one request. A failure is not cached. */
+/**
+ * Loads a value through the cache, so that concurrent callers share one request. A failure is not
+ * cached.
+ */
 export function shared<Value>(cache: Lru<string, Promise<Value>>, key: string, load: () => Promise<Value>) {
   return cache.get(key, () =>
     load().catch((error: unknown) => {

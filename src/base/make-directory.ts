@@ -28,7 +28,7 @@ export function makeDirectorySync(path: string): void {
   try {
     mkdirSync(absolute, { mode: 0o700 });
   } catch (error) {
-    // Another process may have created it.
+    // Another process may have created the directory.
     if (!stats()?.isDirectory()) throw error;
   }
 }
@@ -45,7 +45,7 @@ async function tryMkdir(path: string, mode: number, allowMissingParent: boolean)
   }
 }
 
-/** Also false if the path is missing or inaccessible. */
+/** True if the path is a directory. False if it is missing or inaccessible. */
 export async function isDirectory(path: string): Promise<boolean> {
   return await stat(path).then(
     (found) => found.isDirectory(),

@@ -2,7 +2,7 @@
 
 /** A notification is not remembered: check the condition, and call `next` in the same turn. */
 export interface Notifier {
-  /** Wakes all waiters. Called for every applied record, so it must be cheap without any. */
+  /** Wakes all waiters. Called for every applied record, so it must be cheap when nobody waits. */
   readonly notify: () => void;
   /** Resolves on `notify` or when the signal is aborted, whichever comes first. */
   readonly next: (signal?: AbortSignal) => Promise<void>;

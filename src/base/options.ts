@@ -1,31 +1,41 @@
-// JavaScript callers are not type-checked. An ignored option, such as a misplaced `policy`, would
-// skip a check that the caller relies on, and the string "false" would enable a switch.
+// Validates the options that callers pass to the SDK. JavaScript callers are not type-checked. An
+// ignored option, such as a misplaced `policy`, would skip a check that the caller relies on, and
+// the string "false" would enable a switch.
 import { QedError } from './errors.ts';
 import { isPlainObject } from './json.ts';
 
-/** The accepted values of an option, or `true` or `SCOPE` if its user checks them. */
+/**
+ * The accepted values of an option: a list, or `true` or `SCOPE` if the code that reads the option
+ * validates it.
+ */
 type Accepted = true | typeof SCOPE | readonly unknown[];
 
 export const SWITCH = [true, false] as const;
 
 /**
- * May be omitted, but not undefined: a missing `user.tenant` must not select the data of
- * others.
+ * Marks an option that selects whose data is accessed. The option may be omitted, but must not be
+ * undefined: a missing `user.tenant` must not select the data of others.
  */
 export const SCOPE = 'scope';
 
-/** For callers to whom an undefined scope does mean the default. */
+/** Drops undefined options, for callers to whom an undefined scope does mean the default. */
 export function omitUndefined<const Options extends object>(options: Options) {
   const entries = Object.entries(options).filter(([, value]) => value !== undefined);
   return Object.fromEntries(entries) as { [Name in keyof Options]?: Exclude<Options[Name], undefined> };
 }
 
-/** The compiler keeps this equal to the keys of the type, and requires `SWITCH` for a boolean. */
+/**
+ * The accepted values of each option. The compiler requires exactly the keys of `Options`, and
+ * `SWITCH` for a boolean.
+ */
 export type OptionNames<Options> = {
   readonly [Name in keyof Options]-?: NonNullable<Options[Name]> extends boolean ? typeof SWITCH : Accepted;
 };
 
-/** Returns the options. `subject` names the function or object that takes them. */
+/**
+ * Throws for an unknown or invalid option, and otherwise returns the options. `subject` names the
+ * function or object that takes them.
+ */
 export function rejectUnknownOptions<Options extends object | undefined>(
   subject: string,
   options: Options,
@@ -48,7 +58,7 @@ export function rejectUnknownOptions<Options extends object | undefined>(
     if (typeof accepted === 'object' && value !== undefined && !accepted.includes(value))
       throw new QedError('bad-request', `${subject}: "${name}" must be ${accepted.join(' or ')}`);
   }
-  // A copy of the options would lose an inherited or hidden one.
+  // A copy of the options would lose an inherited or non-enumerable option.
   for (const name in names)
     if (
       Reflect.get(options, name) !== undefined &&
@@ -58,7 +68,10 @@ export function rejectUnknownOptions<Options extends object | undefined>(
   return options;
 }
 
-/** Deeper than any valid argument. Ends the recursion for a cyclic one. */
+/**
+ * Maximum depth to copy. It exceeds that of any valid argument, and ends the recursion for a cyclic
+ * one.
+ */
 const COPY_DEPTH = 6;
 
 /** Copies plain objects, arrays, bytes and dates, which a caller may reuse after the call. */

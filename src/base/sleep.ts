@@ -21,7 +21,7 @@ export function sleep(ms: number, signal?: AbortSignal, clock?: { after: typeof 
   });
 }
 
-/** Resolves with false if the condition does not hold within the timeout. */
+/** Polls until the condition holds. Resolves with false if it does not hold within the timeout. */
 export async function pollUntil(condition: () => boolean, timeoutMs: number, everyMs = 50): Promise<boolean> {
   const end = performance.now() + timeoutMs;
   while (!condition()) {

@@ -25,15 +25,21 @@ export interface Verdict<Result extends CheckResult = CheckResult> {
 }
 
 export interface ScopedVerdict<Result extends CheckResult = CheckResult> extends Verdict<Result> {
-  /** What the caller did not request, and must not conclude from the verdict. */
+  /**
+   * The properties that were not checked because the caller did not request them. The verdict says
+   * nothing about them.
+   */
   readonly notChecked: readonly string[];
 }
 
-/** A verdict in few words. What is true of every result is left to its checks. */
+/**
+ * A short summary of a verdict. Statements that hold for every result appear only in the verdict's
+ * checks.
+ */
 export interface Brief {
   /** The answer, such as `3 matches in tenant "acme", complete by the index`. */
   readonly headline: string;
-  /** What limits this answer, such as `2 erased events could not be searched`. */
+  /** The limits of this answer, such as `2 erased events could not be searched`. */
   readonly caveats?: readonly string[];
 }
 
@@ -43,9 +49,9 @@ export const hasPassed = (status: VerdictStatus): boolean => status === 'verifie
 export const VERDICT_EXIT_CODES = { verified: 0, partial: 0, failed: 1, incomplete: 2 } as const;
 
 /**
- * Derive `required` from the caller's request alone, never from a response or a file. A required
- * check without a result makes the verdict incomplete, and so does an empty list. Additional
- * results can only make the verdict worse.
+ * Combines the results of checks into a verdict. Derive `required` from the caller's request alone,
+ * never from a response or a file. A required check without a result makes the verdict incomplete,
+ * and so does an empty list. Additional results can only make the verdict worse.
  */
 export function decideVerdict<Result extends CheckResult>(
   required: readonly Result['name'][],

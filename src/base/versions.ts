@@ -1,14 +1,14 @@
-// The versions of what nodes store and what they exchange. Each changes independently of the other,
-// of the proof format and of the release number.
+// The version numbers of the storage format and of the peer protocol. Each changes independently of
+// the other, of the proof format and of the release number.
 import { fieldOf } from './json.ts';
 import { QedError } from './errors.ts';
 
-/** The layout of a data directory, and of the keys in etcd. */
+/** The version of the layout of a data directory, and of the keys in etcd. */
 export const STORAGE_VERSION = 2;
 /**
- * Replicated records, peer requests and their transport. A release that adds or changes one raises
- * this number, and uses the change only once the cluster version has reached it
- * (node/cluster-version.ts).
+ * The version of replicated records, peer requests and their transport. A release that adds or
+ * changes any of them raises this number, and uses the change only once the cluster version has
+ * reached it (node/cluster-version.ts).
  */
 export const PEER_VERSION = 4;
 /**
@@ -17,7 +17,7 @@ export const PEER_VERSION = 4;
  */
 export const PEER_VERSION_MIN = 3;
 
-/** The cluster version from which each later addition may be used. */
+/** The lowest cluster version at which each feature may be used. */
 export const SINCE_VERSION = { conditionalAppend: 4 } as const;
 
 export const peerProtocol = (version: number): string => `qed peer v${version}`;

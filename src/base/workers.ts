@@ -6,26 +6,35 @@ import { memoryBudget, MIB } from './memory/budget.ts';
 import { createThreadCollector } from './memory/garbage.ts';
 
 const IS_COMPILED = !import.meta.url.endsWith('.ts');
-/** Uncompiled sources get no threads, which keeps simulations deterministic. */
+/**
+ * Pools have no threads when qed runs from uncompiled sources, which keeps simulations
+ * deterministic.
+ */
 export const HAS_THREADS = IS_COMPILED;
-/** Per thread. It admits all bundles of a segment. */
+/** Maximum queued jobs per thread, enough for all bundles of a segment. */
 export const QUEUED_MAX = 256;
 export const QUEUED_BYTES_MAX = 32 * 1024 * 1024;
 /** A pool gives up after this many crashes without a response in between. */
 export const CRASHES_MAX = 3;
-/** A job takes less than a second. A thread that owes a response for this long has crashed. */
+/**
+ * A thread that owes a response for this long counts as crashed. A job takes less than a second.
+ */
 const SILENCE_MS_MAX = 15_000;
 
-/** Uncompiled sources need a loader, and worker threads do not inherit that of the main thread. */
+/** Uncompiled sources need a loader, and worker threads do not inherit the main thread's loader. */
 function typeScriptLoader(): string {
   const code = `import { register } from ${JSON.stringify(import.meta.resolve('tsx/esm/api'))}; register();`;
   return `data:text/javascript,${encodeURIComponent(code)}`;
 }
 
-/** The file is beside the module `base`. List it in scripts/bundle-programs.js. */
+/**
+ * Starts a worker from the file `name` beside the module `base`. The file must be listed in
+ * scripts/bundle-programs.js.
+ */
 export function startWorker(name: string, base: string, options?: WorkerOptions): Worker {
   const worker = new Worker(new URL(`./${name}.${IS_COMPILED ? 'js' : 'ts'}`, base), {
-    // Most threads make little garbage. By default, each would let it grow to 48 MB.
+    // Most threads make little garbage. By default, each would let its young generation grow to 48
+    // MB.
     resourceLimits: { maxYoungGenerationSizeMb: 3 },
     ...options,
     execArgv: IS_COMPILED ? [] : ['--import', typeScriptLoader()],
@@ -35,7 +44,7 @@ export function startWorker(name: string, base: string, options?: WorkerOptions)
   return worker;
 }
 
-/** Leaves one core to the main thread. */
+/** The number of threads for a pool. One core is left to the main thread. */
 export function poolSize(max: number): number {
   return HAS_THREADS ? Math.min(max, availableParallelism() - 1) : 0;
 }
@@ -46,20 +55,24 @@ export function affordableThreads(max: number, threadBytes = 12 * MIB): number {
 }
 
 /**
- * `bytes` is the size of the input, which is copied. Never rejects: the result is undefined if the
- * pool is empty or full, if the function throws, and if the thread crashes.
+ * Runs one job in a worker thread. `bytes` is the size of the input, which is copied. Never
+ * rejects: the result is undefined if the pool is empty or full, if the function throws, and if the
+ * thread crashes.
  */
 export type Pool<Input, Output> = (input: Input, bytes: number) => Promise<Output | undefined>;
 
 interface Thread<Output> {
   readonly worker: Worker;
-  /** In the order of the responses. */
+  /** The callbacks of pending jobs, in the order in which the thread responds. */
   readonly jobs: ((output?: Output) => void)[];
   readonly watchdog: NodeJS.Timeout;
   bytes: number;
 }
 
-/** Threads start on demand. Jobs queue in the threads, which never wait for the event loop. */
+/**
+ * Creates a pool whose threads start on demand. Jobs queue in the threads, so a thread never waits
+ * for the main event loop.
+ */
 export function createPool<Input, Output>(
   size: number | (() => number),
   start: () => Worker,

@@ -9,7 +9,10 @@ import { isUnicode } from './encoding.ts';
 /** Maximum nesting depth. Also stops circular references. */
 export const CANONICAL_DEPTH_MAX = 64;
 
-/** Numbers this large use exponent notation, so they cannot be mistaken for exact ids. */
+/**
+ * Numbers from this size on are written in exponent notation, so they cannot be mistaken for exact
+ * IDs.
+ */
 const DIGITS_END = 1e21;
 
 /** Serializes a JSON value. The logged event is the UTF-8 encoding of the result. */

@@ -31,7 +31,7 @@ export interface Cosignature {
   readonly time: number;
 }
 
-/** SHA-256 of no bytes. */
+/** The root of an empty tree, in base64: SHA-256 of the empty string. */
 const EMPTY_TREE_ROOT = '47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU=';
 
 /**
@@ -50,7 +50,8 @@ export function openCheckpoint(
   if (checkpoint.origin !== log.name) {
     throw new QedError('origin-mismatch', `the checkpoint origin does not match the signing key ${log.name}`);
   }
-  // Callers take size 0 for a prefix of every tree, without comparing roots.
+  // Callers treat size 0 as a prefix of every tree without comparing roots, so the root is checked
+  // here.
   if (checkpoint.size === 0 && encodeBase64(checkpoint.root) !== EMPTY_TREE_ROOT)
     throw new QedError(
       'consistency-mismatch',
@@ -80,7 +81,7 @@ export function openCosignatures(
   return [...latest.values()];
 }
 
-/** The text that is signed. */
+/** Formats the text of a checkpoint, which is what the log signs. */
 export function formatCheckpoint({ origin, size, root }: Checkpoint): string {
   checkName(origin);
   if (!isSize(size))

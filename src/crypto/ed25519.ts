@@ -25,8 +25,8 @@ export const PUBLIC_KEY_BYTES = 32;
 export const SIGNATURE_BYTES = 64;
 
 /**
- * True if the signature is valid. The key must have passed `checkPublicKey`. Never throws, whatever
- * the message and the signature are.
+ * True if the signature is valid. The public key must have passed `checkPublicKey`. Never throws,
+ * whatever the message and the signature are.
  */
 export type Verify = (publicKey: Uint8Array, message: Uint8Array, signature: Uint8Array) => boolean;
 
@@ -73,12 +73,18 @@ const uncachedVerify: Verify = (publicKey, message, signature) => {
 
 export const portableVerify = rememberValid(uncachedVerify);
 
-/** Every `Verify` implementation must call this, because the underlying libraries differ. */
+/**
+ * True if the signature's R is a point of low order. Every `Verify` implementation must call this,
+ * because the underlying libraries differ.
+ */
 export function hasLowOrderR(signature: Uint8Array): boolean {
   return lowOrderPoints.has(encodeHex(signature.subarray(0, 32)));
 }
 
-/** Rejects low-order keys (signatures are forgeable) and non-canonical encodings (ambiguous). */
+/**
+ * Validates a public key. It rejects low-order keys (signatures are forgeable) and non-canonical
+ * encodings (ambiguous).
+ */
 export function checkPublicKey(publicKey: Uint8Array): void {
   if (publicKey.length !== PUBLIC_KEY_BYTES) {
     throw new QedError('key-malformed', `an Ed25519 public key must be 32 bytes, got ${publicKey.length}`);
@@ -92,7 +98,8 @@ export function checkPublicKey(publicKey: Uint8Array): void {
 }
 
 /**
- * Accepts non-canonical encodings, so `checkPublicKey` can distinguish them from invalid points.
+ * Decodes a point. Accepts non-canonical encodings, so that `checkPublicKey` can distinguish them
+ * from invalid points.
  */
 function decodePoint(bytes: Uint8Array): Point | undefined {
   try {

@@ -11,7 +11,9 @@ export function concat(...parts: readonly Uint8Array[]): Uint8Array {
   return concatAll(parts);
 }
 
-/** Takes an array, because spreading 100,000 arguments would overflow the stack. */
+/**
+ * Like `concat`, but takes an array, because spreading 100,000 arguments would overflow the stack.
+ */
 export function concatAll(parts: readonly Uint8Array[]): Uint8Array {
   const joined = new Uint8Array(parts.reduce((bytes, part) => bytes + part.length, 0));
   let at = 0;
@@ -22,7 +24,7 @@ export function concatAll(parts: readonly Uint8Array[]): Uint8Array {
   return joined;
 }
 
-/** Not constant-time: use for public values only. */
+/** Compares two byte arrays. The comparison is not constant-time: use it for public values only. */
 export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
   if (a.length !== b.length) return false;
   for (let at = 0; at < a.length; at++) if (a[at] !== b[at]) return false;
@@ -32,7 +34,10 @@ export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
 const hexDigits = Uint8Array.from('0123456789abcdef', (digit) => digit.charCodeAt(0));
 const digestCodes = new Uint8Array(64);
 
-/** Decodes character codes, because a string built by concatenation is slow to serialize. */
+/**
+ * Encodes lower-case hex. Builds the string from character codes, because a string built by
+ * concatenation is slow to serialize.
+ */
 export function encodeHex(bytes: Uint8Array): string {
   const codes = 2 * bytes.length === digestCodes.length ? digestCodes : new Uint8Array(2 * bytes.length);
   for (let at = 0; at < bytes.length; at++) {
@@ -57,7 +62,7 @@ export function encodeBase64(bytes: Uint8Array): string {
   return utf8Decoder.decode(codes.fill('='.charCodeAt(0), Math.ceil((bytes.length * 4) / 3)));
 }
 
-/** Rejects wrong padding and nonzero unused bits. */
+/** Decodes canonical base64. Rejects wrong padding and nonzero unused bits. */
 export function decodeBase64(text: string): Uint8Array | undefined {
   const digits = encodeUtf8(text);
   const { bytes, read } = decodeBase64Prefix(digits);
@@ -65,7 +70,9 @@ export function decodeBase64(text: string): Uint8Array | undefined {
 }
 
 const PADDING = '='.charCodeAt(0);
-/** Short calls let the engine optimize the loop early. */
+/**
+ * Digits per call of `decodeGroups`. Short calls let the JavaScript engine optimize its loop early.
+ */
 const CHUNK_DIGITS = 4096;
 
 /** Decodes the longest prefix that is canonical base64. `read` is its length. */
@@ -84,7 +91,10 @@ export function decodeBase64Prefix(digits: Uint8Array): { bytes: Uint8Array; rea
   return { bytes: out.subarray(0, length + last.length), read: last.length > 0 ? read + 4 : read };
 }
 
-/** Returns the offset of the first group of four that is not all digits, or `end`. */
+/**
+ * Decodes groups of four digits into `out`. Returns the offset of the first group that contains
+ * another character, or `end`.
+ */
 function decodeGroups(digits: DataView, start: number, end: number, out: DataView): number {
   let at = start;
   for (let to = (start >> 2) * 3; at < end; at += 4, to += 3) {
@@ -97,7 +107,10 @@ function decodeGroups(digits: DataView, start: number, end: number, out: DataVie
   return at;
 }
 
-/** No bytes unless the group has padding, and its unused bits are zero. */
+/**
+ * Decodes a final group with padding. Returns no bytes if the group has no padding, or its unused
+ * bits are not zero.
+ */
 function decodePadded(group: Uint8Array): readonly number[] {
   if (group[3] !== PADDING) return [];
   const length = group[2] === PADDING ? 1 : 2;
@@ -112,7 +125,7 @@ export function encodeDecimal(value: number): string {
   return value.toString();
 }
 
-/** No sign, no leading zeros, no exponent, at most 2^53 - 1. */
+/** Parses a canonical decimal: no sign, no leading zeros, no exponent, at most 2^53 - 1. */
 export function decodeDecimal(text: string): number | undefined {
   if (!/^(?:0|[1-9][0-9]{0,15})$/.test(text)) return undefined;
   const value = Number(text);
@@ -122,12 +135,18 @@ export function decodeDecimal(text: string): number | undefined {
 const utf8Encoder = new TextEncoder();
 const utf8Decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** Lone surrogates become U+FFFD, so validate untrusted text with `isUnicode` first. */
+/**
+ * Encodes text as UTF-8. Lone surrogates become U+FFFD, so validate untrusted text with `isUnicode`
+ * first.
+ */
 export function encodeUtf8(text: string): Uint8Array {
   return utf8Encoder.encode(text);
 }
 
-/** UTF-8, or what editors and PowerShell write on Windows: CRLF, a byte order mark, UTF-16. */
+/**
+ * Decodes a text file in UTF-8, or as editors and PowerShell write it on Windows: with CRLF, a byte
+ * order mark or UTF-16.
+ */
 export function decodeTextFile(bytes: Uint8Array): string {
   const isUtf16 = bytes[0] === 0xff && bytes[1] === 0xfe;
   return new TextDecoder(isUtf16 ? 'utf-16le' : 'utf-8').decode(bytes).replaceAll('\r\n', '\n');

@@ -23,7 +23,7 @@ export const opensslHash: Hash = {
     for (let at = 0; at < blocks.length; at += BLOCK_BYTES)
       digestTo(blocks.subarray(at, at + BLOCK_BYTES), out, at / 2);
   },
-  // An application may run with --jitless.
+  // WebAssembly is missing if the application runs with --jitless.
   ...('WebAssembly' in globalThis && { runs: hashRuns, many: hashMany }),
 };
 
@@ -35,8 +35,8 @@ export function nativeDigest(data: string | Uint8Array): Uint8Array {
 }
 
 /**
- * Gets the digest as a binary string. This is three times faster than a Buffer, which needs its own
- * native allocation and finalization.
+ * Writes the digest to `out`. Asks OpenSSL for a binary string, which is three times faster than a
+ * Buffer, which needs its own native allocation and finalization.
  */
 export function digestTo(data: string | Uint8Array, out: Uint8Array, at: number): void {
   const characters = nodeHash('sha256', data, 'binary');

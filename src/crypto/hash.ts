@@ -5,7 +5,7 @@ import { assert } from '../base/errors.ts';
 
 export const DIGEST_BYTES = 32;
 export const BLOCK_BYTES = 64;
-/** With a prefix and padding, this fills three blocks. */
+/** Maximum length of a run (see `Hash.runs`). With a prefix and padding, it fills three blocks. */
 export const RUN_BYTES_MAX = 182;
 
 export interface Hash {
@@ -34,10 +34,13 @@ export interface Hash {
   readonly many?: (out: Uint8Array, feed: (add: AddMessage) => void) => void;
 }
 
-/** Takes the message in [from, to), whose digest goes to offset `at`. The source may be reused. */
+/**
+ * Adds the message `source[from, to)` to a batch. Its digest is written at offset `at`. The caller
+ * may reuse `source` afterwards.
+ */
 export type AddMessage = (source: Uint8Array, from: number, to: number, at: number) => void;
 
-/** Fewer messages leave too many lanes empty. */
+/** Minimum number of messages for batched hashing. Fewer leave too many SIMD lanes empty. */
 const MANY_MIN = 3;
 
 /**
@@ -49,7 +52,10 @@ export function digestMany(hash: Hash, out: Uint8Array, feed: (add: AddMessage) 
   else feed((source, from, to, at) => hash.digestTo(source.subarray(from, to), out, at));
 }
 
-/** Writes the digest of item `i` to slot `i` of `out`, and leaves the slots of absent items. */
+/**
+ * Writes the digest of item `i` to slot `i` of `out`, and leaves the slots of absent items
+ * unchanged.
+ */
 export function digestEach(
   hash: Hash,
   messages: readonly (Uint8Array | null | undefined)[],

@@ -71,16 +71,19 @@ export function createKeyFiles(
 }
 
 /**
- * PKCS#8 PEM, encrypted with AES-256 if there is a passphrase. OpenSSL derives the AES key with
- * only 2,048 rounds of PBKDF2, and Node has no option for more. So the passphrase itself has to be
- * long.
+ * Formats a private key as PKCS#8 PEM, encrypted with AES-256 if there is a passphrase. OpenSSL
+ * derives the AES key with only 2,048 rounds of PBKDF2, and Node has no option for more. So the
+ * passphrase itself has to be long.
  */
 export function formatPrivateKey(privateKey: KeyObject, passphrase?: string): string {
   const secret = passphrase ? { cipher: 'aes-256-cbc', passphrase } : {};
   return privateKey.export({ format: 'pem', type: 'pkcs8', ...secret }).toString();
 }
 
-/** Uses one file descriptor for permissions and content to avoid a TOCTOU race. */
+/**
+ * Reads a private key file. Checks the permissions and reads the content through one file
+ * descriptor, to avoid a TOCTOU race.
+ */
 function readKeyFile(path: string): Uint8Array {
   const file = attempt(path, 'read', () => openSync(path, 'r'));
   try {
@@ -118,7 +121,10 @@ export function isShared(
   return (mode & others) !== 0;
 }
 
-/** After an error, removes the files that it has created, because they would block a retry. */
+/**
+ * Writes files that must not exist yet. After an error, removes those it has created, because they
+ * would block a retry.
+ */
 export function writeNewFiles(
   files: readonly { readonly path: string; readonly content: string; readonly mode: number }[],
 ): void {

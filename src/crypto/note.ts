@@ -34,7 +34,10 @@ export const COSIGNATURE_BYTES = U64_BYTES + SIGNATURE_BYTES;
 export interface NoteSignature {
   readonly name: string;
   readonly id: number;
-  /** 64 bytes for a log key. 72 for a cosigner key: u64(time), then the Ed25519 signature. */
+  /**
+   * The signature: 64 bytes for a log key, and 72 for a cosigner key: u64(time), then the Ed25519
+   * signature.
+   */
   readonly signature: Uint8Array;
 }
 
@@ -138,7 +141,7 @@ export function mergeLines(lines: string, newer: string): string {
   return [...merged.values()].map(formatSignature).join('');
 }
 
-/** One signature line with its newline. */
+/** Formats a signature line, with its newline. */
 export function formatSignature({ name, id, signature }: NoteSignature): string {
   return `— ${name} ${encodeBase64(concat(idBytes(id), signature))}\n`;
 }
@@ -158,8 +161,8 @@ function noteText(note: string | Uint8Array): string {
   // JavaScript callers may pass an unvalidated response value of any type.
   const isBytes = ArrayBuffer.isView(note) && note.BYTES_PER_ELEMENT === 1;
   if (typeof note !== 'string' && !isBytes) throw malformed('it is neither text nor bytes');
-  // A string has at least as many UTF-8 bytes as UTF-16 units. So this avoids encoding a huge
-  // string.
+  // A string has at least as many UTF-8 bytes as UTF-16 units, so checking the length first avoids
+  // encoding a huge string.
   if (note.length > NOTE_BYTES_MAX) throw malformed(`it has more than ${NOTE_BYTES_MAX} bytes`);
   const text = typeof note === 'string' ? note : decodeUtf8(note);
   if (text === undefined || !isUnicode(text)) throw malformed('it is not UTF-8');
@@ -187,7 +190,10 @@ function parseSignature(line: string): NoteSignature {
   return { name, id, signature: bytes.subarray(4) };
 }
 
-/** A name has no space, so different pairs of name and id always give different keys. */
+/**
+ * The map key for a signer's name and ID. A name has no space, so different pairs always give
+ * different keys.
+ */
 function lineKey({ name, id }: { readonly name: string; readonly id: number }): string {
   return `${name} ${id}`;
 }

@@ -41,7 +41,10 @@ export type Quorum =
   | { readonly kind: 'group'; readonly threshold: number; readonly members: readonly Quorum[] };
 
 const POLICY_CHARS_MAX = 256 * 1024;
-/** A note carries at most 100 signatures, so more keys could never cosign it. */
+/**
+ * Maximum number of keys in a policy. A note carries at most 100 signatures, so more keys could
+ * never cosign it.
+ */
 const KEYS_MAX = 100;
 const GROUPS_MAX = 100;
 
@@ -147,7 +150,10 @@ class PolicyParser {
 
 const NONE = 'none';
 
-/** A signature does not cover its key's name, so one key under two names would count twice. */
+/**
+ * Throws if the public key is already listed. A signature does not cover its key's name, so one key
+ * under two names would count twice.
+ */
 function checkNewKey(earlier: readonly PolicyKey[], { name, publicKey }: Verifier): void {
   if (earlier.some(({ verifier }) => equalBytes(verifier.publicKey, publicKey)))
     throw new QedError('key-malformed', `duplicate key for ${quoted(name)}`, {
@@ -204,7 +210,7 @@ quorum nodes
 `;
 }
 
-/** False if the policy lists logs, but not this key. */
+/** True if the policy applies to this log: it lists the log's key, or lists no logs. */
 export function coversLog({ logs }: Policy, log: Verifier): boolean {
   return logs.length === 0 || logs.some(({ verifier }) => isSameKey(log, verifier));
 }
@@ -216,7 +222,10 @@ export function checkCovers(policy: Policy | undefined, log: Verifier): void {
     });
 }
 
-/** JavaScript callers are not type-checked, and an empty text would disable the policy. */
+/**
+ * Throws unless the policy has been parsed. JavaScript callers are not type-checked, and an empty
+ * string would disable the policy.
+ */
 export function checkParsed(policy: Policy): void {
   if (typeof policy !== 'object' || (policy as Partial<Policy> | null)?.quorum === undefined)
     throw new QedError('bad-request', 'a policy must be the result of parsePolicy');

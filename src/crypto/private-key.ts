@@ -74,7 +74,10 @@ function parsePkcs8(der: Uint8Array, encrypted: boolean, source: PrivateKeySourc
   return key;
 }
 
-/** Drops OpenSSL's own error, because it adds nothing that a user could act on. */
+/**
+ * Parses a PKCS#8 key, or returns undefined. OpenSSL's error is dropped, because a user could not
+ * act on it.
+ */
 function openPkcs8(der: Uint8Array, passphrase: string | undefined): KeyObject | undefined {
   try {
     const secret = passphrase === undefined ? {} : { passphrase };
@@ -136,7 +139,7 @@ function readPrivateSection(section: Uint8Array, publicKey: Uint8Array, corrupt:
     equalBytes(secret.subarray(SEED_BYTES), publicKey);
   if (!isValid) throw corrupt();
   const key = privateKeyFromSeed(secret.subarray(0, SEED_BYTES));
-  // The file holds the public key three times. All must equal the one that belongs to the seed.
+  // The file holds the public key three times. All copies must equal the key derived from the seed.
   // This also checks their length.
   if (!equalBytes(publicKeyOf(key), publicKey)) throw corrupt();
   return key;

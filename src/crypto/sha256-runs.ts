@@ -12,16 +12,16 @@ import { BLOCK_BYTES, DIGEST_BYTES, RUN_BYTES_MAX, type Hash } from './hash.ts';
 /** Hashes each run and writes the digests contiguously to `out` at offset `at`. */
 export type HashRuns = (runs: Uint8Array, out: Uint8Array, at: number) => void;
 
-/** Missing from Node's type definitions. */
+/** The WebAssembly global, which Node's type definitions lack. */
 declare const WebAssembly: {
   readonly Module: new (bytes: Uint8Array) => object;
   readonly Instance: new (module: object) => { readonly exports: unknown };
 };
 
 const LANES = 4;
-/** One call into the module hashes this many messages at most. */
+/** Maximum number of messages that one call into the module hashes. */
 const MESSAGES_MAX = 256;
-// The memory of the module: 64 constants, the blocks of four messages, digests, data.
+// The layout of the module's memory: 64 constants, the blocks of four messages, digests, data.
 const VECTOR_BYTES = 16;
 const BLOCKS_AT = 64 * 4;
 const DIGESTS_AT = BLOCKS_AT + 48 * VECTOR_BYTES;
@@ -59,16 +59,25 @@ export function createHashRuns(prefix: number | undefined, runBytes: number): Ha
   };
 }
 
-/** For longer messages, the overhead of a call to OpenSSL no longer matters. */
+/**
+ * Maximum blocks of a padded message. Longer messages go to OpenSSL, whose call overhead no longer
+ * matters for them.
+ */
 const PADDED_BLOCKS_MAX = 12;
 const LANE_BYTES = PADDED_BLOCKS_MAX * BLOCK_BYTES;
-/** Each number of blocks has room for one group of messages. */
+/**
+ * The memory offset of the waiting messages with this number of blocks. Each number of blocks has
+ * room for one group of four.
+ */
 const groupAt = (blocks: number): number => DATA_AT + (blocks - 1) * LANES * LANE_BYTES;
 
-/** Without it, bulk appends of labelled events lose about a quarter of their rate. */
+/**
+ * Creates `Hash.many`, which hashes messages of any length in groups of four. Without it, bulk
+ * appends of labelled events lose about a quarter of their throughput.
+ */
 export function createHashMany(digestTo: Hash['digestTo']): NonNullable<Hash['many']> {
   const { hash, view, bytes } = instantiate(paddedCode());
-  /** By number of blocks: how many messages wait, and the offsets of their digests. */
+  /** For each number of blocks: how many messages are waiting, and the offsets of their digests. */
   const waiting = new Uint8Array(PADDED_BLOCKS_MAX + 1);
   const targets = new Uint32Array(LANES * waiting.length);
   let out: { readonly bytes: Uint8Array; readonly view: DataView } | undefined;
@@ -153,7 +162,7 @@ const SIMD = {
   add: 0xae,
 };
 
-// Local variables: two parameters and more numbers, then vectors.
+// Indexes of the local variables: two parameters, further integers, then vectors.
 const [GROUPS, BLOCKS, PARTS, DATA, DIGESTS, BLOCK, CONSTANTS, SUM] = [0, 1, 2, 3, 4, 5, 6, 7];
 const NUMBERS = SUM - 2;
 const state = Array.from({ length: 8 }, (_, i) => SUM + 1 + i);
@@ -189,7 +198,10 @@ const splat = (value: number): Code => vector(SIMD.splat, number(value | 0));
 /** Byte-swaps each word, because SHA-256 is big-endian. */
 const swap = (a: Code): Code => [vector(SIMD.shuffle, a, a), Array.from({ length: 16 }, (_, i) => i ^ 3)];
 
-/** Hashes BLOCKS blocks of four messages, from offset BLOCK on, and stores their DIGESTS. */
+/**
+ * Emits code that hashes BLOCKS blocks of four messages, from offset BLOCK on, and stores their
+ * DIGESTS.
+ */
 function groupCode(loadWord: (i: number) => Code, blockBytes: number): Code {
   const rounds = words.map((_, i) => i);
   const block = [
@@ -209,13 +221,13 @@ function groupCode(loadWord: (i: number) => Code, blockBytes: number): Code {
   ];
 }
 
-/** `hash(offset, blocks)` hashes one group of padded messages. */
+/** Emits the body of `hash(offset, blocks)`, which hashes one group of padded messages. */
 function paddedCode(): Code {
   const group = groupCode((i) => gatherWord(BLOCK, LANE_BYTES, i), BLOCK_BYTES);
   return [set(BLOCK, get(GROUPS)), set(DIGESTS, number(DIGESTS_AT)), group];
 }
 
-/** `hash(groups)` pads and hashes consecutive runs. */
+/** Emits the body of `hash(groups)`, which pads and hashes consecutive runs. */
 function runsCode(prefix: number | undefined, runBytes: number): Code {
   const { length, blocks } = messageSize(prefix, runBytes);
   const group = [
@@ -256,7 +268,7 @@ function gatherWord(local: number, stride: number, i: number): Code {
   return [set(SUM, lanes.reduce(loadLane, splat(0))), swap(get(SUM))];
 }
 
-/** Word `i` of four padded runs. */
+/** Emits code that computes word `i` of four padded runs. */
 function messageWord(i: number, prefix: number | undefined, runBytes: number): Code {
   const { length, blocks } = messageSize(prefix, runBytes);
   const last = length >> 2;
@@ -277,7 +289,10 @@ function nextWord(round: number): Code {
   return set(words[round]!, add(word(0), word(9), mixed));
 }
 
-/** Rotates the roles of the working variables each round instead of moving their values. */
+/**
+ * Emits one SHA-256 round. The working variables rotate their roles each round, instead of moving
+ * their values.
+ */
 function roundCode(round: number): Code {
   const at = (i: number): number => state[(i + 16 - round) % 8]!;
   const value = (i: number): Code => get(at(i));

@@ -7,7 +7,10 @@ import { concat, encodeU64 } from './encoding.ts';
 import { cosignedMessage, formatNote, formatSignature } from './note.ts';
 import { COSIGNER_KEY, createVerifier, formatVkey, LOG_KEY, type Verifier } from './vkey.ts';
 
-/** An origin has no spaces, so a manifest is never a valid checkpoint. */
+/**
+ * The first line of a manifest. It contains spaces, which an origin cannot, so a manifest is never
+ * a valid checkpoint.
+ */
 export const MANIFEST_HEADER = 'qed manifest v1\n';
 
 export interface LogSigner {
@@ -29,7 +32,7 @@ export interface Cosigner {
   readonly cosign: (checkpoint: Checkpoint, timeSeconds: number) => string;
 }
 
-/** The key of a log; its name is the log's origin. */
+/** Creates the signer for a log's key, whose name is the log's origin. */
 export function createLogSigner(origin: string, privateKey: KeyObject): LogSigner {
   const verifier = createVerifier(origin, LOG_KEY, publicKeyOf(privateKey));
   const { name, id } = verifier;
@@ -39,7 +42,7 @@ export function createLogSigner(origin: string, privateKey: KeyObject): LogSigne
     verifier,
     vkey: formatVkey(verifier),
     signCheckpoint({ size, root }) {
-      // Always a valid text, so the note is not parsed again as in `formatNote`.
+      // The text is always valid, so unlike `formatNote`, this does not parse the note again.
       const text = formatCheckpoint({ origin, size, root });
       return `${text}\n${formatSignature(signatureOf(text))}`;
     },
@@ -51,8 +54,8 @@ export function createLogSigner(origin: string, privateKey: KeyObject): LogSigne
 }
 
 /**
- * The key of a node or a witness. Use a key under one name only, because its signatures do not
- * cover the name.
+ * Creates the cosigner for the key of a node or a witness. Use a key under one name only, because
+ * its signatures do not cover the name.
  */
 export function createCosigner(name: string, privateKey: KeyObject): Cosigner {
   const verifier = createVerifier(name, COSIGNER_KEY, publicKeyOf(privateKey));

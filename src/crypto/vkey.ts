@@ -18,9 +18,12 @@ import {
 } from './encoding.ts';
 import { checkPublicKey } from './ed25519.ts';
 
-/** A log key, which signs the note text as is. */
+/** The type of a log key, which signs the note text as is. */
 export const LOG_KEY = 0x01;
-/** The key of a node or a witness. It signs a checkpoint together with a time (cosignature/v1). */
+/**
+ * The type of a node's or witness's key, which signs a checkpoint together with a time
+ * (cosignature/v1).
+ */
 export const COSIGNER_KEY = 0x04;
 export type KeyType = typeof LOG_KEY | typeof COSIGNER_KEY;
 
@@ -29,8 +32,8 @@ const NAME_BYTES_MAX = 255;
 export interface Verifier {
   readonly name: string;
   /**
-   * The first four bytes of SHA-256(name ‖ newline ‖ type ‖ public key), big-endian. It helps to
-   * find a key, but two keys can have the same id, so it proves nothing.
+   * The key ID: the first four bytes of SHA-256(name ‖ newline ‖ type ‖ public key), big-endian. It
+   * helps to find a key, but two keys can have the same id, so it proves nothing.
    */
   readonly id: number;
   readonly type: KeyType;

@@ -5,14 +5,17 @@ import { toJsonValue } from './json-value.ts';
 import { parseTimestamp } from './label-rules/derive.ts';
 import { SKEW_MS } from './limits.ts';
 
-/** The size of a payload's random `salt`, which keeps it from being guessed after its erasure. */
+/**
+ * The size of a payload's random `salt`, which keeps the payload from being guessed from its digest
+ * after erasure.
+ */
 export const PAYLOAD_SALT_BYTES = 16;
 const EVENT_FIELDS = ['tenant', 'action', 'actor', 'targets', 'occurredAt', 'outcome', 'context', 'metadata'];
 const ENTITY_FIELDS = ['id', 'type', 'name', 'email', 'metadata'];
 
 /** The actor or a target of an event. */
 export interface Entity {
-  /** Identifies the entity. Use an opaque value: indexed ones remain searchable after erasure. */
+  /** Identifies the entity. Use an opaque value: indexed values remain searchable after erasure. */
   readonly id: string;
   readonly type?: string | null | undefined;
   readonly name?: string | null | undefined;
@@ -94,8 +97,8 @@ function invalid(reason: string): QedError {
 }
 
 /**
- * For a retry without a time of its own. Throws unless the first event's `occurredAt` can have been
- * a default too, which is close to the `time` when it was logged.
+ * Checks a retry that gave no `occurredAt`. Throws unless the first attempt may have used the
+ * default too: its `occurredAt` must be close to the `time` at which it was logged.
  */
 export function checkDefaultTime(
   occurredAt: string,

@@ -3,7 +3,10 @@ import { ENTRY_BYTES, ENTRY_HYPER_AT, ENTRY_INDEX_AT, ENTRY_KIND_AT } from '../t
 import { KIND } from './entry-kinds.ts';
 import { BATCH_EVENTS_MAX } from './limits.ts';
 
-/** The rule that a run of entries with equal index digest violates, if any. */
+/**
+ * The rule that a batch violates, if any. `entries` are consecutive entries with the same index
+ * digest.
+ */
 export function shapeViolation(entries: Uint8Array): string | undefined {
   if (entries.length === ENTRY_BYTES) return undefined;
   if (entries.length > BATCH_EVENTS_MAX * ENTRY_BYTES) return `has more than ${BATCH_EVENTS_MAX} entries`;

@@ -1,9 +1,13 @@
-// How nodes and clients hand out a credential: with its tenant attached, and in a viewer link.
+// The text forms in which nodes and clients hand out a credential: with its tenant attached, and as
+// a viewer link.
 import { trimTrailingSlashes } from '../base/address.ts';
 import { encodeBase64, encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
 import { type TenantKey } from './tenant.ts';
 
-/** `<key or token>~<base64url tenant name>~<hex tenant key>`; without a tenant, only the secret. */
+/**
+ * Formats `<key or token>~<base64url tenant name>~<hex tenant key>`, or only the secret if there is
+ * no tenant.
+ */
 export function formatBoundCredential(secret: string, tenant: TenantKey | undefined): string {
   if (!tenant) return secret;
   const name = encodeBase64(encodeUtf8(tenant.name))
@@ -13,7 +17,10 @@ export function formatBoundCredential(secret: string, tenant: TenantKey | undefi
   return `${secret}~${name}~${encodeHex(tenant.key)}`;
 }
 
-/** Everything is in the fragment, which reaches no access log. `token` has its tenant attached. */
+/**
+ * Formats a viewer link. All values are in the URL's fragment, which reaches no access log. `token`
+ * has its tenant attached.
+ */
 export function formatViewerLink(consoleUrl: string, token: string, vkey: string, label?: string): string {
   const fields = new URLSearchParams({ vkey });
   if (label !== undefined) fields.set('label', label);

@@ -1,5 +1,5 @@
-// The last byte of an entry. Only the kind identifies a system event, never a payload or label.
-// Kinds 3 and 4 are unassigned.
+// The kinds of event, stored in the last byte of an entry. Only the kind identifies a system event,
+// never a payload or label. Kinds 3 and 4 are unassigned.
 export const KIND = {
   client: 0,
   erasure: 1,
@@ -15,7 +15,7 @@ export const KIND = {
 
 const NAMES = new Map<number, string>(Object.entries(KIND).map(([name, kind]) => [kind, name]));
 
-/** Undefined for an unknown kind. */
+/** The name of a kind, or undefined if the kind is unknown. */
 export function kindName(kind: number): string | undefined {
   return NAMES.get(kind);
 }

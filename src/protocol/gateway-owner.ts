@@ -1,4 +1,5 @@
-// A gateway range belongs to the holder of a secret. The log stores only its hash, the owner.
+// A gateway range belongs to the holder of a secret. The log stores only the secret's hash, called
+// the owner.
 import { concat, encodeUtf8 } from '../crypto/encoding.ts';
 import { type Hash } from '../crypto/hash.ts';
 import { OWNER_BYTES } from './system-events/gateway-claim.ts';

@@ -30,16 +30,16 @@ export const HEADER_EXPIRES_AT = HEADER_STORED_AT + 1;
 /** The offset of the writer's length byte. */
 export const HEADER_WRITER_AT = HEADER_EXPIRES_AT + U64_BYTES;
 export const LINK_BYTES = 2 * U64_BYTES;
-/** 15 rules with 16 labels each, and the gateway label. */
+/** Maximum derived labels per event: 15 rules with 16 labels each, and the gateway label. */
 export const DERIVED_LABELS_MAX = 241;
 
 export const LABEL_LINK_BYTES = LABEL_DIGEST_BYTES + LINK_BYTES;
-/** Without the writer and labels. */
+/** The size of a header without its writer and labels. */
 export const HEADER_FIXED_BYTES = HEADER_WRITER_AT + 1 + LINK_BYTES + 2;
 export const HEADER_BYTES_MAX =
   HEADER_FIXED_BYTES + 255 + (LABELS_MAX + DERIVED_LABELS_MAX) * LABEL_LINK_BYTES;
 
-/** Both fields are 0 for the first event of a chain. */
+/** An event's place in a chain. Both fields are 0 for the first event of a chain. */
 export interface Link {
   /** The number of earlier events in the chain. */
   readonly position: number;
@@ -54,9 +54,9 @@ export interface LabelLink extends Link {
 export interface Header {
   readonly salt: Uint8Array;
   readonly tenantId: Uint8Array;
-  /** Whether the log received the payload and owes it to readers. */
+  /** Whether the log received the payload and must serve it to readers. */
   readonly stored: boolean;
-  /** When that obligation ends; 0 for never. */
+  /** When the payload expires, after which the log need not serve it. 0 means never. */
   readonly expiresAt: number;
   readonly writer: string;
   /** The event's place in the chain of all events of its kind and tenant. */
@@ -108,7 +108,10 @@ function writeLabels(out: Uint8Array, start: number, labels: readonly LabelLink[
   return at;
 }
 
-/** Writes the link at `at` in the form of receipts and segments. Returns the offset after it. */
+/**
+ * Writes the link at offset `at` in the compact form of receipts and segments. Returns the offset
+ * after it.
+ */
 export function compactLink(out: ByteWriter, headers: DataView, at: number, version: number): number {
   const position = getU64(headers, at);
   out.varint(position);
@@ -116,12 +119,16 @@ export function compactLink(out: ByteWriter, headers: DataView, at: number, vers
   return at + LINK_BYTES;
 }
 
-/** Undefined if the header is malformed. Byte fields are views of the input. */
+/**
+ * Decodes a header, or returns undefined if it is malformed. Byte fields are views of the input.
+ */
 export function decodeHeader(bytes: Uint8Array): Header | undefined {
   return hasAt(bytes, 0, HEADER_TAG) ? tryDecode(bytes, readHeader) : undefined;
 }
 
-/** Whether the links end where the bytes do. Much cheaper than decoding. */
+/**
+ * True if the header's length matches its writer and label counts. Much cheaper than decoding it.
+ */
 export function hasHeaderLength(bytes: Uint8Array): boolean {
   let at = HEADER_WRITER_AT + 1 + (bytes[HEADER_WRITER_AT] ?? 0) + LINK_BYTES;
   for (let list = 0; list < 2; list++) at += 1 + (bytes[at] ?? 0) * LABEL_LINK_BYTES;
@@ -152,7 +159,9 @@ export function isWellFormed({ stored, expiresAt, given, derived }: Header): boo
   );
 }
 
-/** Consecutive events mostly have the same writer. */
+/**
+ * The last writer that was decoded, cached because consecutive events mostly have the same writer.
+ */
 let lastWriter = { bytes: new Uint8Array(0), text: '' };
 
 function readWriter(reader: ByteReader): string {
@@ -180,7 +189,8 @@ function readLabels(reader: ByteReader): LabelLink[] {
 }
 
 /**
- * A system event is stored for ever, has no labels, and has a tenant only if its kind allows it.
+ * True if the header is valid for an event of this kind. A system event is stored for ever, has no
+ * labels, and has a tenant only if its kind allows it.
  */
 export function fitsKind({ stored, expiresAt, given, derived, tenantId }: Header, kind: number): boolean {
   if (kind === KIND.client) return true;
@@ -197,7 +207,7 @@ export function labelLinksOf({ given, derived }: Pick<Header, 'given' | 'derived
   return derived.length === 0 ? given : [...given, ...derived];
 }
 
-/** All links in header order. The first has the digest `NO_LABEL`. */
+/** All links in header order. The first link has the digest `NO_LABEL`. */
 export function linksOf({ link, given, derived }: Header): readonly LabelLink[] {
   return [{ labelDigest: NO_LABEL, position: link.position, previous: link.previous }, ...given, ...derived];
 }

@@ -7,7 +7,7 @@ export function toJsonValue(input: unknown, key = '', depth = 0): unknown {
   const value = hasToJson(input) ? input.toJSON(key) : input;
   if (typeof value === 'function' || typeof value === 'symbol') return undefined;
   if (typeof value !== 'object' || value === null) return value;
-  // Even an empty container at this depth would keep label rules from reading the event.
+  // Even an empty object or array at this depth would keep label rules from reading the event.
   if (depth >= CANONICAL_DEPTH_MAX)
     throw new QedError(
       'bad-request',

@@ -8,10 +8,10 @@ import { blind, blindAll, TENANT_ID_BYTES, type TenantKey } from './tenant.ts';
 
 /** Maximum given labels per event. */
 export const LABELS_MAX = 15;
-/** Applies to given labels. Derived labels can be longer. */
+/** Maximum size of a given label. Derived labels can be longer. */
 export const LABEL_BYTES_MAX = 256;
 export const LABEL_DIGEST_BYTES = 16;
-/** Selects the chain of all events of a kind and tenant. */
+/** The label digest that selects the chain of all events of a kind and tenant. */
 export const NO_LABEL: Uint8Array = new Uint8Array(LABEL_DIGEST_BYTES);
 const GATEWAY_LABELS = 'gateway:';
 const RESERVED_LABELS = ['qed:', GATEWAY_LABELS];
@@ -36,7 +36,10 @@ export function labelDigest(hash: Hash, label: string, tenant: TenantKey | undef
   return blind(hash, labelHash, tenant).slice(0, LABEL_DIGEST_BYTES);
 }
 
-/** Like `labelDigest` for many labels, each with its tenant. A digest starts every 32 bytes. */
+/**
+ * Like `labelDigest` for many labels, each with its tenant. In the result, a digest starts every 32
+ * bytes.
+ */
 export function labelDigests(
   hash: Hash,
   labels: readonly string[],
@@ -59,7 +62,10 @@ function labelInput(label: string): Uint8Array {
     : concat(LABEL_TAG, encodeUtf8(label));
 }
 
-/** Short ASCII labels reuse one buffer, because `TextEncoder` costs as much as the hash. */
+/**
+ * Writes a short ASCII label to the shared buffer, or returns false for any other label. This
+ * avoids `TextEncoder`, which costs as much as the hash.
+ */
 function bufferLabel(label: string): boolean {
   if (label.length > LABEL_BYTES_MAX) return false;
   for (let i = 0; i < label.length; i++) {
@@ -77,7 +83,10 @@ export function indexKey(hash: Hash, chain: ChainId): Uint8Array {
   return hash.digest(keyInput);
 }
 
-/** A tenant ID, a label digest, and the kind as a little-endian u32. */
+/**
+ * The size of an encoded chain ID: a tenant ID, a label digest, and the kind as a little-endian
+ * u32.
+ */
 export const CHAIN_ID_BYTES = TENANT_ID_BYTES + LABEL_DIGEST_BYTES + 4;
 
 /** Fills `keys` with the index keys of concatenated chain IDs. */

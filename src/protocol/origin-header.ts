@@ -1,4 +1,5 @@
-// A writer names the origin that it expects, so that a log it cannot verify logs nothing.
+// The HTTP header in which a writer names the origin that it expects. A log with another origin,
+// whose receipt the writer could not verify, then appends nothing.
 import { QedError } from '../base/errors.ts';
 
 export const ORIGIN_HEADER = 'qed-origin';
@@ -7,7 +8,10 @@ export function originHeader(origin: string): Readonly<Record<string, string>> {
   return { [ORIGIN_HEADER]: encodeURIComponent(origin) };
 }
 
-/** Decodes before comparing, because encoders differ in which characters they escape. */
+/**
+ * Throws unless the header names this origin. Decodes it first, because encoders differ in which
+ * characters they escape.
+ */
 export function checkOriginHeader(value: string, origin: string): void {
   if (decode(value) === origin) return;
   throw new QedError('trust-outdated', `the request is for another origin than ${origin}`, {

@@ -48,7 +48,10 @@ export function saltsOf(hash: Hash, saltKey: Uint8Array, offset: number, count: 
 
 const KEY_TEXT_TAG = encodeUtf8('qed idempotency key v1\0');
 
-/** An idempotency key of 32 hex digits is decoded; any other text is hashed. */
+/**
+ * Converts an idempotency key from text to 16 bytes. 32 hex digits are decoded; any other text is
+ * hashed.
+ */
 export function idempotencyKeyFromText(hash: Hash, text: Uint8Array): Uint8Array {
   return (
     decodeHex(decodeUtf8(text) ?? '', NO_KEY.length) ??

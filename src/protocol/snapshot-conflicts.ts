@@ -2,7 +2,7 @@
 import { equalBytes } from '../crypto/encoding.ts';
 import { type SignedSnapshot } from './proofs/proof.ts';
 
-/** True if no honest log signs both: they have the same version but different roots. */
+/** True if no honest log signs both snapshots: they have the same version but different roots. */
 export function contradict(
   { snapshot: one }: Pick<SignedSnapshot, 'snapshot'>,
   { snapshot: other }: Pick<SignedSnapshot, 'snapshot'>,

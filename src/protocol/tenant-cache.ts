@@ -5,10 +5,13 @@ import { tenantFromSecret, type Tenant } from './tenant.ts';
 
 const CACHED_MAX = 65_536;
 
-/** Undefined for the default tenant, and while the log has no tenant secret. */
+/**
+ * Looks up a tenant by name. Returns undefined for the default tenant, and while the log has no
+ * tenant secret.
+ */
 export type TenantOf = (name: string | undefined) => Tenant | undefined;
 
-/** The secret must never change once it is defined. */
+/** Creates the cache. The secret that `secretOf` returns must never change once it is defined. */
 export function createTenantCache(hash: Hash, secretOf: () => Uint8Array | undefined): TenantOf {
   const cache = new Map<string, Tenant>();
   return (name) => {

@@ -11,9 +11,12 @@ export const TENANT_ID_BYTES = 16;
 export const TENANT_KEY_BYTES = 16;
 export const TENANT_SECRET_BYTES = 32;
 export const TENANT_NAME_BYTES_MAX = 128;
-/** Starts every logged key that is bound to a tenant, so that clients recognise it offline. */
+/**
+ * The prefix of every logged API key that is bound to a tenant, so that clients recognise it
+ * offline.
+ */
 export const BOUND_KEY_PREFIX = 'qed_bound-';
-/** Starts every viewer token: `{"alg"` in base64. */
+/** The prefix of every viewer token: `{"alg"` in base64. */
 export const TOKEN_PREFIX = 'eyJhbGci';
 export const DEFAULT_TENANT_ID: Uint8Array = new Uint8Array(TENANT_ID_BYTES);
 
@@ -48,14 +51,18 @@ export function checkTenantName(name: string): void {
   );
 }
 
-/** Costs five hashes: cache the result on hot paths. */
+/**
+ * Derives a tenant's key and ID from the secret. This costs five hashes: cache the result on hot
+ * paths.
+ */
 export function tenantFromSecret(hash: Hash, secret: Uint8Array, name: string): Tenant {
   const key = hmac(sha256, secret, concat(KEY_TAG, encodeUtf8(name))).slice(0, TENANT_KEY_BYTES);
   return tenantFromKey(hash, { name, key });
 }
 
 /**
- * Any key yields a valid id with empty chains, so a query's key must come from a trusted source.
+ * Derives a tenant's ID from its key. A wrong key yields a valid ID whose chains are empty, so the
+ * tenant key of a query must come from a trusted source.
  */
 export function tenantFromKey(hash: Hash, { name, key }: TenantKey): Tenant {
   checkTenantName(name);
@@ -92,7 +99,10 @@ export function checkLookupPayload(payload: Uint8Array): Uint8Array {
   });
 }
 
-/** Blinds concatenated digests, each for its own tenant. Returns `digests` if none is named. */
+/**
+ * Blinds concatenated digests, each for its own tenant. Returns `digests` if all belong to the
+ * default tenant.
+ */
 export function blindAll(
   hash: Hash,
   digests: Uint8Array,
@@ -120,5 +130,8 @@ export function eventDigestOf(hash: Hash, payload: Uint8Array, tenant: TenantKey
   return blind(hash, hash.digest(payload), tenant);
 }
 
-/** Sent by a verifying client without a tenant key, so that a node rejects a bound credential. */
+/**
+ * The HTTP header that a verifying client sends if it has no tenant key, so that a node rejects a
+ * credential that is bound to a tenant.
+ */
 export const UNBOUND_HEADER = 'qed-expect-unbound';

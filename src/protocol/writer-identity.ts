@@ -1,10 +1,10 @@
 // A header's `writer`: the name of the credential, if any, and the gateway range, if any.
 
-/** Gateway ranges are stored permanently, so their number is bounded. */
+/** The highest gateway range. Ranges are stored permanently, so their number is bounded. */
 export const RANGE_MAX = 65_535;
-/** Starts the names of keys that are configured on a node instead of being logged. */
+/** The prefix of the names of API keys that are configured on a node instead of being logged. */
 export const LOCAL_PREFIX = 'local:';
-/** Starts the names of people who sign in. They only read, so they are never a writer. */
+/** The prefix of the names of people who sign in. They only read, so they are never a writer. */
 export const OIDC_PREFIX = 'oidc:';
 
 const WRITER = /^((?:local:)?[\w.-]{1,64})?(?:@gateway:(0|[1-9]\d{0,4}))?$/;
@@ -28,7 +28,9 @@ export function formatWriter({ credential, range }: Writer): string {
   return range === undefined ? credential : `${credential}@gateway:${range}`;
 }
 
-/** Consecutive events mostly have the same writer. */
+/**
+ * The last writer that was parsed, cached because consecutive events mostly have the same writer.
+ */
 let last = { text: '', parsed: parse('') };
 
 export function parseWriter(text: string): Writer | undefined {

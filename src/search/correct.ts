@@ -2,7 +2,10 @@
 // the language has no equivalent, there is no correction.
 import { type Correction, type QueryOption } from './query-error.ts';
 
-/** The expressions below backtrack, and nobody reads a longer suggestion. */
+/**
+ * Maximum length of a query to correct. The expressions below backtrack, and nobody reads a longer
+ * suggestion.
+ */
 const CHARS_MAX = 512;
 const STEPS_MAX = 12;
 
@@ -21,7 +24,7 @@ const END = String.raw`(?![^\s)])`;
 const END_OF_STAGE = String.raw`(?=\s*(?:\||$))`;
 const rewrite = (source: string, to: Rewrite) => ({ syntax: new RegExp(source, 'gi'), to });
 
-/** The first that covers the position of the error applies. */
+/** The rewrite rules. The first rule whose match covers the position of the error applies. */
 const REWRITES = [
   // Times.
   rewrite(String.raw`(?:AND )?(?:earliest=-|_time:)${AGE}`, ([age], set) => set('since', age)),
@@ -100,7 +103,10 @@ const REWRITES = [
   rewrite(String.raw`(?<![^\s(=:])((?:--|\+\d|<[a-z/]|~/|\$\{)[^\s()"]*)`, ([text]) => quote(text!)),
 ];
 
-/** `errorIn` returns the position of the first error of a query, if it has one. */
+/**
+ * Rewrites the query until it parses. `errorIn` returns the position of the first error of a query,
+ * if it has one.
+ */
 export function correct(
   text: string,
   errorIn: (query: string) => number | undefined,
@@ -113,7 +119,7 @@ export function correct(
   let query: string | undefined = text;
   for (let step = 0; step <= STEPS_MAX && query !== undefined && query.length <= CHARS_MAX; step++) {
     const position = errorIn(query);
-    // To the command line, a leading minus would be a flag.
+    // On the command line, a leading minus would be taken for a flag.
     if (position === undefined) return { query: query.replace(/^-/, 'NOT ') || '*', options };
     query = rewriteAt(query, position, set);
   }

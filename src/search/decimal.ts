@@ -1,13 +1,16 @@
 // Compares numbers by their text, because a double cannot tell 64-bit identifiers apart.
 
-/** One side of the point may lack digits, as in `load=.5` or a sentence that ends in `500.` */
+/**
+ * Matches a decimal number. One side of the point may lack digits, as in `load=.5` or a sentence
+ * that ends in `500.`
+ */
 const DECIMAL = /^([+-]?)(?=\.?\d)(\d*)(?:\.(\d*))?(?:e([+-]?\d+))?$/i;
 
 export function isDecimal(text: string): boolean {
   return DECIMAL.test(text);
 }
 
-/** Has the sign of `a - b`. Both must be decimal numbers. */
+/** Compares two decimal numbers. The result has the sign of `a - b`. */
 export function compareDecimals(a: string, b: string): number {
   // Rounding keeps the order, so only a tie needs the digits.
   return Number(a) - Number(b) || compareDigits(normalize(a), normalize(b));
@@ -25,7 +28,7 @@ export function withoutTrailingZeros(text: string): string {
   return text.slice(0, text[end - 1] === '.' ? end - 1 : end);
 }
 
-/** The number is sign × 0.digits × 10^exponent. */
+/** A normalized decimal, whose value is sign × 0.digits × 10^exponent. */
 interface Decimal {
   readonly sign: number;
   readonly digits: string;

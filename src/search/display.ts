@@ -16,7 +16,10 @@ interface Displayed {
   readonly labels?: readonly string[] | undefined;
 }
 
-/** The labels `name:value`, then the first fields of the payload, or only its members. */
+/**
+ * The fields to show for an event: its labels `name:value`, then the first fields of its payload.
+ * With `members`, only the payload's JSON members are listed.
+ */
 export function fieldsOf(
   { event, labels = [] }: Displayed,
   which: 'all' | 'members' = 'all',
@@ -34,7 +37,10 @@ export function fieldsOf(
   return fields;
 }
 
-/** Ascending, disjoint matches in a value of `field`, or else in a payload that is not JSON. */
+/**
+ * The ranges to highlight, ascending and disjoint. `text` is a value of `field`, or without `field`
+ * a payload that is not JSON.
+ */
 export function highlight(query: Query, text: string, field?: string): readonly TextRange[] {
   const ranges = wantedTerms(query, true).flatMap((term) => rangesOf(term, text, field));
   const merged: [number, number][] = [];
@@ -61,11 +67,14 @@ function rangesOf(term: Term, text: string, field: string | undefined): readonly
   const test = testOf(term);
   if (!test.accepts(text)) return [];
   const ranges = test.locate(text, MATCHES_MAX);
-  // A match in the decoded text has no position in this one.
+  // A match in the decoded text has no position in the displayed text, so highlight all of it.
   return ranges.length > 0 ? ranges : wholeIf(true);
 }
 
-/** The matching pairs, or the whole line if the match has no position in it. */
+/**
+ * The ranges of the matching name=value pairs, or the whole line if the match has no position in
+ * it.
+ */
 function rangesInLine(term: FieldTerm, line: Line): readonly TextRange[] {
   const { accepts, inLine } = testOf(term);
   if (!inLine?.(line)) {

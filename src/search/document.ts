@@ -6,7 +6,7 @@ export interface JsonNode {
   readonly key: string | number;
   /** The value of a scalar, as text. Undefined for an array, an object and null. */
   readonly text: string | undefined;
-  /** The position after the last descendant. */
+  /** The index in the list after the node's last descendant. */
   end: number;
 }
 
@@ -14,7 +14,7 @@ export type JsonDocument = readonly Readonly<JsonNode>[];
 
 export type Field = readonly [name: string, value: string];
 
-/** No query can name a longer path. */
+/** Maximum length of a listed path. No query can name a longer one. */
 const PATH_CHARS_MAX = 512;
 const [QUOTE, COMMA, COLON, BACKSLASH] = [0x22, 0x2c, 0x3a, 0x5c];
 const [OPEN_ARRAY, CLOSE_ARRAY, OPEN_OBJECT, CLOSE_OBJECT] = [0x5b, 0x5d, 0x7b, 0x7d];
@@ -22,12 +22,12 @@ const END = -1;
 const UNQUOTED = /true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y;
 const decoder = new TextDecoder();
 
-/** Drops a byte order mark, and replaces invalid UTF-8. */
+/** Decodes a payload as text. Drops a byte order mark, and replaces invalid UTF-8. */
 export function decodePayload(payload: Uint8Array): string {
   return decoder.decode(payload);
 }
 
-/** Empty if the text is not JSON. */
+/** Parses JSON into a list of nodes. The list is empty if the text is not JSON. */
 export function parseDocument(source: string): JsonDocument {
   const reader = new Reader(source);
   const nodes: JsonNode[] = [];
@@ -50,7 +50,7 @@ export function parseDocument(source: string): JsonDocument {
   return [];
 }
 
-/** Methods return undefined if their token is not next. */
+/** Reads JSON tokens. A method returns undefined if the token that it reads is not next. */
 class Reader {
   readonly #source: string;
   #at = 0;
@@ -165,7 +165,10 @@ export function valuesAtPath(nodes: JsonDocument, path: string): string[] {
   return values;
 }
 
-/** Returns the offset in the path after the key and its dot. */
+/**
+ * Matches `key` against the path at offset `at`. Returns the offset after the key and its dot, or
+ * undefined if it does not match.
+ */
 function matchKey(path: string, at: number, key: string | number): number | undefined {
   if (typeof key === 'number' || at > path.length) return at;
   const end = at + key.length;

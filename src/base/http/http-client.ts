@@ -26,13 +26,19 @@ export interface HttpOptions {
   /** The timeout for the whole response. Default: 10 s. */
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
-  /** Attached to the `unreachable` error. */
+  /** The hint for the `unreachable` error. */
   readonly hint?: string;
-  /** Default: `directTransport()`. A request that leaves the cluster needs http/outbound.ts. */
+  /**
+   * The transport, by default `directTransport()`. A request that leaves the cluster needs the one
+   * from http/outbound.ts.
+   */
   readonly transport?: Transport;
 }
 
-/** Resolves for every status. Rejects with `unreachable` if no complete response arrives. */
+/**
+ * Sends the request. Resolves for every HTTP status, and rejects with `unreachable` if no complete
+ * response arrives.
+ */
 export function httpRequest(url: string, options: HttpOptions = {}): Promise<HttpResponse> {
   const { apiKey, timeoutMs = 10_000, signal, transport = directTransport() } = options;
   const body = typeof options.body === 'string' ? Buffer.from(options.body) : options.body;
@@ -62,7 +68,10 @@ export function requireSuccess(server: string, { status, bytes }: HttpResponse):
 }
 
 interface DirectOptions {
-  /** Connection pools. One that is omitted is Node's global agent. Default: no pooling. */
+  /**
+   * Connection pools, by protocol. An omitted protocol uses Node's global agent. Default: no
+   * pooling.
+   */
   readonly agents?: Partial<Record<'http' | 'https', http.Agent | false>>;
   readonly tls?: Pick<https.RequestOptions, 'ca' | 'rejectUnauthorized'>;
   /** The size limit of a response. Default: 4 MiB. */

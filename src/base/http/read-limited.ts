@@ -1,6 +1,8 @@
 // Reads a stream of bytes into memory, such as the body of an HTTP message.
 
-/** Rejects with the error of `tooLong` if the stream has more than `bytesMax` bytes. */
+/**
+ * Reads the whole stream. Rejects with the error of `tooLong` if it has more than `bytesMax` bytes.
+ */
 export async function readLimited(
   stream: AsyncIterable<unknown>,
   bytesMax: number,

@@ -4,14 +4,14 @@ import { QedError } from '../errors.ts';
 
 export interface TransportResponse {
   readonly status: number;
-  /** The names are in lower case. */
+  /** The response headers, with names in lower case. */
   readonly headers: Readonly<Record<string, string>>;
   readonly bytes: Uint8Array;
 }
 
 /**
- * Rejects if no complete response arrives. A QedError is propagated; any other error is treated as
- * a network failure.
+ * Sends one request. Rejects if no complete response arrives. A QedError is propagated; any other
+ * error is treated as a network failure.
  *
  * Must not follow redirects, which could leak the API key. Must limit the size of the response.
  */
@@ -25,7 +25,7 @@ export type Transport = (
 
 export const RESPONSE_BYTES_MAX = 4 * 1024 * 1024;
 
-/** Omits the path, which may be a secret. */
+/** The error for an oversized response. Its message omits the URL's path, which may be a secret. */
 export function responseTooLarge(url: string, bytesMax: number): QedError {
   const { origin } = new URL(url);
   return new QedError('server-failed', `the response from ${origin} is too large: over ${bytesMax} bytes`);

@@ -1,5 +1,5 @@
 // Divides the memory limit of a process (--memory) among everything that holds memory. The trees
-// get what the rest leaves, because only they can use any amount.
+// get the remainder, because only they can use any amount.
 //
 // The limit belongs to the process, so it is module state. Read a size when you create its cache
 // or buffer, not at import: a command sets the limit after it has parsed its flags.
@@ -8,36 +8,45 @@ import { assert } from '../errors.ts';
 export const MIB = 2 ** 20;
 const GIB = 2 ** 30;
 
-/** With less, the trees would get too little to append at a useful rate. */
+/**
+ * The smallest limit. With less memory, the trees would get too little to append at a useful rate.
+ */
 export const MEMORY_MIN = GIB;
 
 /**
- * What does not depend on the limit: Node and its code, the live heap with the young generation,
- * connections, the first thread of each pool, the records in flight, and one segment being sealed.
- * The young generation has the size that Node 24 gives it, 96 MiB more than Node 20 does. A running
- * process cannot limit its own.
+ * Memory use that does not depend on the limit: Node and its code, the live heap with the young
+ * generation, connections, the first thread of each pool, the records in flight, and one segment
+ * being sealed. The young generation has the size that Node 24 gives it, 96 MiB more than Node 20
+ * does. A running process cannot limit its own young generation.
  */
 const RUNTIME_BYTES = 360 * MIB;
 
-/** Shares grow with the limit beyond this, or the smallest limit would leave the trees nothing. */
+/**
+ * The part of the limit that is left out when shares are computed. Otherwise the smallest limit
+ * would leave the trees nothing.
+ */
 const UNSHARED_BYTES = 256 * MIB;
 
 type Part = 'requests' | 'caches' | 'database' | 'background' | 'garbage';
 
-/** In MiB: the size for each GiB that is shared, and its bounds. It is charged `copies` times. */
+/**
+ * The size of a cache or buffer in MiB: `perGib` for each GiB of shared memory, kept between `min`
+ * and `max`. The size counts `copies` times against the limit.
+ */
 type Share = readonly [perGib: number, max: number, copies?: number, min?: number];
 
 const SHARES = {
   requests: {
     /**
-     * Also held as chunks, in a parsing thread, parsed and in a record. The minimum fits the
-     * largest body (16 MiB) and another client's largest append (4 MiB).
+     * Request bodies. Each is also held as chunks, in a parsing thread, in parsed form and in a
+     * record. The minimum fits the largest body (16 MiB) and another client's largest append (4
+     * MiB).
      */
     bodies: [24, 256, 5, 21],
     unauthenticatedBodies: [4, 32],
     responses: [32, 256],
     unauthenticatedResponses: [8, 128],
-    /** Records on their way to a follower that lags. */
+    /** Records in flight to a lagging follower. */
     replication: [8, 32],
   },
   caches: {
@@ -59,14 +68,14 @@ const SHARES = {
     writeBuffer: [8, 16, 3],
   },
   background: {
-    /** One write of an image, for each tree. */
+    /** The write buffer for a tree's image. Each of the two trees has one. */
     imageWrite: [8, 32, 2],
-    /** The leaves on their way to a file, for each tree. */
+    /** Leaves that are being evicted to a file. Each of the two trees has this much. */
     eviction: [12, 48, 2],
     snapshotPart: [16, 64],
-    /** Objects on their way to the archive. */
+    /** Objects that are being uploaded to the archive. */
     uploads: [48, 48],
-    /** For a pool, beyond its first thread. About two pools grow at a time. */
+    /** The threads of a worker pool beyond its first. About two pools grow at a time. */
     threads: [24, 96, 2],
     /** The threads that answer searches. The minimum allows two. */
     searchThreads: [48, 192, 1, 48],
@@ -76,19 +85,22 @@ const SHARES = {
     columnTables: [4, 32],
   },
   garbage: {
-    /** What awaits collection in the main thread (garbage.ts). */
+    /** Garbage that awaits collection in the main thread (garbage.ts). */
     garbage: [48, 1024],
   },
 } as const satisfies Record<Part, Record<string, Share>>;
 
-/** Copy-on-write during an image takes up to a fifth more (`isCopyLarge`). */
+/**
+ * Headroom for the trees: copy-on-write while an image is saved takes up to a fifth more memory
+ * (`isCopyLarge`).
+ */
 const TREE_COPIES = 1.2;
 
 type Name = { [Of in Part]: keyof (typeof SHARES)[Of] }[Part];
 
-/** All numbers are bytes. */
+/** The size of each cache and buffer. All numbers are bytes. */
 export interface MemoryBudget extends Readonly<Record<Name | 'trees' | 'limit', number>> {
-  /** They add up to the limit. */
+  /** The total of each part. The totals add up to the limit. */
   readonly parts: Readonly<Record<Part | 'runtime' | 'trees', number>>;
 }
 
@@ -111,15 +123,18 @@ export function divideMemory(limit: number): MemoryBudget {
   return { ...sizes, limit, parts, trees: Math.floor(parts.trees / TREE_COPIES) };
 }
 
-/** A library, a browser and a short command have no limit of their own. */
+/** The budget of a process without a limit: a library, a browser or a short command. */
 const UNLIMITED = divideMemory(UNSHARED_BYTES + 8 * GIB);
 
 let chosen: MemoryBudget | undefined;
 
-/** Affects only what is created afterwards. */
+/**
+ * Sets the memory limit of the process. Affects only caches and buffers that are created
+ * afterwards.
+ */
 export function setMemoryLimit(limit: number | undefined): void {
   chosen = limit === undefined ? undefined : divideMemory(limit);
 }
 
-/** `otherwise` applies to a process without a limit. */
+/** The budget of this process, or `otherwise` if it has no limit. */
 export const memoryBudget = (otherwise = UNLIMITED): MemoryBudget => chosen ?? otherwise;

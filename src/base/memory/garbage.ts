@@ -11,7 +11,10 @@ type Gc = (options: { readonly type: 'minor' }) => void;
 
 let gc: Gc | undefined;
 
-/** Node has no other way to start a minor collection without a flag on its command line. */
+/**
+ * Obtains V8's `gc` function at run time. Node has no other way to start a minor collection without
+ * a flag on its command line.
+ */
 function exposeGc(): Gc {
   setFlagsFromString('--expose-gc');
   // On busy cores, the thread that would free dead buffers falls behind those that make them.
@@ -29,7 +32,7 @@ function collectYoung(): undefined {
  * instance. Compiling that again and again took a quarter of two cores.
  */
 function collectAll(): Promise<unknown> {
-  // The first call warns that the function is experimental, which is no concern of an operator.
+  // The first call of `measureMemory` warns that it is experimental. Hide that from operators.
   const emitWarning: unknown = Reflect.get(process, 'emitWarning');
   process.emitWarning = () => undefined;
   try {
@@ -58,13 +61,19 @@ function collectAfter(
 
 const bufferBytes = (): number => getHeapStatistics().external_memory;
 
-/** Leaves out the young generation, which has a fixed size and is collected often. */
+/**
+ * The size of the old generation and all buffers. The young generation is left out, because it has
+ * a fixed size and is collected often.
+ */
 function retainedBytes(): number {
   const old = getHeapSpaceStatistics().filter(({ space_name: name }) => !name.startsWith('new_'));
   return old.reduce((sum, space) => sum + space.space_used_size, bufferBytes());
 }
 
-/** Returns a function for a worker thread to call between jobs, when hardly anything is live. */
+/**
+ * Returns a function that collects garbage. A worker thread calls it between jobs, when few objects
+ * are live.
+ */
 export function createThreadCollector(): () => void {
   const young = collectAfter(4 * MIB, bufferBytes, collectYoung);
   const old = collectAfter(16 * MIB, retainedBytes, collectAll);
@@ -75,9 +84,14 @@ export function createThreadCollector(): () => void {
 }
 
 const CHECK_EVERY_MS = 50;
-/** Most buffers of a request die young, and a minor collection frees them in a millisecond. */
+/**
+ * Growth of buffers that triggers a minor collection. Most buffers of a request die young, and a
+ * minor collection frees them in a millisecond.
+ */
 const YOUNG_BUFFER_BYTES = 8 * MIB;
-/** Below this part of the limit, V8's own schedule is cheaper. */
+/**
+ * Fraction of the limit above which collections are forced. Below it, V8's own schedule is cheaper.
+ */
 const PRESSURE = 0.85;
 
 /** Bounds the garbage of the main thread near the limit. Returns the function that stops it. */
@@ -87,7 +101,8 @@ export function watchMemory(
 ): () => void {
   const young = collectAfter(YOUNG_BUFFER_BYTES, bufferBytes, collectYoung);
   const old = collectAfter(garbage, retainedBytes, collectAll);
-  // A search or a build can start at any time, so garbage must not fill their room.
+  // A search or a build can start at any time, so garbage must not fill the memory reserved for
+  // them.
   const pressure = PRESSURE * (limit - searchThreads - columnBuilds - columnTables);
   const timer = setInterval(() => {
     const resident = process.memoryUsage.rss();

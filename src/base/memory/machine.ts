@@ -3,9 +3,9 @@ import { totalmem } from 'node:os';
 import { divideMemory, MEMORY_MIN, memoryBudget, type MemoryBudget } from './budget.ts';
 
 export interface Machine {
-  /** The most that this process can get, in bytes. */
+  /** The most memory that this process can get, in bytes. */
   readonly available: number;
-  /** True if that is the limit of a container, or of another control group. */
+  /** True if `available` is the limit of a container, or of another control group. */
   readonly isContainer: boolean;
 }
 
@@ -16,14 +16,20 @@ export function thisMachine(): Machine {
 
 const quarterOf = (bytes: number): number => Math.max(MEMORY_MIN, Math.floor(bytes / 4));
 
-/** A container is there for the server. A machine also runs other programs. */
+/**
+ * The default limit: all memory of a container, which runs only the server, but a quarter of a
+ * machine, which also runs other programs.
+ */
 export const defaultMemoryLimit = ({ available, isContainer }: Machine): number =>
   isContainer ? Math.max(MEMORY_MIN, available) : quarterOf(available);
 
-/** The trees take all that they get, so they need a limit even in a process without one. */
+/**
+ * The memory budget of the trees. They use all that they get, so they need a limit even in a
+ * process without one.
+ */
 export function treesBudget(): Pick<MemoryBudget, 'trees' | 'eviction' | 'limit'> {
   const budget = memoryBudget(divideMemory(quarterOf(thisMachine().available)));
-  // Lets tests with real processes spill small trees.
+  // This variable lets tests with real processes make small trees evict leaves to disk.
   const forTests = process.env['TEST_TREE_BYTES'];
   return forTests === undefined ? budget : { ...budget, trees: Number(forTests) };
 }

@@ -8,18 +8,19 @@ import { compilePointers, DEPTH_MAX, scanJson, type CompiledPointers } from './s
 
 /** Maximum distinct labels of one rule for one event. */
 export const RULE_LABELS_MAX = 16;
-/** Labels events whose payload is not stored or not JSON, while rules are in force. */
+/** The label of events whose payload is not stored or not JSON, while rules are in force. */
 export const UNPARSED_LABEL = 'qed:unparsed';
 
 /**
- * For an event that replaces a record and lacks its fields. It is valid JSON but too deep for label
- * rules, so that a search by field reads the event instead of skipping it.
+ * A JSON member to add to an event that stands in for a record and lacks its fields. The member is
+ * valid JSON but too deep for label rules, so that a search by field reads the event instead of
+ * skipping it.
  */
 export const UNPARSED_MEMBER = {
   'qed:unparsed': JSON.parse('['.repeat(DEPTH_MAX) + ']'.repeat(DEPTH_MAX)) as unknown,
 };
 
-/** Labels events for which the rule yields too many labels or an unreadable date. */
+/** The label of events for which the rule yields too many labels or an unreadable date. */
 export function unindexedLabel(ruleName: string): string {
   return `qed:unindexed:${ruleName}`;
 }
@@ -43,7 +44,7 @@ export interface DerivedLabel {
 export interface DeriveInput {
   /** The rules in force. They are compiled once per array. */
   readonly rules: readonly LabelRule[];
-  /** Undefined if it is not stored. */
+  /** The payload, or undefined if it is not stored. */
   readonly payload: Uint8Array | undefined;
   /** The digests of the given labels. */
   readonly given: readonly Uint8Array[];
@@ -51,7 +52,7 @@ export interface DeriveInput {
   readonly range?: number | undefined;
 }
 
-/** `labelDigest` for the event's tenant, which the caller may cache. */
+/** Computes `labelDigest` for the event's tenant. The caller may cache the results. */
 type DigestOf = (label: string) => Uint8Array;
 
 /** The derived labels, in header order. */
@@ -68,8 +69,9 @@ export function deriveLabels(input: DeriveInput, digestOf: DigestOf): readonly D
 }
 
 /**
- * The derived labels, and those that are left out because their digest is zero or is already in the
- * header. Calls `digestOf` only for a rule with too many labels, so the caller can hash in batches.
+ * The names of the derived labels, including those that `deriveLabels` drops because their digest
+ * is zero or is already in the header. Calls `digestOf` only for a rule with too many labels, so
+ * the caller can hash in batches.
  */
 export function candidateLabels(
   { rules, payload, range }: Omit<DeriveInput, 'given'>,
@@ -80,7 +82,9 @@ export function candidateLabels(
   return candidates;
 }
 
-/** True if the header has exactly the derived labels that it should. */
+/**
+ * True if the header has exactly the derived labels that the rules and the gateway range require.
+ */
 export function followsRules(
   { writer, given, derived }: Header,
   payload: Uint8Array,
@@ -125,7 +129,10 @@ function applyRules(
   return all;
 }
 
-/** Undefined if there are too many. Labels count by their digests, which can collide. */
+/**
+ * Adds `names` to a rule's labels. Returns undefined if the rule then has too many. Labels are
+ * counted by their digests, which can collide.
+ */
 function withLabels(
   before: readonly string[],
   names: readonly string[],
@@ -157,7 +164,7 @@ function utcDay(text: string): string | undefined {
   return (text.endsWith('Z') ? text : new Date(time).toISOString()).slice(0, 10);
 }
 
-/** An RFC 3339 timestamp of the UTC years 0 to 9999, in Unix milliseconds. */
+/** Parses an RFC 3339 timestamp of the UTC years 0 to 9999 into Unix milliseconds. */
 export function parseTimestamp(text: string): number | undefined {
   const match = DATE.exec(text);
   if (!match) return undefined;

@@ -18,7 +18,7 @@ const SHORT_ESCAPES = encodeUtf8('"\\/bfnrt');
 const HEX_DIGITS = encodeUtf8('0123456789abcdefABCDEF');
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
-/** One reference token of one pointer. */
+/** A reference token (path segment) of a pointer. */
 interface Step {
   readonly bit: number;
   readonly name: Uint8Array;
@@ -26,14 +26,17 @@ interface Step {
 }
 
 export interface CompiledPointers {
-  /** By depth. */
+  /** For each depth, the steps of all pointers at that depth. */
   readonly steps: readonly (readonly Step[])[];
-  /** By depth: the pointers that end there. */
+  /** For each depth, the mask of the pointers that end there. */
   readonly ends: readonly number[];
   readonly all: number;
 }
 
-/** Receives an unescaped string, or the source text of a number or boolean. */
+/**
+ * Receives the mask of the matching pointers and their value: an unescaped string, or the source
+ * text of a number or boolean.
+ */
 export type OnValue = (pointers: number, text: string) => void;
 
 export function compilePointers(pointers: readonly string[]): CompiledPointers {
@@ -59,7 +62,10 @@ function stepOf(token: string, bit: number): Step {
   return { bit, name, index: /^(?:0|[1-9]\d*)$/.test(token) ? Number(token) : NO_INDEX };
 }
 
-/** Returns false if the bytes are not JSON; the caller must then discard the reported values. */
+/**
+ * Reports the values at the pointers to `onValue`. Returns false if the bytes are not JSON; the
+ * caller must then discard the reported values.
+ */
 export function scanJson(bytes: Uint8Array, pointers: CompiledPointers, onValue: OnValue): boolean {
   const end = new Scanner(bytes, pointers, onValue).value(skipSpace(bytes, 0), 0, pointers.all, 0);
   return end !== INVALID && skipSpace(bytes, end) === bytes.length;
@@ -78,7 +84,10 @@ class Scanner {
     this.#onValue = onValue;
   }
 
-  /** `active` pointers match the path to this value. `inherited` ones end at its parent array. */
+  /**
+   * Scans one value. `active` has the pointers that match the path to this value, and `inherited`
+   * those that end at its parent array.
+   */
   value(at: number, depth: number, active: number, inherited: number): number {
     const bytes = this.#bytes;
     const first = bytes[at];
@@ -157,12 +166,12 @@ class Scanner {
   }
 }
 
-/** 1 for the bytes that stand for themselves in a string. */
+/** Lookup table with 1 for each byte that needs no decoding in a string: unescaped ASCII. */
 const IS_PLAIN = Uint8Array.from({ length: 256 }, (_, byte) =>
   byte >= 0x20 && byte < 0x80 && byte !== QUOTE && byte !== BACKSLASH ? 1 : 0,
 );
 
-/** Most of an event is strings, so this loop is minimal. */
+/** Skips unescaped ASCII. Strings make up most of an event, so this loop is kept minimal. */
 export function skipPlain(bytes: Uint8Array, start: number): number {
   const { length } = bytes;
   let at = start;
@@ -170,7 +179,9 @@ export function skipPlain(bytes: Uint8Array, start: number): number {
   return at;
 }
 
-/** Up to this length, a loop is faster than a call of the decoder. */
+/**
+ * Maximum length of a text to decode in a loop, which is faster than `TextDecoder` for short texts.
+ */
 const SHORT_TEXT_MAX = 64;
 
 function textOf(bytes: Uint8Array, from: number, to: number): string {
@@ -203,7 +214,7 @@ export function scanLiteral(bytes: Uint8Array, at: number, literal: Uint8Array):
   return at + literal.length;
 }
 
-/** A boolean or a number. */
+/** Scans a boolean or a number. */
 export function scanUnquoted(bytes: Uint8Array, start: number): number {
   if (bytes[start] === TRUE[0]) return scanLiteral(bytes, start, TRUE);
   if (bytes[start] === FALSE[0]) return scanLiteral(bytes, start, FALSE);

@@ -18,13 +18,13 @@ import { type PrunedItem } from '../../trees/hyper/multiproof.ts';
 
 /**
  * `first` and `last` are the oldest and newest events of the chain inside the interval. `before`
- * and `after` are their neighbours outside it. All are null for an absent chain.
+ * and `after` are their neighbours outside it. All four are null for an empty chain.
  */
 export type ChainBounds<Event = ListedEntry> = Readonly<
   Record<'before' | 'first' | 'last' | 'after', Event | null>
 >;
 
-/** The events, then the heads and bounds. Versions can repeat. */
+/** All entries of a proof: its events, then its heads and bounds. Versions can repeat. */
 export function entriesOf({
   events,
   heads,
@@ -57,11 +57,14 @@ export const parseChain: (json: unknown) => SignedChain = signedProof({
   history: historyProof(PAGE_EVENTS_MAX + CHAINS_MAX + 4),
 });
 
-/** Well-formed, but not verified. */
+/** A parsed response to a chain query: well-formed, but not verified. */
 export interface ChainProof {
-  /** The label index, pruned to the keys of all chains. Null if pinned. */
+  /** The label index, pruned to the keys of all chains. Null for a pinned query. */
   readonly index: readonly PrunedItem[] | null;
-  /** The newest event of each chain; none if pinned. Heads and bounds have no payloads. */
+  /**
+   * The newest event of each chain; an empty list for a pinned query. Heads and bounds have no
+   * payloads.
+   */
   readonly heads: readonly (ListedEntry | null)[];
   readonly read: number;
   /** The events on both sides of each end of the interval. Null if the request has a position. */

@@ -13,20 +13,26 @@ export const PAGE_EVENTS_DEFAULT = 100;
 export const CHAINS_MAX = 256;
 const MATCH_LABELS_MAX = 256;
 
-/** A label, or a kind of system event. Neither selects all client events of the tenant. */
+/**
+ * Selects a chain by a label, or by a kind of system event. With neither, it selects all client
+ * events of the tenant.
+ */
 export interface ChainSelector {
   readonly label?: string | undefined;
   readonly kind?: number | undefined;
-  /** Selects the rules of the default tenant. Only for rules, in `chains`. */
+  /** Selects the rules of the default tenant. Allowed only for a chain of rules, in `chains`. */
   readonly inherited?: boolean | undefined;
   /**
-   * Selects a tenant by its ID in hex, because its name expires with a payload. Only for retention
-   * policies, in `chains`.
+   * Selects a tenant by its ID in hex, because the tenant's name expires with a payload. Allowed
+   * only for a chain of retention policies, in `chains`.
    */
   readonly tenantId?: string | undefined;
 }
 
-/** Versions and times in milliseconds. All are inclusive, and they are intersected. */
+/**
+ * Bounds on versions (`from`, `to`) and on times in milliseconds (`since`, `until`). All bounds are
+ * inclusive, and an event must satisfy all of them.
+ */
 export interface Interval {
   readonly from?: number | undefined;
   readonly to?: number | undefined;
@@ -35,21 +41,24 @@ export interface Interval {
 }
 
 export interface ChainOptions extends Omit<ChainSelector, 'inherited' | 'tenantId'>, Interval {
-  /** Proves the heads of several chains, instead of `label` or `kind`. */
+  /** Several chains whose heads to prove, instead of `label` or `kind`. */
   readonly chains?: readonly ChainSelector[] | undefined;
   /** The index of the chain to read. Default: the shortest. */
   readonly read?: number | undefined;
-  /** Restricts the default of `read` to this many leading chains. */
+  /** Limits the default choice of `read` to the first `among` chains. */
   readonly among?: number | undefined;
   readonly order?: 'desc' | 'asc' | undefined;
-  /** Maximum events on the page. 0 only counts. */
+  /** Maximum events on the page. With 0, the response only counts the events. */
   readonly limit?: number | undefined;
   readonly payloads?: boolean | undefined;
-  /** An AND of ORs of labels. Payloads are required only for matching events. */
+  /**
+   * A label filter: an event matches if it has a label from every inner list. Payloads are required
+   * only for matching events.
+   */
   readonly match?: readonly (readonly string[])[] | undefined;
 }
 
-/** The JSON body. */
+/** The JSON body of a chain query. */
 export interface ChainRequest extends ChainOptions {
   readonly tenant?: string | undefined;
   readonly encoding?: PageEncoding | undefined;
@@ -57,7 +66,7 @@ export interface ChainRequest extends ChainOptions {
   readonly at?: number | undefined;
   /** The version of the chain's head in the pinned snapshot. */
   readonly head?: number | undefined;
-  /** The position of the first event of a further page. */
+  /** The chain position of the page's first event, for pages after the first. */
   readonly position?: number | undefined;
 }
 
@@ -132,7 +141,7 @@ export function chainIdOf(
   };
 }
 
-/** The default of `read`, given each chain's length. */
+/** The index of the shortest chain, which is the default of `read`. */
 export function shortestChain(counts: readonly number[]): number {
   return counts.indexOf(Math.min(...counts));
 }
@@ -146,7 +155,10 @@ export function isBefore({ version, time }: Moment, { from = 0, since = 0 }: Int
   return version < from || time < since;
 }
 
-/** An event can be both before and after an interval, which is then empty. */
+/**
+ * True if the event is after the interval. An event can be both before and after an interval, which
+ * is then empty.
+ */
 export function isAfter({ version, time }: Moment, { to = Infinity, until = Infinity }: Interval): boolean {
   return version > to || time > until;
 }
@@ -163,7 +175,10 @@ export function createMatcher(
   return (header) => clauses.every((isInClause) => labelLinksOf(header).some(isInClause));
 }
 
-/** Groups the digests by their first byte, because a Set would need each as a string. */
+/**
+ * Returns a test for whether a link has one of the digests. They are grouped by their first byte,
+ * because a Set would need each as a string.
+ */
 function createLabelTest(digests: readonly Uint8Array[]): (link: LabelLink) => boolean {
   const groups: (Uint8Array[] | undefined)[] = [];
   for (const digest of digests) (groups[digest[0]!] ??= []).push(digest);

@@ -36,11 +36,16 @@ export interface ChainPoint extends Link {
   readonly time: number;
 }
 
-/** What earlier pages have proven. Never build it from a response or a file. */
+/**
+ * The snapshot and chain head that earlier pages have proven. Never build a pin from a response or
+ * a file.
+ */
 export interface ChainPin {
   readonly snapshot: Snapshot;
   readonly head: ChainPoint;
-  /** Set for further pages. `reached` is the last event of the previous page. */
+  /**
+   * Where to continue, for pages after the first. `reached` is the last event of the previous page.
+   */
   readonly cursor?: { readonly bounds: ChainBounds<ChainPoint>; readonly reached: ChainPoint };
 }
 
@@ -51,25 +56,27 @@ export interface ChainQuery extends ChainOptions, Partial<PayloadClock> {
 
 export interface CheckedChain {
   readonly snapshot: Snapshot;
-  /** One per chain, null if it is empty. A chain has `position + 1` events. */
+  /** The head of each chain, or null if the chain is empty. A chain has `position + 1` events. */
   readonly heads: readonly (ChainPoint | null)[];
   readonly read: number;
   readonly bounds: ChainBounds<ChainPoint>;
-  /** The events of the read chain in the interval, regardless of `match`. */
+  /** The number of the read chain's events in the interval, regardless of `match`. */
   readonly count: number;
-  /** How many of them follow this page. */
+  /** The number of events in the interval that follow this page. */
   readonly remaining: number;
   readonly events: readonly OpenedEvent[];
-  /** One for each of `events`. */
+  /** The place in the chain of each of `events`. */
   readonly points: readonly ChainPoint[];
 }
 
 export interface VerifiedChain extends CheckedChain {
-  /** The whole page, regardless of `match`. */
+  /** All events of the page, regardless of `match`. */
   readonly events: readonly VerifiedEvent[];
   /** The events of the page that satisfy `match`. */
   readonly matches: readonly VerifiedEvent[];
-  /** The query for the next page, of which only `limit` and the clock may be changed. */
+  /**
+   * The query for the next page, if there is one. The caller may change only its `limit` and clock.
+   */
   readonly next: ChainQuery | undefined;
 }
 
@@ -118,7 +125,10 @@ export function pinnedQuery(
   return { ...query, tenant, ...selector, read: undefined, among: undefined, pin };
 }
 
-/** The caller must have verified the signed snapshots of the page and its erasures. */
+/**
+ * Verifies a page, and derives the status of its payloads. The caller must have verified the signed
+ * snapshots of the page and its erasures.
+ */
 export function accountChain(
   { proof, signedSnapshot }: SignedChain,
   query: ChainQuery,
@@ -234,7 +244,10 @@ function checkLinks(points: readonly (ChainPoint | null)[], head: ChainPoint | n
   });
 }
 
-/** Returns the number of events in the interval: all those between `before` and `after`. */
+/**
+ * Verifies the bounds, and returns the number of events in the interval: all those between `before`
+ * and `after`.
+ */
 function checkBounds(
   { before, first, last, after }: ChainBounds<ChainPoint>,
   interval: Interval,
@@ -250,7 +263,9 @@ function checkBounds(
   return end - start;
 }
 
-/** Where the page starts, and how many events are left from there to the far bound. */
+/**
+ * The position at which the page starts, and how many events are left from there to the far bound.
+ */
 export function pageSpan({ order, pin }: ChainQuery, { first, last }: ChainBounds<ChainPoint>) {
   const [near, far, step] = order === 'asc' ? [first, last, 1] : [last, first, -1];
   if (!near || !far) return { start: 0, step, available: 0 };

@@ -22,7 +22,10 @@ export const LIST_ENTRIES_DEFAULT = 100;
 export const LIST_DETAILS = ['entries', 'headers', 'payloads'] as const;
 export type ListDetail = (typeof LIST_DETAILS)[number];
 
-/** Lists never carry the tenant secret, so that exports and feeds cannot leak it. */
+/**
+ * False for the tenant secret, whose payload lists never carry, so that exports and feeds cannot
+ * leak it.
+ */
 export function listsPayload(kind: number): boolean {
   return kind !== KIND['tenant-secret'];
 }
@@ -57,14 +60,14 @@ export const parseList: (json: unknown) => SignedList = signedProof({
   history: historyProof(2),
 });
 
-/** A page of events at any versions. */
+/** Parses a page of events whose versions need not be contiguous. */
 export const parseSelection: (json: unknown) => SignedList = signedProof({
   entries: (json, what) => readPageEvents(json, what, LIST_ENTRIES_MAX),
   erasures: readErasures,
   history: historyProof(LIST_ENTRIES_MAX),
 });
 
-/** Well-formed, but not verified. */
+/** A parsed page of a list: well-formed, but not verified. */
 export interface ListProof {
   readonly entries: readonly ListedEntry[];
   readonly erasures: ErasuresProof | null;

@@ -42,11 +42,11 @@ export interface ListedEntry extends Entry {
   /** The encoded header. All the following fields require it. */
   readonly header?: Uint8Array | undefined;
   readonly payload?: Uint8Array | undefined;
-  /** All label names, given then derived. Only with a payload. */
+  /** All label names, given then derived. Present only with a payload. */
   readonly labels?: readonly string[] | undefined;
-  /** The tenant's name. Only with the payload of a named tenant. */
+  /** The tenant's name and key. Present only with the payload of a named tenant. */
   readonly tenant?: TenantKey | undefined;
-  /** The version of the erasure. Only without a payload. */
+  /** The version of the erasure that removed the payload. Present only without a payload. */
   readonly erasedBy?: number | undefined;
 }
 
@@ -74,7 +74,7 @@ export function formatListedEntry(entry: ListedEntry): ListedEntryJson {
   };
 }
 
-/** In JSON, these characters take up to six times their length. */
+/** Matches control characters, which take up to six times their length in JSON. */
 const LONG_IN_JSON = /[\0-\x08\x0b\x0c\x0e-\x1f]/; // eslint-disable-line no-control-regex
 
 export function formatPayload(payload: Uint8Array): Pick<ListedEntryJson, 'event' | 'eventBase64'> {
@@ -121,7 +121,7 @@ export function checkListedEntries(
   const sorted = entries.toSorted((a, b) => a.version - b.version);
   const bytes = new Uint8Array(sorted.length * ENTRY_BYTES);
   sorted.forEach((entry, i) => writeEntry(bytes, entry, i * ENTRY_BYTES));
-  // Each hash replaces bytes that were already hashed.
+  // Hash in place: each leaf hash overwrites bytes that were already hashed.
   leafHashesTo(hash, bytes, bytes, 0);
   const leaves: IndexedLeaf[] = [];
   for (const [i, entry] of sorted.entries()) {
@@ -146,11 +146,17 @@ interface VerifiedLabel {
 
 const LABEL_SLOTS = 1024;
 
-/** The events of a page share most tenants and many labels, which need not be hashed again. */
+/**
+ * Caches verified tenants and labels. The events of a page share most of them, so they need not be
+ * hashed again.
+ */
 class VerifiedNames {
   readonly #hash: Hash;
   readonly #tenants = new Map<string, Tenant>();
-  /** Indexed by bits of the digest. A Map of names would cost as much as it saves. */
+  /**
+   * Verified labels, indexed by bits of their digest. A Map keyed by name would cost as much as it
+   * saves.
+   */
   readonly #labels = new Array<VerifiedLabel | undefined>(LABEL_SLOTS);
 
   constructor(hash: Hash) {
@@ -189,7 +195,10 @@ function openEvent(hash: Hash, event: ListedEntry, names: VerifiedNames): Opened
   return openedCopy(event, decodedHeader, undefined);
 }
 
-/** A spread that adds members would cost as much as hashing the event. */
+/**
+ * Copies an event, adding its header and status. The fields are listed because a spread that adds
+ * members would cost as much as hashing the event.
+ */
 export function openedCopy<Status>(event: ListedEntry, decodedHeader: Header, status: Status) {
   return {
     version: event.version,
@@ -211,7 +220,7 @@ export function openedCopy<Status>(event: ListedEntry, decodedHeader: Header, st
 
 const scratch = new Uint8Array(DIGEST_BYTES);
 
-/** Valid until the next call. */
+/** Hashes into a shared buffer. The result is valid until the next call. */
 function scratchDigest(hash: Hash, bytes: Uint8Array): Uint8Array {
   hash.digestTo(bytes, scratch, 0);
   return scratch;
@@ -232,7 +241,8 @@ function checkPayload(hash: Hash, event: ListedEntry, header: Header, names: Ver
   const tenant = event.tenant && names.tenantOf(event.tenant);
   if (tenant && !equalBytes(tenant.id, header.tenantId))
     throw new QedError('header-mismatch', `the tenant of version ${version} does not match its header`);
-  // Only the header decides: the input of the blinding hash is an unblinded preimage of the digest.
+  // Only the header may decide whether the digest is blinded. Otherwise a log could omit the tenant
+  // and serve the input of the blinding hash, which hashes to the same digest, as the payload.
   const isBlinded = event.kind === KIND.client && !isDefaultTenant(header.tenantId);
   if (isBlinded && !tenant)
     throw new QedError(
@@ -253,12 +263,15 @@ function checkPayload(hash: Hash, event: ListedEntry, header: Header, names: Ver
     throw new QedError('header-mismatch', `the labels of version ${version} do not match its header`);
 }
 
-/** Each rule can repeat the whole payload in its labels, which may not fit in a response. */
+/**
+ * True if a response may omit the label names. Each rule can repeat the whole payload in its
+ * labels, which may not fit in a response.
+ */
 function mayOmitNames({ derived }: Header, payload: Uint8Array): boolean {
   return Math.min(derived.length, RULES_MAX) * payload.length > NAMES_REQUIRED_BYTES;
 }
 
-/** The header of an event for which the caller requested one. */
+/** The header of an event, for a caller that requested headers. Throws if it is missing. */
 export function headerOf({ version, decodedHeader }: Pick<OpenedEvent, 'version' | 'decodedHeader'>): Header {
   if (!decodedHeader) throw headerMissing(version);
   return decodedHeader;

@@ -27,7 +27,10 @@ import { checkDigest } from '../arguments.ts';
 /** Maximum events per bulk membership proof. */
 export const MEMBERSHIPS_MAX = 1_000;
 
-/** The path to each key has at most 256 levels, with one node and one sibling at each. */
+/**
+ * Maximum items in a pruned tree. The path to each key has at most 256 levels, with one node and
+ * one sibling at each.
+ */
 const TREE_ITEMS_MAX = MEMBERSHIPS_MAX * 2 * DEPTH_MAX + 1;
 
 // --- queries
@@ -62,14 +65,13 @@ export const parseMemberships: (json: unknown) => SignedMemberships = signedProo
   history: historyProof(MEMBERSHIPS_MAX),
 });
 
-/** Well-formed, but not verified. */
+/** A parsed bulk membership proof: well-formed, but not verified. */
 export interface MembershipsProof {
   readonly tree: readonly PrunedItem[];
   /** The first entry of each event that is in the log, newest first. */
   readonly events: readonly ListedEntry[];
   /**
-   * One proof that all these entries are in the history tree of the snapshot: see
-   * `checkInclusions`.
+   * A joint proof that all `events` are in the history tree of the snapshot: see `checkInclusions`.
    */
   readonly history: readonly Uint8Array[];
 }
@@ -95,7 +97,7 @@ export function readTreeItem(item: unknown): PrunedItem {
 export interface FoundEvent {
   readonly version: number;
   readonly eventDigest: Uint8Array;
-  /** When it was logged, according to the log's clock. */
+  /** When the event was logged, according to the log's clock. */
   readonly time: number;
 }
 

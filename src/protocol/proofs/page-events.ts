@@ -26,10 +26,15 @@ export type PageEncoding = (typeof PAGE_ENCODINGS)[number];
 
 const [HEADER, PAYLOAD, LABELS, TENANT, ERASED, ALL_FLAGS] = [1, 2, 4, 8, 16, 31];
 const SIZE_BYTES = 4;
-/** With every member, but without their contents of variable length. */
+/**
+ * The size of a compact event with every optional member, without their variable-length contents.
+ */
 const FIXED_BYTES = 2 * U64_BYTES + ENTRY_BYTES + 3 + 3 * SIZE_BYTES + TENANT_KEY_BYTES;
 
-/** An upper bound, before base64. A UTF-16 code unit takes at most three bytes. */
+/**
+ * An upper bound on the size of a compact event, before base64. A UTF-16 code unit takes at most
+ * three bytes.
+ */
 export function compactBytesMax({ header, payload, labels = [], tenant }: ListedEntry): number {
   const rest = FIXED_BYTES + (header?.length ?? 0) + (payload?.length ?? 0) + 3 * (tenant?.name.length ?? 0);
   return labels.reduce((sum, { length }) => sum + SIZE_BYTES + 3 * length, rest);
@@ -61,12 +66,17 @@ function flagsOf({ header, payload, labels, tenant, erasedBy }: ListedEntry): nu
   return (header ? HEADER : 0) | (payload ? PAYLOAD : 0) | names | (erasedBy === undefined ? 0 : ERASED);
 }
 
-/** `TextEncoder` would cost more than the rest of the event. */
+/**
+ * Writes a sized string. ASCII bypasses `TextEncoder`, which would cost more than the rest of the
+ * event.
+ */
 export function writeName(out: ByteWriter, name: string): ByteWriter {
   return /^[ -~]*$/.test(name) ? out.u32(name.length).ascii(name) : out.sized(encodeUtf8(name));
 }
 
-/** A base64 string that is already decoded. It serializes as that string. */
+/**
+ * Compact events that are already decoded from base64. They serialize to JSON as the base64 string.
+ */
 class DecodedPage {
   readonly bytes: Uint8Array;
   readonly #digits: Uint8Array;
@@ -94,12 +104,15 @@ export function decodeResponse(body: Uint8Array): unknown {
   const digits = body.subarray(start.length);
   const { bytes, read } = decodeBase64Prefix(digits);
   const rest = decodeJson(concat(start, digits.subarray(read)));
-  // A proxy may have escaped a character.
+  // A proxy may have escaped a character of the base64, so fall back to the JSON parser.
   if (fieldOf(rest, name) !== '') return decodeJson(body);
   return { ...fieldsOf(rest), [name]: new DecodedPage(bytes, digits.subarray(0, read)) };
 }
 
-/** The bytes of compact events are views of one buffer: copy what outlives the page. */
+/**
+ * Parses the events of a page, in either encoding. The bytes of compact events are views of one
+ * buffer: copy any that outlive the page.
+ */
 export function readPageEvents(json: unknown, what: string, countMax: number): readonly ListedEntry[] {
   if (Array.isArray(json)) return readList(json, what, countMax).map(readListedEntry);
   const bytes = json instanceof DecodedPage ? json.bytes : readBase64(json, what);
@@ -150,7 +163,10 @@ function readTenant(reader: ByteReader, readName: () => string): TenantKey {
 
 const NAME_SLOTS = 1024;
 
-/** Most names repeat within a page, and comparing one is cheaper than decoding it. */
+/**
+ * Returns a reader of names that caches recent ones. Most names repeat within a page, and comparing
+ * a name is cheaper than decoding it.
+ */
 function createNameReader(reader: ByteReader, bytes: Uint8Array): () => string {
   const recent = new Array<string>(NAME_SLOTS).fill('');
   return () => {

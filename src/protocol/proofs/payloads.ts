@@ -34,20 +34,22 @@ import {
 
 export type PayloadStatus = 'not-stored' | 'present' | 'erased' | 'expired' | 'withheld';
 export interface PayloadCounts extends Record<PayloadStatus, number> {
-  /** Present payloads that came without their label names. Absent if there are none. */
+  /**
+   * The number of present payloads that came without their label names. Absent if there are none.
+   */
   labelsMissing?: number;
 }
 
 export interface PayloadClock {
   /** The verifier's clock. */
   readonly now: number;
-  /** Judges expiry at this earlier time. A later time has no effect. */
+  /** An earlier time at which to judge expiry. A time after `now` has no effect. */
   readonly asOf?: number | undefined;
 }
 
 /**
  * The status of a requested payload. The payload must have passed `checkPayload`. `erasure` is the
- * proven event at version `erasedBy`; a claim that it does not support throws.
+ * proven event at version `erasedBy`; this throws if that erasure does not cover the event.
  */
 export function payloadStatus(
   { version, kind, payload, erasedBy }: Pick<ListedEntry, 'version' | 'kind' | 'payload' | 'erasedBy'>,
@@ -69,7 +71,9 @@ export function payloadStatus(
   return expiresAt > 0 && expiresAt <= Math.min(now, asOf) ? 'expired' : 'withheld';
 }
 
-/** An operator could date an erasure in the future to pass the minimum age. */
+/**
+ * Throws if the erasure is dated in the future, which an operator could do to pass the minimum age.
+ */
 function checkErasureTime({ version, time }: Pick<LoggedErasure, 'version' | 'time'>, now: number): void {
   if (time <= now + SKEW_MS) return;
   throw new QedError(
@@ -98,7 +102,7 @@ export function countPayload(counts: PayloadCounts, payload: PayloadStatus, labe
   if (lacksLabels({ payload, labels })) counts.labelsMissing = (counts.labelsMissing ?? 0) + 1;
 }
 
-/** Adds the events that have a status to `before`. */
+/** Counts the payload statuses of the events, and adds them to the counts in `before`. */
 export function countPayloads(
   events: readonly Pick<VerifiedEvent, 'status' | 'labels' | 'decodedHeader'>[] = [],
   before?: PayloadCounts,
@@ -120,7 +124,7 @@ export function payloadsCheck(counts: PayloadCounts): CheckResult<'payloads'> {
 
 // --- erasure proofs
 
-/** One for each event of a page. */
+/** Maximum erasures in a proof: one for each event of a page. */
 const ERASURES_MAX = 1_000;
 
 export interface ErasuresJson {
@@ -148,14 +152,17 @@ export const readErasures: (json: unknown, what: string) => ErasuresProof | null
   }),
 );
 
-/** The erasures that the tombstones of a page refer to. Well-formed, but not verified. */
+/**
+ * The erasures that the erased events of a page refer to in `erasedBy`. Well-formed, but not
+ * verified.
+ */
 export interface ErasuresProof {
-  /** With headers and payloads. */
+  /** The erasure events, with their headers and payloads. */
   readonly events: readonly ListedEntry[];
   readonly history: readonly Uint8Array[];
   /** The page's snapshot or a later one. */
   readonly signedSnapshot: SignedSnapshot;
-  /** From the page's snapshot to this one. */
+  /** The consistency proof from the page's snapshot to `signedSnapshot`. */
   readonly consistency: readonly Uint8Array[];
 }
 
@@ -163,7 +170,7 @@ export interface ProvenErasure extends LoggedErasure {
   readonly writer: string;
 }
 
-/** Verifies everything except the signed snapshot. */
+/** Verifies the erasures of a page. The caller must verify their signed snapshot. */
 function checkErasures(hash: Hash, proof: ErasuresProof, page: Snapshot): readonly ProvenErasure[] {
   const { snapshot } = proof.signedSnapshot;
   if (
@@ -212,8 +219,9 @@ export interface AccountedPage {
 }
 
 /**
- * The caller must verify the signed snapshot of the erasures. Without a clock, no payload counts as
- * expired and no erasure as past. A withheld payload does not throw: see `payloadsCheck`.
+ * Derives the status of each requested payload of a page. The caller must verify the signed
+ * snapshot of the erasures. Without a clock, no payload counts as expired and every erasure is
+ * refused as dated in the future. A withheld payload does not throw: see `payloadsCheck`.
  */
 export function accountPayloads(
   { events, erasures, snapshot, isRequested }: AccountedPage,

@@ -58,7 +58,7 @@ export interface IncrementalProof {
   readonly hashes: readonly Uint8Array[];
 }
 
-/** RFC 9162 proofs for sizes below 2^53 are never longer. */
+/** Maximum hashes in a history proof. RFC 9162 proofs for sizes below 2^53 are never longer. */
 const HISTORY_PROOF_MAX = 64;
 
 // --- bytes to JSON
@@ -166,8 +166,8 @@ export const parseIncremental = object('incremental', {
 });
 
 /**
- * Null encodes an empty subtree. 32 zero bytes would yield the same root, but are rejected to keep
- * the encoding canonical.
+ * Reads a sibling hash of a hyper tree path. Null encodes an empty subtree. 32 zero bytes would
+ * yield the same root, but are rejected to keep the encoding canonical.
  */
 function readSibling(json: unknown): Uint8Array | null {
   if (json === null) return null;
@@ -189,7 +189,7 @@ type Reader<Value> = (json: unknown, what: string) => Value;
 export type Shape = Readonly<Record<string, Reader<unknown>>>;
 export type Parsed<Of extends Shape> = { readonly [Name in keyof Of]: ReturnType<Of[Name]> };
 
-/** Requires exactly these fields. */
+/** Creates a reader for an object with exactly the fields of `shape`. */
 export function object<Of extends Shape>(what: string, shape: Of): (json: unknown) => Parsed<Of> {
   const names = Object.keys(shape);
   return (json) =>
@@ -201,7 +201,7 @@ export function object<Of extends Shape>(what: string, shape: Of): (json: unknow
     });
 }
 
-/** A response with the fields of a proof and its `signedSnapshot`. */
+/** Creates a reader for a response with the fields of a proof and its `signedSnapshot`. */
 export function signedProof<Of extends Shape>(shape: Of) {
   const readProof = object('the response', shape);
   return (json: unknown) => {
@@ -210,7 +210,7 @@ export function signedProof<Of extends Shape>(shape: Of) {
   };
 }
 
-/** The hashes of up to this many paths in the history tree. */
+/** Creates a reader for the hashes of up to `pathsMax` paths in the history tree. */
 export function historyProof(pathsMax: number): Reader<readonly Uint8Array[]> {
   return list(readDigest, pathsMax * HISTORY_PROOF_MAX);
 }

@@ -35,11 +35,14 @@ export interface SentEvent {
 
 export interface ReceiptQuery {
   readonly events: readonly SentEvent[];
-  /** 16 bytes. Unused for gateways. */
+  /** The request's idempotency key, of 16 bytes. Unused for gateways. */
   readonly idempotencyKey?: Uint8Array | undefined;
-  /** For a multi append, in which each event is a request with its own idempotency key. */
+  /**
+   * The idempotency key of each event, for a multi append, in which each event is a request of its
+   * own.
+   */
   readonly eventKeys?: readonly Uint8Array[] | undefined;
-  /** `offset` is that of the first event. */
+  /** The gateway that sent the events. `offset` is the offset of the first event. */
   readonly gateway?:
     | { readonly secret: Uint8Array; readonly range: number; readonly offset: number }
     | undefined;
@@ -49,9 +52,12 @@ export interface ReceiptQuery {
   readonly createdAt?: number | undefined;
   /** The expected credential name. */
   readonly credential?: string | undefined;
-  /** The log must owe stored payloads for at least this long; Infinity means for ever. */
+  /**
+   * The minimum time for which the log must promise to keep stored payloads. Infinity means for
+   * ever.
+   */
   readonly lifetimeMinMs?: number | undefined;
-  /** Accepts that the log did not store a payload that was sent. */
+  /** Whether to accept that the log did not store a payload that was sent. */
   readonly allowNotStored?: boolean | undefined;
 }
 

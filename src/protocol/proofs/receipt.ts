@@ -56,7 +56,7 @@ export const readReceipt: (json: unknown) => Receipt = object('receipt', {
   history: historyProof(2),
 });
 
-/** Well-formed, but not verified. */
+/** A parsed receipt: well-formed, but not verified. */
 export interface Receipt {
   /** The version of the first event. */
   readonly version: number;
@@ -68,7 +68,7 @@ export interface Receipt {
   readonly indexDigest: Uint8Array;
   /** The parts of the headers that the writer cannot compute, from `encodeReceiptHeaders`. */
   readonly headers: Uint8Array;
-  /** One inclusion proof for the whole range: see `checkInclusions`. */
+  /** A joint inclusion proof for all events of the receipt: see `checkInclusions`. */
   readonly history: readonly Uint8Array[];
 }
 

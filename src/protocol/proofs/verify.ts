@@ -109,7 +109,7 @@ export function verifyMembership(
   return { ...verified, exists, version: proof.version, time: proof.entry?.time ?? null };
 }
 
-/** `start` and `end` must be snapshots that have been verified before. */
+/** Verifies that `end` extends `start`. The caller must have verified both snapshots. */
 export function verifyIncremental(
   json: unknown,
   query: { readonly start: Snapshot; readonly end: Snapshot },

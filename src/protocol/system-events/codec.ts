@@ -1,5 +1,5 @@
-// Payloads of system events: canonical JSON with bytes in hex, and a random salt because
-// their digests are public. One reader per type validates both directions.
+// Payloads of system events: canonical JSON with bytes in hex, and a random salt because their
+// digests are public. Each type has one reader, which validates both encoding and decoding.
 import { hasCode, QedError } from '../../base/errors.ts';
 import { createJsonReader, fieldsOf, type Fields } from '../../base/json.ts';
 import { canonicalJson } from '../../crypto/canonical.ts';
@@ -9,7 +9,7 @@ import { isTenantName } from '../tenant.ts';
 import { type SystemEvent } from './system-event.ts';
 
 export const SYSTEM_SALT_BYTES = 16;
-/** The leading bytes of a salt that the requester of a change can choose. */
+/** The number of leading bytes of a salt that the requester of a change can choose. */
 export const NONCE_BYTES = 8;
 
 export type Salted<T> = T & { readonly salt: Uint8Array };

@@ -19,7 +19,7 @@ import { SECRET_MISSING } from './tenant-secret.ts';
 import { SCOPES, type LoggedCredential, type LogView, type Scope } from './log-view.ts';
 
 const ACTIONS = ['create', 'rotate', 'revoke', 'suspend-all', 'confirm'] as const;
-/** The end of the year 9999, so that every expiry has an RFC 3339 form. */
+/** The latest expiry: the end of the year 9999, so that every expiry has an RFC 3339 form. */
 export const EXPIRES_AT_MAX = 253_402_300_799_999;
 
 export interface CredentialChange {
@@ -33,8 +33,8 @@ export interface CredentialChange {
   /** The tenant to which the API key is bound. Null except for the `create` of a bound key. */
   readonly tenant: string | null;
   /**
-   * When nodes stop accepting the key, in Unix milliseconds. Only for `create`, and for a `rotate`
-   * that replaces the expiry. No rule of the log depends on it.
+   * When nodes stop accepting the key, in Unix milliseconds. Set only for `create`, and for a
+   * `rotate` that replaces the expiry. No rule of the log depends on it.
    */
   readonly expiresAt?: number | undefined;
 }
@@ -50,7 +50,8 @@ export const credentialEvent: SystemEvent<Salted<CredentialChange>> = {
     const known = before.credentials.get(name);
     if (action === 'create') return known && `reuses the name ${name}`;
     if (known?.keyHash === null) return `names the revoked key ${name}`;
-    // A restored log may have lost the creation of a name that must stay revoked.
+    // Revoking an unknown key is valid: a restored log may have lost the creation of a key that
+    // must stay revoked.
     return known || action === 'revoke' ? undefined : `names the unknown key ${name}`;
   },
   apply({ action, name, keyHash, scopes, tenant, expiresAt }, { version }, before) {
@@ -79,7 +80,10 @@ export function credentialStatus(
   return confirmedAt < view.suspendedAt ? 'suspended' : 'active';
 }
 
-/** The change to log when revocations may be lost. Undefined if no key is active. */
+/**
+ * The change that suspends all keys, to log when revocations may have been lost. Undefined if no
+ * key is active.
+ */
 export function suspensionOf(view: LogView): CredentialChange | undefined {
   return view.credentials.values().some((key) => credentialStatus(view, key) === 'active')
     ? { action: 'suspend-all', name: null, keyHash: null, scopes: [], tenant: null }

@@ -14,7 +14,7 @@ export type InclusiveRange = readonly [first: number, last: number];
 
 export interface Erasure {
   /**
-   * The versions to erase, ascending and disjoint. Those of other tenants and kinds are ignored.
+   * The versions to erase, ascending and disjoint. Events of other tenants and kinds are ignored.
    */
   readonly ranges: readonly InclusiveRange[];
   /** Why the events are erased. Stored in the log permanently. */
@@ -30,7 +30,8 @@ export const erasureEvent: SystemEvent<Salted<Erasure>> = {
     ranges: readRanges(ranges),
     reason: readString(reason, 'the reason', REASON_BYTES_MAX),
   })),
-  // Times never decrease, so the highest version is the youngest.
+  // Times never decrease, so the highest version is the youngest event, and decides the minimum
+  // age.
   references: highestVersion,
   validate(erasure, { version, time, tenantId, referencedTime }, before) {
     const highest = highestVersion(erasure);

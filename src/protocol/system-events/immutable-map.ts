@@ -22,7 +22,7 @@ export class ImmutableMap<Value> {
     return new ImmutableMap(buckets, size);
   }
 
-  /** In no particular order. */
+  /** The values, in no particular order. */
   values(): Value[] {
     return this.buckets.flatMap((bucket) => [...(bucket?.values() ?? [])]);
   }

@@ -28,7 +28,7 @@ export const SYSTEM_EVENTS: readonly SystemEvent[] = [
   accessEvent,
 ];
 
-/** Undefined for client events and unknown kinds. */
+/** The type of system event with this kind. Undefined for client events and unknown kinds. */
 export function systemEventOf(kind: number): SystemEvent | undefined {
   return SYSTEM_EVENTS.find((type) => type.kind === kind);
 }

@@ -8,7 +8,7 @@ import { DEFAULT_TENANT_ID } from '../tenant.ts';
 export interface RetentionPolicy {
   /** The tenant to which the policy applies. Null for the default tenant. */
   readonly tenant: string | null;
-  /** Suspends erasure and deletion, also of earlier events. */
+  /** A legal hold, which suspends erasure and deletion, also of earlier events. */
   readonly hold: boolean;
   /** How long payloads are kept. 0 keeps them for ever. */
   readonly lifetimeMs: number;
@@ -18,7 +18,9 @@ export interface RetentionPolicy {
 export interface LoggedPolicy extends RetentionPolicy {
   readonly version: number;
   readonly time: number;
-  /** The policy that was effective for this tenant until then: its own or the default tenant's. */
+  /**
+   * The policy that was effective for this tenant before this one: its own or the default tenant's.
+   */
   readonly superseded: LoggedPolicy | undefined;
 }
 
@@ -37,7 +39,7 @@ export interface LoggedCredential {
   readonly scopes: readonly Scope[];
   /** The tenant that the key is bound to. */
   readonly tenant: string | null;
-  /** The version of its creation or latest confirmation. */
+  /** The version of the API key's creation or latest confirmation. */
   readonly confirmedAt: number;
   /** When nodes stop accepting the key, in Unix milliseconds. Absent if it never expires. */
   readonly expiresAt?: number;
@@ -48,7 +50,7 @@ export interface RangeClaim {
   readonly owner: Uint8Array;
   /** The offset of the range's first event. */
   readonly offset: number;
-  /** The range that the gateway had before, and why it left it. */
+  /** The range that the gateway had before, and why the gateway left it. */
   readonly follows: { readonly range: number; readonly why: string } | null;
 }
 
@@ -59,7 +61,7 @@ export interface LogView {
   readonly rules: ImmutableMap<RuleSet & { readonly version: number }>;
   /** The logged API keys, by name. */
   readonly credentials: ImmutableMap<LoggedCredential>;
-  /** The name for every key hash that was ever logged, by that hash in hex. */
+  /** The name of every API key that was ever logged, by the key's hash in hex. */
   readonly credentialNames: ImmutableMap<string>;
   /** Credentials last confirmed before this version are suspended. */
   readonly suspendedAt: number;

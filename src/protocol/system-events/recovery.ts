@@ -8,7 +8,7 @@ const VKEY_BYTES_MAX = 2_048;
 export interface Recovery {
   readonly previousVkey: string;
   readonly vkey: string;
-  /** The number of entries that were kept. */
+  /** The number of entries that the recovery kept. */
   readonly cut: number;
   readonly acceptsDataLoss: boolean;
   readonly isRevoked: boolean;

@@ -7,7 +7,7 @@ import { readNumber, readOneOf, readTenant, saltedCodec, type Salted } from './c
 import { type SystemEvent } from './system-event.ts';
 import { inherited, type LoggedPolicy, type LogView, type RetentionPolicy } from './log-view.ts';
 
-/** A superseded minimum age stays in force for this long. */
+/** How long a superseded minimum age stays in force. */
 export const MINIMUM_AGE_DELAY_MS = 7 * 24 * 3_600_000;
 
 export const retentionEvent: SystemEvent<Salted<RetentionPolicy>> = {
@@ -42,7 +42,9 @@ export function minimumAgeAt(effective: LoggedPolicy | undefined, time: number):
   return minimum;
 }
 
-/** `expiresAt` of a client event with a stored payload. Without a payload it is always 0. */
+/**
+ * `expiresAt` of a client event with a stored payload. Without a payload, `expiresAt` is always 0.
+ */
 export function expiresAtOf(view: LogView, tenantId: Uint8Array, time: number): number {
   const policy = effectivePolicy(view, tenantId);
   if (!policy || policy.lifetimeMs === 0) return 0;
@@ -50,8 +52,8 @@ export function expiresAtOf(view: LogView, tenantId: Uint8Array, time: number): 
 }
 
 /**
- * The policy that began the unbroken hold on a tenant. Holds add up: its own and the default
- * tenant's both apply, and one continues the other if they overlap.
+ * The policy that began the unbroken hold on a tenant. Holds add up: the tenant's own hold and the
+ * default tenant's both apply, and one continues the other if they overlap.
  */
 export function holdOn(view: LogView, tenantId: Uint8Array): LoggedPolicy | undefined {
   let own = effectivePolicy(view, tenantId);
@@ -65,14 +67,15 @@ export function holdOn(view: LogView, tenantId: Uint8Array): LoggedPolicy | unde
   return start;
 }
 
-/** Null without a hold. */
+/** The time at which the tenant's unbroken hold began, or null if there is no hold. */
 export function heldSince(view: LogView, tenantId: Uint8Array): number | null {
   return holdOn(view, tenantId)?.time ?? null;
 }
 
 /**
- * A hold that began before the expiry has prevented deletion, so the payload is required. A date
- * in the future does not prove that the hold began later.
+ * True if a hold requires the payload despite its expiry. A hold that began before the expiry has
+ * prevented deletion. A hold dated in the future counts too, because that date does not prove that
+ * it began later.
  */
 export function outlivesExpiry(expiresAt: number, holdStart: number | null, now: number): boolean {
   return holdStart !== null && (holdStart < expiresAt || (expiresAt > 0 && holdStart > now + SKEW_MS));

@@ -6,7 +6,10 @@ export interface EventContext {
   readonly version: number;
   readonly time: number;
   readonly tenantId: Uint8Array;
-  /** The time of the entry at `referencedVersion(event)`. Required if there is one. */
+  /**
+   * The time of the entry at `referencedVersion(event)`. Required if the event references a
+   * version.
+   */
   readonly referencedTime?: number | undefined;
 }
 
@@ -15,7 +18,7 @@ export interface SystemEvent<T = unknown> {
   readonly kind: number;
   /** Returns the canonical payload. Throws `bad-request` for an invalid value. */
   encode(value: T): Uint8Array;
-  /** Parses a payload. Undefined unless it is canonical. */
+  /** Parses a payload. Returns undefined unless the payload is canonical. */
   decode(payload: Uint8Array): T | undefined;
   /** The name of the header's tenant, if the payload has it; null for the default tenant. */
   tenantOf?(value: T): string | null;
@@ -29,6 +32,6 @@ export interface SystemEvent<T = unknown> {
 
 export interface LoggedSystemEvent extends EventContext {
   readonly type: SystemEvent;
-  /** Matches the entry's digest. */
+  /** The payload, which must match the entry's event digest. */
   readonly payload: Uint8Array;
 }
