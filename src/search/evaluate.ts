@@ -1,4 +1,5 @@
-// The meaning of a query, in three-valued logic. Only true matches.
+// Evaluates a query against an event, in three-valued logic: true, false or unknown. Only true is a
+// match.
 import { compareDecimals, isDecimal } from './decimal.ts';
 import { aliasOf, isPathOnly, type SearchedEvent, type Truth } from './event.ts';
 import { type Line } from './line/line.ts';
@@ -29,20 +30,28 @@ const COMPARE: Readonly<Record<Comparison, (a: number, b: number) => boolean>> =
   '<=': (a, b) => a <= b,
 };
 
-/** The limit on patterns exempts exact values, but a needle can cost its length per character. */
+/**
+ * Maximum length of an exact value that is used as a needle. The parser's limit on patterns exempts
+ * exact values, but searching for a needle can cost its length for each character of the text.
+ */
 const NEEDLE_CHARS_MAX = 256;
 
-/** A term as tests on text. Search, erasure, feeds and highlighting all use these. */
+/**
+ * A term, compiled into tests on text. Search, erasure, feeds and highlighting all use these tests.
+ */
 export interface TermTest {
-  /** Tests a value of the term's field or, if it has none, any text. */
+  /** Tests a value of the term's field or, if the term has no field, any text. */
   readonly accepts: (value: string) => boolean;
-  /** Where a value matches as it is written. Empty if the term applies only to whole values. */
+  /**
+   * The ranges in which a value matches as it is written, without decoding. Empty if the term
+   * applies only to whole values.
+   */
   readonly locate: (value: string, matchesMax: number) => readonly TextRange[];
-  /** Every accepted value contains this. */
+  /** Text that every accepted value contains. */
   readonly needle: Needle;
   /** Tests the values that a line has for the term's field. Unset for words and for `.path`. */
   readonly inLine?: (line: Line) => boolean;
-  /** True of a value that `accepts` cannot decide, because the log time supplies its year. */
+  /** True for a value that `accepts` cannot decide, because the log time supplies its year. */
   readonly needsLogTime?: (value: string) => boolean;
   /** Set for a comparison of times: `accepts` for a timestamp that has already been read. */
   readonly acceptsTime?: (time: number) => boolean;
@@ -53,7 +62,7 @@ type TextTerm = Exclude<Term, { type: 'label' }>;
 const [tests, strictTests] = [new WeakMap<Term, TermTest>(), new WeakMap<Term, TermTest>()];
 const [exactTerms, aliasTerms] = [new WeakMap<Term, FieldTerm>(), new WeakMap<Term, FieldTerm>()];
 
-/** Compiled once per term object. */
+/** The tests of a term, compiled once per term object. */
 export function testOf(term: TextTerm, isStrict = false): TermTest {
   const cache = isStrict ? strictTests : tests;
   let test = cache.get(term);
@@ -104,7 +113,10 @@ function compileValue(term: TextTerm, isStrict: boolean): TermTest {
   }
 }
 
-/** All of a day is `<=` that day, and none of it is `>`. */
+/**
+ * Compiles a comparison of times. If the bound is a day, all of that day is `<=` the bound, and
+ * none of it is `>`.
+ */
 function timeComparison({ operator, time }: Extract<Term, { type: 'time' }>): (stated: number) => boolean {
   const [first, last] = readPeriod(time)!;
   const bound = operator === '<=' || operator === '>' ? last : first;
@@ -129,8 +141,9 @@ function lineTest(
 }
 
 /**
- * A pair may be URL-encoded. Without quotes its end is also uncertain, so a longer value matches if
- * the line continues with it, as in `error: not authorized`.
+ * Compiles the test for a name=value pair in a line. A pair may be URL-encoded. Without quotes its
+ * end is also uncertain, so a longer value matches if the line continues with it, as in `error: not
+ * authorized`.
  */
 function pairTest(
   { type, value }: Extract<Term, { value: string }>,
@@ -148,8 +161,9 @@ function pairTest(
 }
 
 /**
- * Returns a test that is true of every value from a line that `pairTest` may accept for one of
- * these terms although `accepts` does not. Undefined if there can be none.
+ * Returns a test for values that need their whole line to be decided: it is true for every value
+ * that `pairTest` may accept for one of these terms although `accepts` does not. Undefined if there
+ * can be no such value.
  */
 export function needsWholeLine(terms: readonly FieldTerm[]): ((written: string) => boolean) | undefined {
   const values = terms.flatMap((term) => ('value' in term ? term.value : []));
@@ -171,14 +185,18 @@ function patternTest(pattern: Pattern, literals: Literals): TermTest {
   };
 }
 
-/** `onStep` is called between terms, and can throw to stop a long query on a huge event. */
+/**
+ * Evaluates the query for one event. `onStep` is called between terms, and can throw to stop a long
+ * query on a huge event.
+ */
 export function evaluate(query: Query, event: SearchedEvent, onStep?: () => void): Truth {
   return truthOf(query, event, false, onStep);
 }
 
 /**
- * What an erasure selects: the events that also match if each word must be a whole identifier, and
- * each `name:text` a whole value. That reading alone would select more than a search under NOT.
+ * Evaluates the query for an erasure. An event must match as in a search, and also under the strict
+ * reading, in which each word must be a whole identifier and each `name:text` a whole value. Under
+ * NOT, the strict reading alone would select more events than a search.
  */
 export function evaluateStrictly(query: Query, event: SearchedEvent): Truth {
   const truth = truthOf(query, event, false);
@@ -198,7 +216,7 @@ function truthOf(query: Query, event: SearchedEvent, isStrict: boolean, onStep?:
     if (event.texts(needle).some(accepts) || labels?.some(accepts)) return true;
     return falseIf(labels !== undefined && event.isWhole());
   }
-  // One such operand decides the result.
+  // One true operand decides an OR, and one false operand decides an AND.
   const decisive = query.type === 'or';
   let result: Truth = !decisive;
   for (const operand of query.operands) {
@@ -210,7 +228,10 @@ function truthOf(query: Query, event: SearchedEvent, isStrict: boolean, onStep?:
   return result;
 }
 
-/** A rule makes `name:text` exact, like a keyword field, so that it can use the index. */
+/**
+ * Turns `name:text` into an exact term if a label rule has that name, so that the term can use the
+ * index, like a keyword field.
+ */
 function resolve(term: FieldTerm, event: SearchedEvent): FieldTerm {
   if (term.type !== 'contains' || !event.hasCurrentRule(term.field)) return term;
   if (!exactTerms.has(term)) exactTerms.set(term, { ...term, type: 'equals' });
@@ -232,7 +253,8 @@ function truthAsNamed(written: FieldTerm, event: SearchedEvent, isStrict: boolea
   const usesLabels = !isPathOnly(field);
   const isLabelled = usesLabels && 'value' in term && event.carries(`${field}:${term.value}`);
   const isCovered = usesLabels && event.isCovered(field);
-  // The planner relies on this: only its labels decide an exact term on a covered event.
+  // If a rule covers the field, the event's labels alone decide an exact term. The planner relies
+  // on this.
   if (isLabelled === true || (isCovered && term.type === 'equals')) return isLabelled;
   const { accepts, needle, inLine } = testOf(term, isStrict);
   const values = event.ownValues(field, needle);

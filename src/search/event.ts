@@ -18,19 +18,23 @@ import { mayHaveInLines, valuesInLine } from './line/lookup.ts';
 import { fits, isPlain, mayHold, readingsOf, type Needle } from './pattern.ts';
 import { readTimestamp, timeOfMembers, timeOfText } from './timestamp.ts';
 
-/** Date rules of this name define the event time of JSON payloads. */
+/** The name of the date rules that define the event time of JSON payloads. */
 export const DATE_RULE = 'date';
-/** The members that ingestion adds to a record that it could not keep whole. */
+/**
+ * Matches the names of the members that ingestion adds to a record that it could not keep whole.
+ */
 const MARKER_NAME = /qed:(?:truncated|invalid)/;
 const TRUNCATED = ['qed:truncated', 'sha256'];
-/** An OpenTelemetry record, its resource or its scope. */
+/**
+ * The places of the `qed:invalid` marker: in an OpenTelemetry record, its resource or its scope.
+ */
 const INVALID = [
   ['qed:invalid', 'error'],
   ['resource', 'qed:invalid', 'error'],
   ['scope', 'qed:invalid', 'error'],
 ];
 
-/** Undefined is unknown. */
+/** A value of three-valued logic, in which undefined means unknown. */
 export type Truth = boolean | undefined;
 type Rules = readonly LabelRule[];
 export type EventData = Pick<VerifiedEvent, 'kind' | 'time' | 'payload' | 'labels' | 'decodedHeader'>;
@@ -40,7 +44,10 @@ export interface EventContext {
   readonly rules: Rules;
   /** The label rules at the snapshot. */
   readonly current: Rules;
-  /** The tenant's digest of a label, preferably cached. Undefined if the tenant is unknown. */
+  /**
+   * Computes the tenant's digest of a label, preferably from a cache. Undefined if the tenant is
+   * unknown.
+   */
   readonly digestOf: ((label: string) => Uint8Array) | undefined;
 }
 
@@ -66,14 +73,17 @@ export function isPathOnly(field: string): boolean {
   return field.startsWith('.');
 }
 
-/** What `@name` means in an event that has no such field. Undefined for other names. */
+/**
+ * The field that `@name` stands for in an event that has no field `@name`. Undefined for other
+ * names.
+ */
 export function aliasOf(field: string): string | undefined {
   return /^@[^@.]/.test(field) ? field.slice(1) : undefined;
 }
 
 /**
  * The values that a rule gives its field for one scalar. A date rule reads more formats here than
- * for labels. Events with those carry `qed:unindexed`, so the planner reads them.
+ * for labels. Events with the additional formats carry `qed:unindexed`, so the planner reads them.
  */
 export function valuesOfRule(rule: LabelRule, text: string): readonly string[] {
   if (rule.type === 'value') return [text];
@@ -90,15 +100,15 @@ export function statedTime(
   { rules, current }: Pick<EventContext, 'rules' | 'current'>,
   logTime: number,
 ): number | undefined {
-  // Under any rule, text carries `qed:unparsed`, so the planner reads it.
+  // A text payload carries `qed:unparsed` under any rule, so the planner never skips it.
   if (nodes.length === 0) return timeOfText(source, logTime);
   const dateRules = (rules === current ? rules : [...rules, ...current]).filter(isDateRule);
   for (const position of dateRules.flatMap((rule) => select(nodes, rule)).sort((a, b) => a - b)) {
     const time = readTimestamp(nodes[position]!.text!, logTime);
     if (time !== undefined) return time;
   }
-  // The planner skips an event that was logged under a date rule by its labels, which know no
-  // other member.
+  // Under a date rule, other members must not supply the time: the planner skips events by their
+  // date labels, which come only from the rule.
   return hasDateRule(rules) ? undefined : timeOfMembers(nodes, logTime);
 }
 
@@ -109,8 +119,9 @@ function select(nodes: JsonDocument, rule: LabelRule): number[] {
 }
 
 /**
- * A partial record escapes negated queries, and an outsider often chooses member names, such as
- * URL parameters. So a marker counts only in the place and form in which src/ingest writes it.
+ * True if ingestion marked the record as truncated or invalid. A partial record escapes negated
+ * queries, and an outsider often chooses member names, such as URL parameters. So a marker counts
+ * only in the place and form in which src/ingest writes it.
  */
 function isPartialRecord(nodes: JsonDocument): boolean {
   const has = (tokens: readonly string[]) => selectPointer(nodes, tokens).length > 0;
@@ -148,7 +159,7 @@ export class SearchedEvent {
     return header.given.some(isSame) || header.derived.some(isSame);
   }
 
-  /** True if every value of the field is a label. */
+  /** True if the rules cover the field: the event has a label for each of its values. */
   isCovered(name: string): boolean {
     return (
       rulesCover(name, this.#context.rules, this.#context.current) &&
@@ -157,7 +168,7 @@ export class SearchedEvent {
     );
   }
 
-  /** False if the payload is absent or partial. */
+  /** True if the payload is present and complete, not a partial record. */
   isWhole(): boolean {
     if (!this.data.payload) return false;
     return !MARKER_NAME.test(this.#source()) || !isPartialRecord(this.#nodes());
@@ -183,12 +194,14 @@ export class SearchedEvent {
     return header?.given.length ? labels?.slice(0, header.given.length) : [];
   }
 
-  /** False if no reading of the payload contains it. Most events then need no parsing. */
+  /**
+   * False if no decoding of the payload contains the needle. This spares most events from parsing.
+   */
   mayContain({ pattern, isEscapable }: Needle): boolean {
     const source = this.#source();
     if (fits(pattern, source)) return true;
     if ((this.#isPlain ??= isPlain(source)) && !(isEscapable && source.includes('\\'))) return false;
-    // Without JSON escapes, the source has every text as it is.
+    // Without JSON escapes, the source contains every text verbatim, so it need not be parsed.
     this.#readings ??= (source.includes('\\') ? this.texts() : [source]).flatMap(readingsOf).join('\n');
     return fits(pattern, this.#readings);
   }
@@ -199,21 +212,27 @@ export class SearchedEvent {
     return (this.#texts ??= textsOf(this.#source(), this.#nodes()));
   }
 
-  /** The distinct known values of a field: its own, or else those in lines, or else its alias's. */
+  /**
+   * The distinct known values of a field: its own values, or else those in log lines, or else those
+   * of its alias.
+   */
   values(field: string): readonly string[] {
     const alias = aliasOf(field);
     const values = this.valuesAsNamed(field);
     return values.length > 0 || alias === undefined ? values : this.valuesAsNamed(alias);
   }
 
-  /** The same without the alias. */
+  /** Like `values`, without falling back to the alias. */
   valuesAsNamed(field: string): readonly string[] {
     const own = this.ownValues(field);
     if (own.length > 0) return own;
     return [...new Set(this.linesFor(field).flatMap((line) => valuesInLine(line, field)))];
   }
 
-  /** The lines that stand in for a field without own values. May omit those without `needle`. */
+  /**
+   * The log lines in which to look up a field that has no values of its own. May omit lines without
+   * `needle`.
+   */
   linesFor(field: string, needle?: Needle): readonly Line[] {
     if (!this.data.payload || isPathOnly(field)) return [];
     const source = this.#source();
@@ -223,7 +242,9 @@ export class SearchedEvent {
     return this.#lines.length > 0 && this.ownValues(field).length === 0 ? this.#lines : [];
   }
 
-  /** The distinct values from labels, rules and members. May omit those without `needle`. */
+  /**
+   * The field's distinct values from labels, rules and members. May omit those without `needle`.
+   */
   ownValues(field: string, needle?: Needle): readonly string[] {
     // A date rule yields the UTC day, which the payload need not contain.
     const isAbsent =
@@ -236,7 +257,7 @@ export class SearchedEvent {
     return values.length > 1 ? [...new Set(values)] : values;
   }
 
-  /** Everything that can name a field, apart from the labels. */
+  /** All sources of field names, apart from the labels: the payload and the current rules. */
   contents(): { readonly source: string; readonly nodes: JsonDocument; readonly rules: Rules } {
     return { source: this.#source(), nodes: this.#nodes(), rules: this.#context.current };
   }
@@ -246,7 +267,7 @@ export class SearchedEvent {
     return this.data.kind === KIND.client && !this.data.payload;
   }
 
-  /** True if a stated time is always among the date labels. */
+  /** True if any time that the event states is certain to be among its date labels. */
   hasDateLabels(): boolean {
     return hasDateRule(this.#context.rules) && this.isCovered(DATE_RULE);
   }
@@ -256,17 +277,17 @@ export class SearchedEvent {
     return Math.min(this.#statedTime(), this.data.time);
   }
 
-  /** True of a client event that states no readable time, or one after its log time. */
+  /** True for a client event that states no readable time, or one after its log time. */
   isPlacedAtLogTime(): boolean {
     return this.data.kind === KIND.client && this.#statedTime() > this.data.time;
   }
 
-  /** True of a client event that states no readable time. */
+  /** True for a client event that states no readable time. */
   isUndated(): boolean {
     return this.data.kind === KIND.client && this.#statedTime() === Infinity;
   }
 
-  /** Infinity if there is none. */
+  /** The time that the event states, or Infinity if it states none. */
   #statedTime(): number {
     return (this.#stated ??= this.#readTime() ?? Infinity);
   }

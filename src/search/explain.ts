@@ -1,5 +1,5 @@
-// What a search relies on, and advice on long scans.
-// Across tenants, there is no single rule history.
+// Describes the rules that a search relies on, and gives advice on long scans. A search across
+// tenants has no single rule history.
 import { aliasOf, isPathOnly } from './event.ts';
 import { termsOf, type Query } from './parse.ts';
 import { indexedTerms, type PlanRequest } from './plan.ts';
@@ -7,7 +7,10 @@ import { quoteValue } from './print.ts';
 import { rulesAt, type RuleHistory } from './rule-history.ts';
 import { isByEventTime } from './time.ts';
 
-/** Each rule that gives a field of the query its values, as in `action = /eventName, exact`. */
+/**
+ * Describes each rule that gives a field of the query its values, as in `action = /eventName,
+ * exact`.
+ */
 export function describeRules(query: Query, history: RuleHistory): readonly string[] {
   return termsOf(query).flatMap((term) => {
     if (!('field' in term)) return [];
@@ -32,7 +35,7 @@ function pointersOf(field: string, history: RuleHistory): readonly string[] {
   return [...new Set(named.map(({ pointer }) => pointer))];
 }
 
-/** Each completes "To read fewer events,". */
+/** Advice for a faster search. Each string completes the sentence "To read fewer events,". */
 export function fasterForms(
   { query, bounds }: PlanRequest,
   history: RuleHistory | undefined,

@@ -3,23 +3,26 @@
 const VALUES_MAX = 100_000;
 const CHARS_MAX = 16_000_000;
 const DAY = 86_400;
-/** In seconds. Each divides the next, so that buckets merge exactly. */
+/**
+ * The widths of histogram buckets, in seconds. Each divides the next, so that buckets merge
+ * exactly.
+ */
 const WIDTHS = [1, 5, 10, 30, 60, 300, 600, 1_800, 3_600, 10_800, 21_600, 43_200, DAY, 7 * DAY];
 
 export interface ValueCounts {
-  /** The most frequent first. */
+  /** The values with their counts, most frequent first. */
   readonly values: readonly { readonly value: string; readonly count: number }[];
-  /** Occurrences of further values, which did not fit in memory. */
+  /** The number of occurrences of further values, which did not fit in memory. */
   readonly overflow: number;
 }
 
 export interface TimeCounts {
   readonly widthMs: number;
-  /** The oldest first. */
+  /** The buckets, oldest first. */
   readonly buckets: readonly { readonly start: number; readonly count: number }[];
 }
 
-/** Never evicts a value, so every reported count is exact. */
+/** Counts values. It never evicts one, so every reported count is exact. */
 export class ValueCounter {
   readonly #counts = new Map<string, number>();
   readonly #valuesMax: number;
@@ -37,7 +40,7 @@ export class ValueCounter {
       else if (this.#counts.size >= this.#valuesMax || this.#chars + value.length > CHARS_MAX)
         this.#overflow++;
       else {
-        // A substring would retain its whole payload.
+        // Copy the value, because a substring would retain its whole payload.
         this.#counts.set(structuredClone(value), 1);
         this.#chars += value.length;
       }
@@ -53,7 +56,7 @@ export class ValueCounter {
 
 /** The smallest width, in milliseconds, that covers these times with epoch-aligned buckets. */
 export function bucketWidth(first: number, last: number, bucketsMax: number): number {
-  // No single bucket spans the epoch.
+  // Allow at least two buckets, because no single bucket spans the epoch.
   const limit = Math.max(2, bucketsMax);
   let width = 1_000;
   for (let i = 1; Math.floor(last / width) - Math.floor(first / width) >= limit; i++)
@@ -61,7 +64,7 @@ export function bucketWidth(first: number, last: number, bucketsMax: number): nu
   return width;
 }
 
-/** Widens its buckets as the times spread. */
+/** A histogram of times that widens its buckets as the times spread. */
 export class Histogram {
   readonly #bucketsMax: number;
   #counts = new Map<number, number>();
@@ -86,7 +89,7 @@ export class Histogram {
     this.#count(time, count);
   }
 
-  /** Includes the empty buckets between the first and last time. */
+  /** The histogram, including the empty buckets between the first and last time. */
   result(): TimeCounts {
     const buckets = [];
     for (let start = this.#startOf(this.#first); start <= this.#last; start += this.#width)

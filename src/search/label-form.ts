@@ -1,4 +1,5 @@
-// The label query that a search may equal, so that its export can prove completeness.
+// Finds the label query that may have the same result as a search, so that an export of the search
+// can prove completeness.
 import { kindOfChainName } from '../protocol/entry-kinds.ts';
 import { CHAINS_MAX, type Interval } from '../protocol/proofs/chain-query.ts';
 import { describeRules } from '../verify/queries/label.ts';
@@ -11,18 +12,19 @@ import { dateLabels, isByEventTime, isWholeDays } from './time.ts';
 
 export interface LabelForm {
   readonly clauses: Clauses;
-  /** Its times are log times. */
+  /** The interval of the label query. Its times are log times. */
   readonly bounds: Interval;
 }
 
-/** The rules without which the labels of a query's terms say nothing about its matches. */
+/** The names of the rules that must be in force for labels to decide the query's terms. */
 export function rulesOf(query: Query): readonly string[] {
   return [...new Set(indexedTerms(query).flatMap(({ name }) => name ?? []))];
 }
 
 /**
- * Only a candidate, whose result must be compared with the search: an event can predate a rule, be
- * text, state no time, state several, or state one after its log time.
+ * The label query for a search, if it has one. It is only a candidate, whose result must be
+ * compared with the search: an event can predate a rule, be text, state no time, state several, or
+ * state one after its log time.
  */
 export function labelForm(request: PlanRequest, history: RuleHistory): LabelForm | undefined {
   const { query, bounds } = request;
@@ -42,7 +44,10 @@ export function labelForm(request: PlanRequest, history: RuleHistory): LabelForm
 
 /** An event on which a search and its label form disagree. */
 export interface Difference {
-  /** A match without the labels, an event that could not be searched, or a labelled non-match. */
+  /**
+   * The kind of difference: a match without the labels, an event that could not be searched, or a
+   * labelled non-match.
+   */
   readonly kind: 'match' | 'unknown' | 'labelled';
   readonly event: Pick<EventData, 'labels'> & { readonly version: number };
 }
@@ -54,7 +59,7 @@ export interface ExportAdvice {
   readonly keepsQuery: boolean;
 }
 
-/** Names the cause, and a wider export that it does not affect. */
+/** Names the cause of a difference, and suggests a wider export that the cause does not affect. */
 export function explainDifference(
   { kind, event }: Difference,
   request: PlanRequest,
@@ -72,7 +77,7 @@ export function explainDifference(
   if (late.length > 0) cause = `matches, but was logged before ${describeRules(late)} took effect`;
   if (kind === 'unknown') cause = 'may match, but could not be searched';
   if (kind === 'labelled') cause = 'has the labels of this search, but is not among its matches';
-  // The same days by log time would select other events.
+  // Do not suggest the same days by log time, which would select other events.
   const remedy = isDateOnly
     ? 'the same query without a time range'
     : 'all events of the tenant: an empty query without a time range';

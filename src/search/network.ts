@@ -1,7 +1,7 @@
 // Finds the IPv4 and IPv6 addresses of a CIDR range in text.
 import { type TextRange } from './pattern.ts';
 
-/** IPv4 is mapped into IPv6. */
+/** A CIDR range. IPv4 addresses are mapped into IPv6. */
 export interface Network {
   readonly address: bigint;
   readonly hostBits: bigint;
@@ -32,7 +32,7 @@ function parseAddress(text: string): bigint | undefined {
   return BigInt(`0x${groups.map((group) => group.padStart(4, '0')).join('')}`);
 }
 
-/** Undefined unless the text is an address, a slash and a prefix length. */
+/** Parses a CIDR range. Undefined unless the text is an address, a slash and a prefix length. */
 export function parseNetwork(text: string): Network | undefined {
   const [, base = '', length] = /^([\da-f:.]{2,45})\/(\d{1,3})$/i.exec(text) ?? [];
   const address = parseAddress(base);
@@ -49,7 +49,10 @@ export function networkNeedle(range: string): RegExp | undefined {
   return new RegExp(`${fixedBytes.map(Number).join(String.raw`\.0{0,2}`)}|ffff:`, 'gi');
 }
 
-/** A range in the text matches only itself, so that 0.0.0.0/0 finds the open firewall rules. */
+/**
+ * Locates the network's addresses in the text. A CIDR range in the text matches only if it equals
+ * the network, so that 0.0.0.0/0 finds the open firewall rules.
+ */
 export function locateAddresses(network: Network, text: string, matchesMax: number): readonly TextRange[] {
   const { hostBits } = network;
   const ranges: TextRange[] = [];

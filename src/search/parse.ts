@@ -12,19 +12,28 @@ export { QueryError };
 
 export const QUERY_CHARS_MAX = 8_192;
 export const NESTING_MAX = 32;
-/** For all terms together, except exact ones. Matching costs at most this per character. */
+/**
+ * Maximum total length of all terms except exact ones. Matching costs at most this many steps per
+ * character of an event.
+ */
 export const PATTERN_CHARS_MAX = 1_024;
-/** A list repeats its field in each of its terms. */
+/**
+ * Maximum length of a field name. It is bounded because a list repeats its field in each of its
+ * terms.
+ */
 export const FIELD_CHARS_MAX = 512;
 
 export type Comparison = '>=' | '<=' | '>' | '<';
 
-/** A field that starts with a dot is only a path. */
+/**
+ * A term on a field. A field that starts with a dot is only a JSON path, never a label or a field
+ * of a log line.
+ */
 export type FieldTerm =
   | { readonly type: 'equals'; readonly field: string; readonly value: string }
-  /** Means `equals` if a rule of that name is in force at the snapshot. */
+  /** `name:text`, which means `equals` if a rule of that name is in force at the snapshot. */
   | { readonly type: 'contains'; readonly field: string; readonly value: string }
-  /** Has a wildcard, and must fit a whole value. */
+  /** A pattern with a wildcard, which must fit a whole value. */
   | { readonly type: 'pattern'; readonly field: string; readonly literals: Literals }
   | { readonly type: 'network'; readonly field: string; readonly range: string }
   | {
@@ -33,7 +42,7 @@ export type FieldTerm =
       readonly operator: Comparison;
       readonly number: string;
     }
-  /** Compares with a UTC day or a timestamp, as it was written. */
+  /** A comparison with a UTC day or a timestamp, kept as it was written. */
   | { readonly type: 'time'; readonly field: string; readonly operator: Comparison; readonly time: string };
 
 export type Term =
@@ -43,7 +52,7 @@ export type Term =
   | { readonly type: 'address'; readonly range: string }
   | { readonly type: 'label'; readonly label: string };
 
-/** The empty query is an AND without operands. */
+/** A parsed query. The empty query is an AND without operands. */
 export type Query =
   | Term
   | { readonly type: 'and'; readonly operands: readonly Query[] }
@@ -60,16 +69,19 @@ const OPERATOR = /\s*(?::=|==?|:?!=|[<>]=?)|:|\s+:(?!:)/y;
 const LIST = /(?:\s+(?:not\s+)?in\s*|:in)\(/iy;
 /** Lucene's range. A brace excludes its bound, and a star omits it. */
 const INTERVAL = /([[{])\s*("[^"]*"|[^\s[\]}]+)\s+TO\s+("[^"]*"|[^\s\]}]+)\s*([\]}])/iy;
-/** Anything that starts like a date, so that an invalid one is refused instead of read as text. */
+/**
+ * Matches anything that starts like a date, so that an invalid one is refused instead of read as
+ * text.
+ */
 const DATE = String.raw`(?:"\d{4}-\d[^"\\]*"|\d{4}-\d(?:[\w:+-]|\.\d)*)`;
 const DATE_RANGE = new RegExp(String.raw`(${DATE})\.\.("[^"]*"|[^\s),&|]*)|\*?\.\.(${DATE})`, 'y');
-/** What ends a word outside its brackets, depending on where it stands. */
+/** The delimiters that end a word outside its brackets, depending on where it stands. */
 const END_OF_VALUE = /[\s")]|&&|\|\||\\?$/y;
 const END_OF_NAME = new RegExp(`${END_OF_VALUE.source}|[:=<>]|!=`, 'y');
 const END_OF_ITEM = new RegExp(`${END_OF_VALUE.source}|,`, 'y');
 /**
- * The start of pasted text that cannot be meant as a field, although it has a colon or `=`. It is
- * tried at every term, so the parts that can read past the end of one are bounded.
+ * The start of pasted text that cannot be meant as a field, although it has a colon or `=`. The
+ * expression is tried at every term, so the parts that can read past the term's end are bounded.
  */
 const PASTED = new RegExp(
   [
@@ -116,12 +128,12 @@ const UNSUPPORTED: readonly (readonly [RegExp, Advice])[] = [
   [/[<>]|^=/, 'Compare as in status=404 or status>=400.'],
   [/^'/, 'Single quotes do not form a phrase.'],
 ];
-/** Names with a meaning in other languages. In quotes, they are ordinary fields. */
+/** Names that select a time range in other query languages. In quotes, they are ordinary fields. */
 const TIME_NAMES = ['earliest', 'latest', '_time'];
 
 /** The left side of a term, which a group or list applies to each of its values. */
 interface Subject {
-  /** Undefined for `label`. */
+  /** The field, or undefined for `label`. */
   readonly field: string | undefined;
   readonly isExact: boolean;
   /** True after `_exists_:`, whose values name fields. */
@@ -130,7 +142,7 @@ interface Subject {
 
 interface Token {
   readonly start: number;
-  /** As written, without its quotes. */
+  /** The token's text as written, without its quotes. */
   readonly raw: string;
   readonly isQuoted: boolean;
 }
@@ -300,7 +312,8 @@ class Parser {
     const interval = this.#interval(field);
     if (interval) return interval;
     const token = this.#token(end);
-    // Applications put identifiers here, so no content may have a meaning of its own.
+    // A quoted exact value is always literal: applications put identifiers here, so no content may
+    // be read as syntax.
     if (token.isQuoted && isExact) return { type: 'equals', field, value: unquote(token) };
     refuseNull(token);
     if (!token.isQuoted) refuseNumbers(token);
@@ -361,7 +374,7 @@ class Parser {
     return found?.slice(1);
   }
 
-  /** Returns the empty string if the token is not next. */
+  /** Consumes the token and returns its text, or the empty string if it is not next. */
   #take(token: RegExp): string {
     const start = this.#at;
     if (this.#sees(token)) this.#at = token.lastIndex;
@@ -377,7 +390,9 @@ function negateIf(isNegated: boolean, operand: Query): Query {
   return isNegated ? { type: 'not', operand } : operand;
 }
 
-/** Undefined unless the bound is a number or a date. */
+/**
+ * The term that compares the field with a bound. Undefined unless the bound is a number or a date.
+ */
 function comparisonOf(field: string, operator: Comparison, written: string): FieldTerm | undefined {
   const bound = written.replace(/^"(.*)"$/, '$1');
   if (isDecimal(bound)) return { type: 'compare', field, operator, number: bound };
@@ -408,7 +423,7 @@ function ambiguousStar(position: number): QueryError {
   );
 }
 
-/** As text, it would miss every JSON null. */
+/** Refuses an unquoted `null`. Searched as text, it would miss every JSON null. */
 function refuseNull({ start, raw, isQuoted }: Token): void {
   if (!isQuoted && raw.toLowerCase() === 'null') throw unsupported(start, raw, NULL_HINT);
 }
@@ -425,7 +440,7 @@ function isRange({ start, raw, isQuoted }: Token): boolean {
   throw new QueryError(start, 'invalid CIDR range', `Write a range as 10.0.0.0/8. ${QUOTE_HINT}`);
 }
 
-/** Undefined for `label`. */
+/** The field that a token names, or undefined for `label`. */
 function fieldOf(token: Token): string | undefined {
   const { start, raw, isQuoted } = token;
   if (!isQuoted) {
@@ -445,7 +460,7 @@ function unquote({ raw }: Token): string {
   return raw.replace(/\\(["\\*])/g, '$1');
 }
 
-/** Names have no wildcards, so in quotes a star is literal. */
+/** Reads a name. Names have no wildcards, so in quotes a star is literal. */
 function nameOf(token: Token, kind: string): string {
   const name = token.isQuoted ? [unquote(token)] : literalsOf(token);
   if (name.length === 1 && name[0]) return name[0];

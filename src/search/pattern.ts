@@ -1,16 +1,19 @@
 // Finds text, ignoring case. Each literal of a pattern is found once, so `*` never backtracks.
 import { parseDocument } from './document.ts';
 
-/** The end is exclusive. */
+/** A range of a text, whose end is exclusive. */
 export type TextRange = readonly [start: number, end: number];
 
-/** The text between the wildcards. It is empty before a leading one and after a trailing one. */
+/**
+ * The texts between a pattern's wildcards. The first is empty if the pattern starts with a
+ * wildcard, and the last if it ends with one.
+ */
 export type Literals = readonly string[];
 
-/** What a match must not split, unless a wildcard is at that end. */
+/** The unit of text that a match must not split at either end, unless a wildcard is at that end. */
 export type Unit = 'character' | 'word' | 'identifier' | 'value';
 
-/** Applies to text in NFC. */
+/** A compiled pattern, which applies to text in NFC. */
 export interface Pattern {
   readonly parts: readonly Part[];
 }
@@ -21,18 +24,21 @@ interface Part {
   readonly end: Unit;
 }
 
-/** These scripts do not separate a name from the next word, so it can end anywhere. */
+/** Scripts that put no space between words, so that a name can end anywhere. */
 const UNSPACED =
   /[\p{scx=Han}\p{scx=Hira}\p{scx=Kana}\p{sc=Hang}\p{sc=Thai}\p{sc=Lao}\p{sc=Khmr}\p{sc=Mymr}]/u;
 const LETTER = String.raw`(?!${UNSPACED.source})[\p{L}\p{M}\p{Nd}]`;
 const INSIDE_WORD = new RegExp(`(?<=${LETTER})(?=${LETTER})`, 'uy');
 const WORD_CHAR = String.raw`(?!${UNSPACED.source})[\p{L}\p{M}\p{Nd}_]`;
 /**
- * Joins the groups of an IPv6 address, a MAC address or a time, but not an IPv4 address
- * and its port.
+ * Matches a colon that joins the groups of an IPv6 address, a MAC address or a time, but not an
+ * IPv4 address and its port.
  */
 const GROUP_COLON = /(?<=(?:(?<![\w.])|\dT)[\da-f]{1,4}:?):(?=:?[\da-f]{1,4}Z?(?!\w|\.\d+\.))/u;
-/** An apostrophe joins O'Neil, but not a possessive. An escape may stand for a letter. */
+/**
+ * The characters that connect the parts of an identifier. An apostrophe joins O'Neil, but not a
+ * possessive. An escape may stand for a letter.
+ */
 const CONNECTORS = String.raw`(?:[-.+@%]|['’](?!s\b)|\\(?=u[\da-f]{4})|${GROUP_COLON.source}){0,3}`;
 /**
  * A position inside an identifier, which consists of word characters and the connectors
@@ -41,21 +47,25 @@ const CONNECTORS = String.raw`(?:[-.+@%]|['’](?!s\b)|\\(?=u[\da-f]{4})|${GROUP
 const INSIDE_IDENTIFIER = new RegExp(`(?<=${WORD_CHAR}${CONNECTORS})(?=${CONNECTORS}${WORD_CHAR})`, 'iuy');
 const CONTEXT_CHARS_MAX = 100;
 const OCCURRENCES_MAX = 1_000;
-/** Includes the characters that JSON or a quoted value can write with a two-character escape. */
+/**
+ * Matches the characters that JSON or a quoted value can write with a two-character escape, and
+ * other control characters.
+ */
 const ESCAPABLE = /["'\\/\p{Cc}]/u;
 const ESCAPES = /(?:%[\da-fA-F]{2})+|\\u[\da-fA-F]{4}/g;
-/** NFC changes no character below U+0300. */
+/** Matches text that decoding or NFC may change. NFC changes no character below U+0300. */
 const HAS_OTHER_READING = /%[\da-fA-F]{2}|\\u|[\u0300-\uffff]/;
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
-/** True if its other readings, if any, differ only by the two-character escapes of JSON. */
+/** True if the text's other readings, if any, differ only by the two-character escapes of JSON. */
 export function isPlain(text: string): boolean {
   return !HAS_OTHER_READING.test(text);
 }
 
 /**
- * The text in NFC: as it is, without the escapes of JSON if it is JSON, and then with `%XX` and
- * `\uXXXX` undone once and twice, as for a URL inside a URL. The last one is the most decoded.
+ * The readings of a text, each in NFC: as it is, without the escapes of JSON if it is JSON, and
+ * then with `%XX` and `\uXXXX` undone once and twice, as for a URL inside a URL. The last reading
+ * is the most decoded.
  */
 export function readingsOf(text: string): readonly string[] {
   const unescaped = unescapeJson(text);
@@ -64,7 +74,10 @@ export function readingsOf(text: string): readonly string[] {
   return Array.from(new Set([text, unescaped, once, once === unescaped ? once : decode(once)]), normalize);
 }
 
-/** In any other text, this would damage CORP\rsmith and "C:\temp". */
+/**
+ * Undoes JSON escapes, but only if the text is JSON. In any other text, this would damage
+ * CORP\rsmith and "C:\temp".
+ */
 function unescapeJson(text: string): string {
   if (!text.includes('\\') || !/^\s*[[{]/.test(text) || parseDocument(text).length === 0) return text;
   return text.replace(/\\(?:u.{4}|.)/g, (escape) => String(JSON.parse(`"${escape}"`)));
@@ -78,7 +91,10 @@ function decode(text: string): string {
   );
 }
 
-/** NFC sorts adjacent marks in quadratic time, so a joiner ends each long run, as in UAX #15. */
+/**
+ * Converts text to NFC. NFC sorts adjacent marks in quadratic time, so a joiner ends each long run,
+ * as in UAX #15.
+ */
 function normalize(text: string): string {
   return text.replace(/\p{M}{30}(?=\p{M})/gu, '$&\u034f').normalize();
 }
@@ -129,7 +145,7 @@ function find({ expression, start, end }: Part, text: string, from: number): Tex
     if (!splits(start, text, index) && !splits(end, text, expression.lastIndex))
       return [index, expression.lastIndex];
     if (start === 'value') break;
-    // From the middle of a surrogate pair, the search would step back.
+    // Skip a whole code point: from the middle of a surrogate pair, the search would step back.
     expression.lastIndex = index + (text.codePointAt(index)! > 0xffff ? 2 : 1);
   }
   return undefined;

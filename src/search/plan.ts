@@ -11,11 +11,11 @@ import { dateLabels, isByEventTime } from './time.ts';
 export interface PlanRequest {
   readonly query: Query;
   readonly bounds: Interval;
-  /** What `since` and `until` refer to. */
+  /** The time that `since` and `until` refer to. */
   readonly time: 'event' | 'log';
 }
 
-/** What is proven about one tenant in the snapshot. */
+/** The facts about one tenant that are proven in the snapshot. */
 export interface Index {
   readonly history: RuleHistory;
   /** The version of the snapshot. */
@@ -32,13 +32,15 @@ type Chains = readonly ChainSelector[];
 type Clauses = readonly (readonly string[])[];
 
 export interface Step {
-  /** The part of the log that the step covers. Its times are log times. */
+  /** The part of the log that the step covers. The interval's times are log times. */
   readonly interval: Interval & { readonly from: number; readonly to: number };
   /** The chains whose union is read. */
   readonly chains: Chains;
   /** True if the plan's clauses select exactly the matches here, and no event is unknown. */
   readonly isExact: boolean;
-  /** No label narrows this step, so it reads every event of the scope in its interval. */
+  /**
+   * True if no label narrows this step, so that it reads every event of the scope in its interval.
+   */
   readonly isScan: boolean;
 }
 
@@ -49,7 +51,7 @@ export interface Plan {
   readonly clauses: Clauses | undefined;
 }
 
-/** Versions with the same rules. */
+/** A range of versions with the same rules in force. */
 interface Period extends Index {
   readonly rules: readonly LabelRule[];
   readonly current: readonly LabelRule[];
@@ -92,7 +94,10 @@ function planPeriod(request: PlanRequest, period: Period, interval: Step['interv
   return [step(client, {}), step(late, { since: until + 1, until: undefined })];
 }
 
-/** Extends the last step if it differs only in its versions, which saves requests. */
+/**
+ * Adds a step, or extends the last one if the two differ only in their versions, which saves
+ * requests.
+ */
 function appendStep(steps: Step[], step: Step): void {
   const keyOf = ({ interval, ...rest }: Step) => JSON.stringify([interval.since, interval.until, rest]);
   const previous = steps.at(-1);
@@ -144,7 +149,7 @@ function isDecidedByLabels(query: Query, period: Period): boolean {
   );
 }
 
-/** Undefined unless `findByLabel` accepts the clauses and has the same scope. */
+/** The query's label clauses, if `findByLabel` accepts them and would search the same scope. */
 function readableClauses(query: Query, { scope, system, length }: Index): Clauses | undefined {
   const clauses = labelClauses(query);
   const labels = clauses?.flat() ?? [];
@@ -158,7 +163,10 @@ function readableClauses(query: Query, { scope, system, length }: Index): Clause
 
 interface IndexedTerm {
   readonly label: string;
-  /** Set for a field term, which the label decides only for covered events. */
+  /**
+   * The field's name, for a field term. The label decides such a term only for events whose rules
+   * cover the field.
+   */
   readonly name?: string;
   /** True for `name:text`, which is exact only with a rule of that name at the snapshot. */
   readonly needsRule?: boolean;
@@ -177,7 +185,10 @@ export function indexedTerms(query: Query): readonly IndexedTerm[] {
   return term ? [term] : [];
 }
 
-/** The label query with the same result if the current rules cover its fields in all events. */
+/**
+ * The label query that has the same result as `query`, provided that the current rules cover its
+ * fields in all events.
+ */
 export function labelClauses(query: Query): Clauses | undefined {
   if (query.type !== 'and' && query.type !== 'or') {
     const term = indexedTerm(query);
@@ -189,7 +200,7 @@ export function labelClauses(query: Query): Clauses | undefined {
   return operands.every(({ length }) => length === 1) ? [operands.flat(2)] : undefined;
 }
 
-/** The labels that every covered match carries. */
+/** The labels that every match carries, if the rules cover its fields. */
 export function requiredLabels(query: Query): readonly string[] {
   if (query.type === 'and') return [...new Set(query.operands.flatMap(requiredLabels))];
   return query.type === 'or' ? [] : indexedTerms(query).map(({ label }) => label);

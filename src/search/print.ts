@@ -53,7 +53,7 @@ function formatName(field: string): string {
 
 function formatLiterals(literals: Literals, plain: RegExp): string {
   const text = literals.join('*');
-  // Even in quotes, these would be a CIDR range and the end of a Windows path.
+  // Escape a text that, even in quotes, would be read as a CIDR range or the end of a Windows path.
   if (parseNetwork(text) || /^[a-z]:\*/i.test(literals[0]!))
     return literals.map((literal) => literal.replace(/[^\p{L}\d.]/gu, '\\$&')).join('*');
   return needsQuotes(literals, plain) ? phraseOf(literals) : text;

@@ -3,7 +3,7 @@ import { QedError } from '../base/errors.ts';
 
 export type QueryInterface = 'cli' | 'http' | 'explorer' | 'sdk';
 
-/** What other languages write inside a query, and this one beside it. */
+/** Options that other query languages write inside a query, but qed takes beside it. */
 export type QueryOption = 'since' | 'until' | 'count' | 'countBy' | 'limit';
 
 /** A valid query, and the options with which it asks what the refused one probably meant. */
@@ -12,10 +12,13 @@ export interface Correction {
   readonly options: readonly (readonly [option: QueryOption, value: string])[];
 }
 
-/** The rule that the query broke. `spell` writes an option as the user's interface has it. */
+/**
+ * Explains the rule that the query broke. `spell` writes an option in the form of the user's
+ * interface.
+ */
 export type Advice = string | ((spell: (option: QueryOption, value?: string) => string) => string);
 
-/** `%` stands for the value. */
+/** How each interface writes each option. `%` stands for the value. */
 const SPELLINGS: Readonly<Record<QueryInterface, Readonly<Record<QueryOption, string>>>> = {
   cli: { since: '--since %', until: '--until %', count: '--count', countBy: '--count-by %', limit: '-n %' },
   http: {
@@ -42,7 +45,7 @@ const SPELLINGS: Readonly<Record<QueryInterface, Readonly<Record<QueryOption, st
 };
 
 export class QueryError extends QedError {
-  /** An index into the query. The message counts from 1. */
+  /** The position of the error in the query, from 0. The message counts from 1. */
   override readonly position: number;
   /** The corrected query, if it needs no options and so can simply replace the refused one. */
   readonly corrected: string | undefined;
@@ -65,7 +68,10 @@ export class QueryError extends QedError {
     return new QueryError(this.position, this.#reason, this.#advice, correction);
   }
 
-  /** The advice, then the corrected query. It quotes the user's query, so it must not be logged. */
+  /**
+   * The hint for an interface: the advice, then the corrected query. The hint quotes the user's
+   * query, so it must not be logged.
+   */
   hintFor(where: QueryInterface): string {
     return hintOf(where, this.#advice, this.#correction);
   }

@@ -1,18 +1,21 @@
 // The label rules of one tenant over time.
 import { type LabelRule } from '../protocol/label-rules/rule.ts';
 
-/** Applies to the events after `version`. */
+/** A change of rules, which applies to the events after `version`. */
 export interface RuleChange {
   readonly version: number;
   readonly rules: readonly LabelRule[];
 }
 
-/** In log order, up to the snapshot. */
+/** The rule changes in log order, up to the snapshot. */
 export type RuleHistory = readonly RuleChange[];
 
 const NO_RULES: readonly LabelRule[] = [];
 
-/** A tenant inherits the default tenant's rules until it has its own. */
+/**
+ * The rule changes that apply to a tenant. A tenant inherits the default tenant's rules until it
+ * has its own.
+ */
 export function effectiveHistory(own: RuleHistory, inherited: RuleHistory): RuleHistory {
   return [...inherited.filter(({ version }) => version < (own[0]?.version ?? Infinity)), ...own];
 }

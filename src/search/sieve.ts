@@ -2,8 +2,9 @@
 // matches: whatever passes is verified and evaluated. It is plain data, so a thread can run it
 // without the parsed query.
 //
-// It rests on one fact. Unless a text is doubtful, each run of needle characters in any of its
-// readings is also in its bytes: parsing, unescaping and normalizing can only cut such runs.
+// A sieve rests on one fact. Unless a text is doubtful (see `isDoubtful`), each run of needle
+// characters in any of its readings is also in its bytes: parsing, unescaping and normalizing can
+// only cut such runs.
 import { withoutTrailingZeros } from './decimal.ts';
 import { type Query, type Term } from './parse.ts';
 
@@ -16,19 +17,31 @@ export type Sieve = readonly (readonly string[])[];
 const SIEVE_CLAUSES_MAX = 8;
 const CLAUSE_NEEDLES_MAX = 128;
 const NEEDLE_CHARS_MAX = 64;
-/** A letter before a mark may be written as one character with it. */
+/**
+ * Matches runs of needle characters. A letter before a combining mark is left out, because the two
+ * may be written as one character.
+ */
 const RUNS = /[\w.-]+(?!\p{M})/gu;
-/** A regular expression is faster than an automaton, but may try each of them at every position. */
+/**
+ * Maximum total length of the needles in a clause that a regular expression tests. It is faster
+ * than an automaton, but may try each needle at every position.
+ */
 const REGEXP_CHARS_MAX = 16;
 const ALPHABET = 'abcdefghijklmnopqrstuvwxyz0123456789._-';
-/** The position of each ASCII character in the alphabet, from 1, in any case. Others have 0. */
+/**
+ * The position of each ASCII character in the alphabet, from 1, in any case. Other characters have
+ * 0.
+ */
 const COLUMNS = Uint8Array.from(
   { length: 128 },
   (_, code) => ALPHABET.indexOf(String.fromCharCode(code).toLowerCase()) + 1,
 );
 const DATE_PART = /^[\d-]*$/;
 
-/** The needle characters, and the two that start an escape in the next reading. */
+/**
+ * The hex codes of the needle characters, and of `%` and `\`, which start an escape in the next
+ * reading.
+ */
 const HIDDEN = '(?:2[de]|3[0-9]|[46][1-9a-f]|[57][0-9a]|5f|25|5c)';
 const JSON_ESCAPE = new RegExp(String.raw`\\u(?:00${HIDDEN}|212a|017f)`, 'i');
 const URL_ESCAPE = new RegExp(`%(?:${HIDDEN}|e2%84%aa|c5%bf)`, 'i');
@@ -37,15 +50,16 @@ const FOLDED = ['\u212a', '\xe2\x84\xaa', '\u017f', '\xc5\xbf'];
 const PARTIAL = /qed:(?:truncated|invalid)/;
 
 /**
- * Undefined if every event must be evaluated. `mayBeDate` is false only of a field that has never
- * had a date rule, whose values are UTC days that a payload need not contain.
+ * The sieve for a query, or undefined if every event must be evaluated. `mayBeDate` may be false
+ * only for a field that has never had a date rule: the values of such a rule are UTC days, which a
+ * payload need not contain.
  */
 export function sieveOf(query: Query, mayBeDate: (field: string) => boolean = () => true): Sieve | undefined {
   const clauses = clausesOf(query, mayBeDate);
   return clauses.length > 0 ? clauses : undefined;
 }
 
-/** The most selective clause comes first. */
+/** The clauses of a query's sieve, the most selective first. */
 function clausesOf(query: Query, mayBeDate: (field: string) => boolean): Sieve {
   if (query.type === 'not') return [];
   if (!('operands' in query)) return best(needlesOf(query, mayBeDate).map((needle) => [needle]));
@@ -61,7 +75,10 @@ function best(clauses: Sieve): Sieve {
   return clauses.toSorted((a, b) => shortest(b) - shortest(a)).slice(0, SIEVE_CLAUSES_MAX);
 }
 
-/** The name of a field is no needle: it may be a rule's, or misspelled, which a note reports. */
+/**
+ * The needles of a term. The name of its field is not a needle: it may be a rule's name, or be
+ * misspelled, which a note reports.
+ */
 function needlesOf(term: Term, mayBeDate: (field: string) => boolean): readonly string[] {
   const literals = literalsOf(term);
   // `@name` can stand for the rule `name`.
@@ -71,15 +88,21 @@ function needlesOf(term: Term, mayBeDate: (field: string) => boolean): readonly 
   return runs.map((run) => run.slice(0, NEEDLE_CHARS_MAX).toLowerCase());
 }
 
-/** Numbers, times and addresses have none, because they can be written in many ways. */
+/**
+ * The literal texts of a term. Numbers, times and addresses have none, because they can be written
+ * in many ways.
+ */
 function literalsOf(term: Term): readonly string[] {
   if ('literals' in term) return term.literals;
-  // 10 is a near miss of 10.0.
+  // Drop trailing zeros, so that the near miss 10 passes the sieve for 10.0.
   if ('value' in term) return [withoutTrailingZeros(term.value)];
   return term.type === 'label' ? [term.label] : [];
 }
 
-/** True if the text may hide a needle, or is only a part of a record. It passes every sieve. */
+/**
+ * True if the text may hide a needle, or is only a part of a record. Such a text passes every
+ * sieve.
+ */
 export function isDoubtful(text: string): boolean {
   return (
     (text.includes('\\u') && JSON_ESCAPE.test(text)) ||
@@ -109,8 +132,8 @@ export function compileSieve(sieve: Sieve): (text: string) => boolean {
 }
 
 /**
- * Aho-Corasick: a state is the longest prefix of a needle that ends at the current character. It
- * has a bit for each clause with a needle that ends there.
+ * Builds an Aho-Corasick automaton: a state is the longest prefix of a needle that ends at the
+ * current character. Each state has a bit for each clause with a needle that ends there.
  */
 function compileAutomaton(sieve: Sieve): (text: string) => boolean {
   const [columns, width, statesMax] = [COLUMNS, ALPHABET.length + 1, sieve.flat().join('').length + 1];

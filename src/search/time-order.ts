@@ -10,25 +10,28 @@ export interface Timed {
 type Order = 'asc' | 'desc';
 
 const BYTES_MAX = 128 * 2 ** 20;
-/** Roughly what a match takes besides its payload. */
+/** The approximate memory that a match takes besides its payload. */
 const MATCH_BYTES = 512;
 
 const sizeOf = ({ event }: Timed) => MATCH_BYTES + (event?.length ?? 0);
 
-/** Equal times are in log order, so the order is total. */
+/** Compares matches by time. Equal times are in log order, so the order is total. */
 export const byTime =
   (order: Order) =>
   (a: Timed, b: Timed): number =>
     (order === 'asc' ? 1 : -1) * (a.searchTime - b.searchTime || a.version - b.version);
 
-/** Holds at most twice its limit, and throws instead of exceeding twice `bytesMax`. */
+/**
+ * Keeps the first `limit` matches by time. Holds at most twice that many, and throws instead of
+ * exceeding twice `bytesMax`.
+ */
 export class TopByTime<Item extends Timed> {
   readonly #compare: (a: Timed, b: Timed) => number;
   readonly #limit: number;
   readonly #bytesMax: number;
   readonly #items: Item[] = [];
   #bytes = 0;
-  /** Once the limit is reached, nothing after this can be in the result. */
+  /** The last item kept. Once the limit is reached, no later item can be in the result. */
   #last: Item | undefined;
 
   constructor(order: Order, limit: number, bytesMax = BYTES_MAX) {

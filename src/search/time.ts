@@ -13,7 +13,9 @@ export interface TimeRange {
   readonly time: 'event' | 'log';
 }
 
-/** Accepts an age such as `1h`, an RFC 3339 timestamp, or a UTC day, all of which is in range. */
+/**
+ * Parses an age such as `1h`, an RFC 3339 timestamp, or a UTC day. A day is included as a whole.
+ */
 export function parseTime(value: string | Date, side: 'since' | 'until', now: number): number {
   const time = typeof value === 'string' ? timeOfText(value, side, now) : value.getTime();
   if (time !== undefined && !Number.isNaN(time)) return time;
@@ -28,7 +30,7 @@ function timeOfText(text: string, side: 'since' | 'until', now: number): number 
   return parseTimestamp(text) ?? parseTimestamp(`${text}T${side === 'since' ? '00:00:00' : '23:59:59.999'}Z`);
 }
 
-/** True if the times that events state decide which are in the range. */
+/** True if the range selects events by the times that they state, not by log time. */
 export function isByEventTime({ bounds: { since, until }, time }: TimeRange): boolean {
   return time === 'event' && (since ?? until) !== undefined;
 }
@@ -46,7 +48,10 @@ export function widenToDays(
   return { since: startOfDay(since), until: startOfDay(until) + DAY_MS - 1 };
 }
 
-/** An event without its payload is placed at its log time, unless that is after the range. */
+/**
+ * Returns a test for whether an event is in the range. An event without its payload is placed at
+ * its log time, unless that is after the range.
+ */
 export function rangeMatcher(range: TimeRange): (event: SearchedEvent) => Truth {
   const { since = -Infinity, until = Infinity } = range.bounds;
   const usesEventTime = isByEventTime(range);
@@ -61,7 +66,10 @@ export function rangeMatcher(range: TimeRange): (event: SearchedEvent) => Truth 
   };
 }
 
-/** The log time of a removed payload would show an import as a burst of activity. */
+/**
+ * False for an erased or expired event in a chart by event time. Only its log time is known, which
+ * would show an import as a burst of activity.
+ */
 export function isCharted(time: TimeRange['time'], payload: string | undefined): boolean {
   return time === 'log' || (payload !== 'erased' && payload !== 'expired');
 }

@@ -39,10 +39,13 @@ const TIME_MEMBERS = new Set<string | number>(TIME_POINTERS.map(([name]) => name
 
 const MONTHS = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec'];
 const DAY_MS = 86_400_000;
-/** Allows for the writer's time zone and clock. */
+/**
+ * How far a syslog time may be ahead of the log time, to allow for the writer's time zone and
+ * clock.
+ */
 const SYSLOG_LEAD_MS = 2 * DAY_MS;
 const LEAP_YEAR_GAP_MAX = 8;
-/** A timestamp is looked for only this far into a text. */
+/** How far into a text to look for a timestamp. */
 const HEAD_CHARS = 1_024;
 
 const MONTH = `(?<month>${MONTHS.join('|')})`;
@@ -57,7 +60,10 @@ const FORMATS = [
   String.raw`[A-Z][a-z]{2} ${MONTH} {1,2}(?<day>\d\d?) ${CLOCK} (?<year>\d{4})`,
   String.raw`${MONTH} {1,2}(?<day>\d\d?) ${CLOCK}`,
 ];
-/** Valid UTC times that `Date.parse` must read, which is several times faster. No February 29. */
+/**
+ * Matches valid UTC times in the format that `Date.parse` must support, which it reads several
+ * times faster. February 29 is left to the general parser.
+ */
 const USUAL_FORMAT =
   /^\d{4}-(?!02-29|02-30|(?:0[2469]|11)-31)(?:0[1-9]|1[0-2])-(?:0[1-9]|[12]\d|3[01])T(?:[01]\d|2[0-3]):[0-5]\d:[0-5]\d(?:\.\d{3})?Z$/;
 const AS_VALUE = FORMATS.map((format) => new RegExp(`^${format}$`));
@@ -67,12 +73,14 @@ const IN_TEXT = [
   new RegExp(String.raw`^.*?\[${COMMON_LOG}\]`),
 ];
 
-/** Undefined unless the value is a timestamp. `logTime` supplies a missing year, unless NaN. */
+/**
+ * Parses a timestamp, or returns undefined. `logTime` supplies a missing year, unless it is NaN.
+ */
 export function readTimestamp(value: string, logTime = NaN): number | undefined {
   return USUAL_FORMAT.test(value) ? Date.parse(value) : firstTime(AS_VALUE, value, logTime);
 }
 
-/** True of a syslog time, whose year depends on the log time. */
+/** True for a syslog time, whose year depends on the log time. */
 export function lacksYear(value: string): boolean {
   return AS_VALUE.at(-1)!.test(value);
 }
@@ -90,7 +98,7 @@ export function timeOfText(text: string, logTime: number): number | undefined {
   return firstTime(IN_TEXT, text.slice(0, HEAD_CHARS), logTime);
 }
 
-/** The first readable one of the usual members. */
+/** The time in the first of the usual members that has a readable one. */
 export function timeOfMembers(nodes: JsonDocument, logTime: number): number | undefined {
   const present: (string | number)[] = [];
   for (let i = 1; i < nodes.length; i = nodes[i]!.end)

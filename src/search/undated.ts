@@ -4,27 +4,36 @@ import { decodePayload, parseDocument, type JsonDocument } from './document.ts';
 import { statedTime } from './event.ts';
 import { readTimestamp, timeOfText } from './timestamp.ts';
 
-/** Parsing every record would slow a large import. The step is prime, as input can be periodic. */
+/**
+ * Events beyond the first `EXACT_EVENTS_MAX` are sampled, because parsing every record would slow a
+ * large import. The step is prime, as input can be periodic.
+ */
 const [EXACT_EVENTS_MAX, SAMPLE_STEP] = [5_000, 101];
 const SHAPES_MAX = 1_024;
 const KEPT_CHARS_MAX = 8_000_000;
 const POINTERS_MAX = 16;
 const POINTER_CHARS_MAX = 200;
 const TIME_CHARS_MAX = 48;
-/** Records are untrusted, and a pointer is pasted into a shell. */
+/**
+ * Matches the pointers that are safe to suggest. Records are untrusted, and users paste the pointer
+ * into a shell.
+ */
 const SAFE_POINTER = /^[\w@./-]+$/;
 
 export interface Undated {
   readonly count: number;
-  /** All events, dated or not. */
+  /** The number of all events, dated or not. */
   readonly total: number;
   /** False if `count` is estimated from a sample. */
   readonly isExact: boolean;
-  /** The JSON Pointer that would date most of them, if any. */
+  /** The JSON Pointer that would give most undated events a time, if any. */
   readonly pointer: string | undefined;
 }
 
-/** The events that have readable times in the same places, so that any rules date all or none. */
+/**
+ * A group of events that have readable times in the same places, so that any rules date all of them
+ * or none.
+ */
 interface Shape {
   readonly example: string;
   readonly likely: string | undefined;
@@ -60,7 +69,7 @@ export class UndatedCounter {
     this.#sampled++;
   }
 
-  /** For events that are logged under these rules. */
+  /** Counts the events that would be undated if they were logged under these rules. */
   result(rules: readonly LabelRule[]): Undated {
     const votes = new Map<string, number>();
     let undated = 0;
@@ -98,7 +107,10 @@ function timesOf(nodes: JsonDocument, now: number): readonly TimeMember[] {
   return times.sort((a, b) => a.depth - b.depth).slice(0, POINTERS_MAX);
 }
 
-/** A number can also be an identifier, so it needs a name that suggests a time. */
+/**
+ * The pointer that most likely holds the event time. A number can also be an identifier, so it
+ * counts only under a name that suggests a time.
+ */
 function likelyPointer(times: readonly TimeMember[]): string | undefined {
   return times.find(
     ({ pointer, text }) =>

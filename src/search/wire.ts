@@ -1,5 +1,5 @@
-// The requests and responses of the node's search routes, with the parsers that clients use.
-// Everything in a response is the node's word, except what a client verifies in `proof`.
+// The requests and responses of the node's search routes, with the parsers that clients use. A
+// response is unverified, except what a client verifies in `proof`.
 import { LIST_ENTRIES_MAX, parseSelection, type SignedList } from '../protocol/proofs/list-proof.ts';
 import { type PageEncoding } from '../protocol/proofs/page-events.ts';
 import {
@@ -14,11 +14,14 @@ import {
 } from '../protocol/proofs/proof.ts';
 import { type TimeCounts } from './folds.ts';
 
-/** Both take their parameters in the URL of a GET, or as the JSON body of a POST. */
+/** Both routes take their parameters in the URL of a GET, or as the JSON body of a POST. */
 export const SEARCH_PATH = '/search';
 export const STATS_PATH = '/search/stats';
 
-/** Raised whenever a valid query can select other events than before. */
+/**
+ * The version of the query language. Raise it whenever a valid query can select other events than
+ * before.
+ */
 export const LANGUAGE_VERSION = 2;
 
 export const PAGE_EVENTS_DEFAULT = 50;
@@ -33,11 +36,16 @@ export const CURSOR_CHARS_MAX = 256;
 export const TIMEOUT_MS_DEFAULT = 10_000;
 export const TIMEOUT_MS_MAX = 60_000;
 
-/** What selects the matches, which are always client events with a readable payload. */
+/**
+ * The parameters that select the matches, which are always client events with a readable payload.
+ */
 export interface SearchParameters {
   /** The query. Default: every event. */
   readonly q?: string | undefined;
-  /** The empty string is the default tenant. Default: all that the credential may read. */
+  /**
+   * The tenant to search. The empty string is the default tenant. Default: all that the credential
+   * may read.
+   */
   readonly tenant?: string | undefined;
   /** The inclusive start: an age such as `1h`, a timestamp, a UTC day or Unix milliseconds. */
   readonly since?: string | number | undefined;
@@ -54,14 +62,14 @@ export interface SearchParameters {
 }
 
 export interface PageParameters extends SearchParameters {
-  /** What to order by. Equal times are in the order of their versions. Default: `version`. */
+  /** The sort key. Equal times are in the order of their versions. Default: `version`. */
   readonly sort?: 'version' | 'time' | undefined;
   /** The direction of the sort. Default: `desc`, newest first. */
   readonly order?: 'asc' | 'desc' | undefined;
   readonly limit?: number | undefined;
   /** The `next` of the previous page. The parameters that select and sort must be the same. */
   readonly cursor?: string | undefined;
-  /** Adds `proof` to the page. */
+  /** Whether to add `proof` to the page. */
   readonly proofs?: boolean | undefined;
   /** The encoding of `proof`. With `compact`, only the proof has the payloads and labels. */
   readonly encoding?: PageEncoding | undefined;
@@ -70,11 +78,13 @@ export interface PageParameters extends SearchParameters {
 export interface StatsOptions {
   /** The fields whose most frequent values to count. */
   readonly by?: readonly string[] | undefined;
-  /** How many values of each. Default: 10. */
+  /** How many values to list for each field. Default: 10. */
   readonly top?: number | undefined;
   /** Adds a histogram with at most this many buckets. */
   readonly buckets?: number | undefined;
-  /** Adds the field names of the scope. They stay null for an empty scope or a complete search. */
+  /**
+   * Adds the field names of the scope. The names stay null for an empty scope or a complete search.
+   */
   readonly fields?: boolean | undefined;
 }
 
@@ -86,7 +96,7 @@ export interface Unsearched {
   readonly expired: number;
   /** Events that were logged as a digest only. */
   readonly notStored: number;
-  /** The node should have the payload, but lacks it. The result is incomplete. */
+  /** Events whose payload the node should have, but lacks. They make the result incomplete. */
   readonly withheld: number;
   /** Events that are readable, but truncated where the query would be decided. */
   readonly undecided: number;
@@ -114,7 +124,10 @@ export interface SearchResponse {
   readonly at: number | null;
   /** The node's `LANGUAGE_VERSION`. */
   readonly language: number;
-  /** A page by version counts only the versions that it covers, so such pages add up. */
+  /**
+   * The events that could not be searched. A page sorted by version counts only the versions that
+   * it covers, so the counts of such pages add up.
+   */
   readonly unsearched: Unsearched;
   readonly notes: readonly NodeNote[];
 }
@@ -124,9 +137,9 @@ export interface MatchJson {
   readonly version: number;
   /** The tenant's name. Null for the default tenant. */
   readonly tenant: string | null;
-  /** When it happened according to its payload, in Unix milliseconds. */
+  /** When the event happened according to its payload, in Unix milliseconds. */
   readonly eventTime: number;
-  /** When it was logged. */
+  /** When the event was logged. */
   readonly time: number;
   readonly labels?: readonly string[];
   /** The exact payload: as text, or else in base64. */
@@ -137,7 +150,10 @@ export interface MatchJson {
 }
 
 export interface PageJson extends SearchResponse {
-  /** Fewer than `limit` only at the end, at the timeout, or at the size limit of a response. */
+  /**
+   * The matches. There are fewer than `limit` only at the end, at the timeout, or at the size limit
+   * of a response.
+   */
   readonly events: readonly MatchJson[];
   /** The cursor of the next page. Only null means that there are no more matches. */
   readonly next: string | null;
@@ -150,11 +166,11 @@ export interface ProvenPage extends Omit<PageJson, 'events'> {
 }
 
 export interface TopValues {
-  /** The most frequent first, and equally frequent ones by value. */
+  /** The values, most frequent first. Equally frequent ones are sorted by value. */
   readonly values: readonly { readonly value: string; readonly count: number }[];
-  /** The occurrences of all values that are not listed. */
+  /** The number of occurrences of all values that are not listed. */
   readonly other: number;
-  /** The matches without a value. */
+  /** The number of matches without a value. */
   readonly missing: number;
   /** True if there were too many values to count: counts may be too low, and values absent. */
   readonly isApproximate: boolean;
@@ -179,11 +195,13 @@ export interface SearchStats extends SearchResponse {
   readonly fields: FieldNames | null;
 }
 
-/** JSON can spell a lone surrogate, so values and names need not be Unicode. */
+/**
+ * Reads any string. JSON can spell a lone surrogate, so values and names need not be valid Unicode.
+ */
 const readString = text(Infinity);
 const readBoolean = oneOf(true, false);
 
-/** Event times can precede 1970. */
+/** Reads a time, which may be negative: event times can precede 1970. */
 function readTime(json: unknown, what: string): number {
   if (typeof json === 'number' && new Date(json).getTime() === json) return json;
   throw malformed(what, 'is not a time');
@@ -211,7 +229,10 @@ const readPage = object('the response', {
   proof: nullable(parseSelection),
 });
 
-/** Drops `events`, so that nothing unverified can pass for a match. Throws `proof-malformed`. */
+/**
+ * Parses a page with proofs. Drops `events`, so that nothing unverified can pass for a match.
+ * Throws `proof-malformed`.
+ */
 export function parseProvenPage(json: unknown): ProvenPage {
   const { events: _unverified, ...page } = readFields(json, 'the response');
   return readPage(page);
@@ -230,7 +251,7 @@ function readBy(json: unknown, what: string): SearchStats['by'] {
   return Object.fromEntries(fields.map(([field, values]) => [field, readTopValues(values)]));
 }
 
-/** Throws `proof-malformed`. */
+/** Parses a response with statistics, or throws `proof-malformed`. */
 export const parseStats: (json: unknown) => SearchStats = object('the response', {
   ...RESPONSE,
   count: readNumber,

@@ -39,8 +39,8 @@ const SHARES = {
   requests: {
     /**
      * Request bodies. Each is also held as chunks, in a parsing thread, in parsed form and in a
-     * record. The minimum fits the largest body (16 MiB) and another client's largest append (4
-     * MiB).
+     * record. The minimum fits the largest body (16 MiB) and another client's largest append
+     * (4 MiB).
      */
     bodies: [24, 256, 5, 21],
     unauthenticatedBodies: [4, 32],

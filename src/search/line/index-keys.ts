@@ -7,20 +7,32 @@
 import { scalarsOf, type JsonDocument } from '../document.ts';
 import { levelsOf, type Line } from './line.ts';
 
-/** Such a name is always the whole word before a separator, and its case is simple to fold. */
+/**
+ * The names that are indexed. Such a name is always the whole word before a separator, and its case
+ * is simple to fold.
+ */
 const INDEXED_NAME = /^[a-z_@][\w.@-]*$/iu;
 const LEVEL_CHARS = 1;
 
 type IndexEntry = readonly [key: string, value: string];
 
-/** For the field `user`, `0=USER` and `1.user` are `same`, and `0.user.id` is `below`. */
+/**
+ * How a key relates to a field. For the field `user`, `0=USER` and `1.user` are `same`, and
+ * `0.user.id` is `below`.
+ */
 type Relation = 'same' | 'below' | 'unrelated';
 
-/** Lower case comes first, because the Kelvin sign matches `k` but is its own upper case. */
+/**
+ * The part of a pair's key after its level. Lower case comes first, because the Kelvin sign matches
+ * `k` but is its own upper case.
+ */
 const pairSuffix = (name: string): string => `=${name.toLowerCase().toUpperCase()}`;
 const pathSuffix = (path: string): string => `.${path}`;
 
-/** Undefined if a value in the line's JSON has no key, because its path is empty or too long. */
+/**
+ * The keys and values of a line. Undefined if a value in the line's JSON has no key, because its
+ * path is empty or too long.
+ */
 export function indexLine(line: Line): IndexEntry[] | undefined {
   const entries: IndexEntry[] = [];
   for (const [level, { pairs, documents }] of levelsOf(line).entries()) {
@@ -39,8 +51,8 @@ export function indexLine(line: Line): IndexEntry[] | undefined {
  * Relates keys to a field, for the lines in these members. The keys of a line then tell its
  * `valuesInLine`:
  *
- * - All are `unrelated`: it has none.
- * - One is `same`, and the others are `unrelated`: it has the values of that key.
+ * - All keys are `unrelated`: the line has no value.
+ * - One key is `same`, and the others are `unrelated`: the line has that key's values.
  * - Otherwise, the line must be parsed.
  *
  * Undefined if the index does not cover the field: it has an unusual name, or starts with a member.

@@ -1,6 +1,6 @@
 // Finds the log lines of a payload, and parses them in linear time. Only a text payload and the
-// members in which shippers put one are lines, so that a user agent or any other value cannot pose
-// as a field.
+// members in which shippers put a line count as lines, so that a user agent or any other value
+// cannot pose as a field.
 //
 //   line = text with pairs, then optionally one JSON object or array, then more text with pairs
 //
@@ -14,20 +14,23 @@ import { readPairs, type Pair } from './pairs.ts';
 
 /** The top-level members that hold a line. */
 export const LINE_MEMBERS: readonly string[] = ['message', 'msg', 'log', 'body'];
-/** A text payload counts as this member. */
+/** The member name under which a text payload counts as a line. */
 export const TEXT_MEMBER = 'message';
 const LEVELS_MAX = 3;
 
-/** An array of objects or strings at the start of the line, or an object anywhere. */
+/**
+ * Matches the start of an array of objects or strings at the start of the line, or of an object
+ * anywhere.
+ */
 const START_OF_JSON = /^\s*\[\s*[{"]|\{\s*"/;
 
 export interface Line {
-  /** The member that holds it. */
+  /** The member that holds the line. */
   readonly member: string;
   readonly text: string;
 }
 
-/** What the lines at one depth contain. */
+/** The pairs and JSON documents of the lines at one depth. */
 export interface Level {
   readonly pairs: Pair[];
   readonly documents: JsonDocument[];
@@ -46,7 +49,10 @@ function linesInMembers(nodes: JsonDocument): readonly Line[] {
   );
 }
 
-/** Most JSON events have no line, and this finds that out in one pass over the top level. */
+/**
+ * True if a top-level member can hold a line. Most JSON events have none, and one pass over the top
+ * level shows that.
+ */
 function hasLineMember(nodes: JsonDocument): boolean {
   for (let i = 1; i < nodes.length; i = nodes[i]!.end)
     if (LINE_MEMBERS.includes(String(nodes[i]!.key))) return true;
@@ -55,7 +61,10 @@ function hasLineMember(nodes: JsonDocument): boolean {
 
 const parsedLines = new WeakMap<Line, readonly Level[]>();
 
-/** Outermost first. A line object is parsed once, however many fields a query reads from it. */
+/**
+ * The levels of a line, outermost first. A line object is parsed once, however many fields a query
+ * reads from it.
+ */
 export function levelsOf(line: Line): readonly Level[] {
   let levels = parsedLines.get(line);
   if (!levels) {
@@ -77,7 +86,10 @@ function parseLevels(outermost: string): Level[] {
   return levels;
 }
 
-/** Adds to the level. It tries JSON in one place only, as each attempt can read the whole line. */
+/**
+ * Adds a line's pairs and JSON to the level. JSON is tried at only one position, because each
+ * attempt can read the whole line.
+ */
 function readLine(text: string, { pairs, documents }: Level): void {
   const jsonStart = text.search(START_OF_JSON);
   if (jsonStart === -1) {
@@ -100,7 +112,7 @@ function readLine(text: string, { pairs, documents }: Level): void {
   readPairs(text, isValid ? jsonEnd : jsonStart, text.length, pairs);
 }
 
-/** The texts of the next level. The pairs in an unquoted value are already on this one. */
+/** The texts of the next level. The pairs in an unquoted value are already in the current level. */
 function innerLines({ pairs, documents }: Level): string[] {
   const texts: string[] = [];
   for (const { name, value, isQuoted } of pairs)

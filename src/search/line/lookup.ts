@@ -8,17 +8,23 @@ import { type Pair } from './pairs.ts';
 
 const NAMES_CACHED_MAX = 1_024;
 const WORD_CHARACTER = /[\p{L}\p{Nd}_]/u;
-/** Not a digit, so that no field is offered for the colons of a time or an address. */
+/**
+ * Matches the names that are offered as fields. They must not start with a digit, so that the
+ * colons of a time or an address yield no field.
+ */
 const START_OF_OFFERED_NAME = /^[\p{L}_@]/u;
 
 /** A value of a field in a line. */
 export interface LineValue {
   readonly value: string;
-  /** Set if it comes from a pair. */
+  /** The pair that the value comes from, if any. */
   readonly pair?: Pair;
 }
 
-/** The line is itself a value of its member, and `user` can also be written `message.user`. */
+/**
+ * Finds the values of a field in a line. The line is itself a value of its member, and `user` can
+ * also be written `message.user`.
+ */
 export function findInLine(line: Line, field: string): readonly LineValue[] {
   const found = findByName(line, field);
   if (field === line.member) return [{ value: line.text }, ...found];
@@ -31,7 +37,7 @@ export function valuesInLine(line: Line, field: string): string[] {
   return findInLine(line, field).map(({ value }) => value);
 }
 
-/** False if no line of this payload has the field. Parses nothing. */
+/** False if no line of this payload can have the field. This test parses nothing. */
 export function mayHaveInLines(source: string, field: string): boolean {
   return field === TEXT_MEMBER || mayHold(source, compileName(field).needle);
 }
@@ -42,7 +48,9 @@ export function mayHaveInLines(source: string, field: string): boolean {
  */
 export function fieldsOfLine(line: Line): readonly Field[] {
   const fields: Field[] = [];
-  /** In lower case. An outer `user.id` shadows an inner `user` too. */
+  /**
+   * The names that outer levels hide, in lower case. An outer `user.id` hides an inner `user` too.
+   */
   const shadowed = new Set<string>();
   function offer(name: string, value: string): void {
     if (START_OF_OFFERED_NAME.test(name) && !shadowed.has(name.toLowerCase())) fields.push([name, value]);
@@ -71,8 +79,8 @@ function findByName(line: Line, name: string): readonly LineValue[] {
 }
 
 /**
- * Compares the name with the text before the separator. It must cover the pair's own word, and can
- * reach back to the start of an earlier one, as "Account Name" does.
+ * True if the text before the pair's separator ends with the name. The name must cover the pair's
+ * own word, and may extend back to the start of an earlier word, as "Account Name" does.
  */
 function hasName(pair: Pair, { length, pattern }: CompiledName): boolean {
   const start = pair.separator - length;
@@ -85,11 +93,14 @@ interface CompiledName {
   readonly length: number;
   /** Matches the whole name, ignoring case. */
   readonly pattern: Pattern;
-  /** The part after the last dot. A line with the field has that much, even in nested JSON. */
+  /**
+   * The part of the name after its last dot. A line with the field contains at least this part,
+   * even in nested JSON.
+   */
   readonly needle: Needle;
 }
 
-/** Holds names from queries, and no content of events. */
+/** A cache of compiled field names. It holds names from queries, never the content of events. */
 const compiledNames = new Lru<string, CompiledName>(NAMES_CACHED_MAX);
 
 function compileName(name: string): CompiledName {

@@ -10,7 +10,7 @@
 // An unquoted value can contain further pairs: `url=/a?b=c` also has `b=c`. A quoted one cannot.
 
 export interface Pair {
-  /** The word before the separator. Empty after other characters, as in `sshd[1]: x`. */
+  /** The word before the separator. Empty if no word directly precedes it, as in `sshd[1]: x`. */
   readonly name: string;
   readonly value: string;
   readonly isQuoted: boolean;
@@ -20,16 +20,25 @@ export interface Pair {
   readonly start: number;
 }
 
-/** The values that may end at one position. Otherwise those of `a=a=a=…` have a quadratic size. */
+/**
+ * Maximum number of values that may end at one position. Without a limit, the values of `a=a=a=…`
+ * would have quadratic total size.
+ */
 const OVERLAPS_MAX = 8;
 
-/** It never follows white space. The colons of `https://` and `C:\` separate nothing. */
+/**
+ * Matches a separator, which never follows white space. The colons of `https://` and `C:\` are not
+ * separators.
+ */
 const SEPARATOR = /(?<=\S)(?:=| = |"?:(?!\/\/|\\)[ \t]{0,8})/g;
-/** Reads backwards from `lastIndex`. */
+/** Captures the word that ends at `lastIndex`. */
 const WORD_BEFORE = /(?<=([\p{L}\p{M}\p{Nd}_.@-]*))/uy;
-/** White space, a delimiter, the `|` before another pair as in `a=1|b=2`, or the end. */
+/**
+ * Matches the end of an unquoted value: white space, a delimiter, the `|` before another pair as in
+ * `a=1|b=2`, or the end.
+ */
 const END_OF_UNQUOTED = /[\s"',;&)\]}]|\|[\w.-]{1,64}=|$/g;
-/** That of `from=ann.`, but not of `dir=..` or `net=fe80::`. */
+/** Matches the final punctuation of `from=ann.`, but not of `dir=..` or `net=fe80::`. */
 const FINAL_PUNCTUATION = /(?<=[^.:])[.:]$/;
 
 /**
@@ -58,7 +67,10 @@ export function readPairs(text: string, from: number, to: number, pairs: Pair[])
   }
 }
 
-/** Fails at most once for each kind of quote, because the next one to open would close this one. */
+/**
+ * The position of the closing quote, if any. The scan fails at most once per kind of quote, because
+ * a later opening quote would have closed this one.
+ */
 function closingQuote(text: string, open: number): number | undefined {
   for (let at = open + 1; at < text.length; at++) {
     if (text[at] === text[open]) return at;
@@ -71,14 +83,20 @@ function unescapeQuoted(text: string): string {
   return text.replace(/\\(["'\\])/g, '$1');
 }
 
-/** The name in `--user=ann` is `user`. */
+/**
+ * The word before a separator, without leading dots and hyphens: the name in `--user=ann` is
+ * `user`.
+ */
 function nameBefore(text: string, separator: number): string {
   WORD_BEFORE.lastIndex = separator;
   const word = WORD_BEFORE.exec(text)![1]!;
   return word.replace(/^[.-]+/, '');
 }
 
-/** Reads values at ascending positions. One inside another shares its end, which is found once. */
+/**
+ * Reads unquoted values at ascending positions. A value inside another shares its end, which is
+ * therefore found only once.
+ */
 class UnquotedValues {
   readonly #text: string;
   /** The end of the last value, and how many values have ended there. */
@@ -89,7 +107,7 @@ class UnquotedValues {
     this.#text = text;
   }
 
-  /** Undefined if the value is empty, or inside too many others. */
+  /** Reads the value at `start`. Undefined if it is empty, or inside too many other values. */
   read(start: number): string | undefined {
     if (start > this.#end) {
       END_OF_UNQUOTED.lastIndex = start;

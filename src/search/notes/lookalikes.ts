@@ -1,5 +1,5 @@
-// Text in a query that looks like syntax, but is matched as it is. It gets a note whatever the
-// events are, because the index and the sieve skip those that the other reading would match.
+// Finds text in a query that looks like syntax, but is matched literally. Such text always gets a
+// note, because the index and the sieve skip the events that the other reading would match.
 import { parseNetwork } from '../network.ts';
 import { mapTerms, termsOf, type Query, type Term } from '../parse.ts';
 import { type NoteKind } from './note.ts';
@@ -32,7 +32,10 @@ export function lookalikesOf(query: Query): readonly Lookalike[] {
   }));
 }
 
-/** Undefined unless the term is an exact value with a star, or in the form of a CIDR range. */
+/**
+ * Rereads an exact value as a pattern or a CIDR range. Undefined unless it has a star or the form
+ * of a range.
+ */
 export function asPattern(term: Term): Term | undefined {
   if (term.type !== 'equals') return undefined;
   const { field, value } = term;
@@ -40,7 +43,7 @@ export function asPattern(term: Term): Term | undefined {
   return value.includes('*') ? { type: 'pattern', field, literals: value.split('*') } : undefined;
 }
 
-/** Undefined unless the term has `.*` or `.+` as a regular expression would. */
+/** Rereads a term as a regular expression. Undefined unless it uses `.*` or `.+` as one would. */
 function asRegex(term: Term): Term | undefined {
   if (!('literals' in term)) return undefined;
   const written = term.literals.join('*');

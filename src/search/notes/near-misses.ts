@@ -1,5 +1,6 @@
-// Counts, during a search, how other readings of the question would change its result. Each one is
-// parsed from the text that its note suggests and evaluated by the same matcher, so the two agree.
+// Counts, during a search, how other readings of the question would change its result. Each
+// alternative is parsed from the text that its note suggests and evaluated by the same matcher, so
+// the two agree.
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { isSameNumber } from '../decimal.ts';
 import { evaluate, matcher } from '../evaluate.ts';
@@ -16,14 +17,18 @@ import { similarFields } from './similar-fields.ts';
 import { spelledAs, variantsOf, type Variant, type Variants } from './variants.ts';
 import { unless } from '../../base/errors.ts';
 
-// Each alternative costs up to one more evaluation of the query for an event.
+// Limits on the alternatives. Each alternative costs up to one more evaluation of the query for an
+// event.
 const TERMS_MAX = 8;
 const SPELLINGS_MAX = 4;
 const FIELDS_MAX = 4;
 const SIMILAR_MAX = 16;
-/** Looking for similar fields parses each payload, which a long scan otherwise avoids. */
+/**
+ * Maximum events to probe. Looking for similar fields parses each payload, which a long scan
+ * otherwise avoids.
+ */
 const PROBED_EVENTS_MAX = 10_000;
-/** The events that these count need not pass the sieve. */
+/** The kinds of note that count events which the sieve may exclude. */
 export const LACK_NEEDLES: readonly NoteKind[] = [
   'unknown-field',
   'two-values',
@@ -36,7 +41,10 @@ interface Counter {
   readonly alternative: Alternative;
   readonly matches: (event: SearchedEvent) => Truth;
   readonly isWitness: ((event: SearchedEvent) => boolean) | undefined;
-  /** Set if it might match an earlier event, such as an erased one by its labels. */
+  /**
+   * True if the alternative might match an event that was read before it was added, such as an
+   * erased event by its labels.
+   */
   isPartial: boolean;
   added: number;
   removed: number;
@@ -52,12 +60,15 @@ interface WatchedTerm extends Omit<Variants, 'fixed'> {
 
 /** A field of the query that no event has had so far. */
 interface UnknownField {
-  /** An event has the field if one of these is true. */
+  /** An event has the field if one of these terms is true. */
   readonly terms: readonly Term[];
-  /** The last part of its name. */
+  /** The last part of the field's name. */
   readonly needle: Needle;
   readonly findSimilar: (event: SearchedEvent) => ReadonlySet<string>;
-  /** By name. Undefined if the query cannot be written with that name. */
+  /**
+   * The counters of similar fields, by name. A counter is undefined if the query cannot be written
+   * with that name.
+   */
   readonly similar: Map<string, Counter | undefined>;
 }
 
@@ -97,13 +108,19 @@ export class NearMisses {
     }
   }
 
-  /** The index skips events, among them the ones that have other values of the fields `indexed`. */
+  /**
+   * Records that the index skips events, among them those with other values of the `indexed`
+   * fields.
+   */
   narrow(indexed: readonly string[]): void {
     this.#isNarrowed = true;
     for (const field of indexed) this.#forget(field);
   }
 
-  /** Some event has this spelling of a number of the query, although it may not be read. */
+  /**
+   * Records that some event has this spelling of a number in the query, even if the search does not
+   * read that event.
+   */
   addNumber({ field, value }: Equality): void {
     for (const watched of this.#terms) {
       const { term } = watched;
@@ -112,12 +129,18 @@ export class NearMisses {
     }
   }
 
-  /** The sieve has excluded an event. It is no near miss, but can have any field. */
+  /**
+   * Records that the sieve excluded an event. That event is not a near miss, but can have any
+   * field.
+   */
   skip(): void {
     this.#isSampled = true;
   }
 
-  /** Takes each event of the scope that the search reads, with the result of its own matcher. */
+  /**
+   * Counts an event of the scope that the search has read. `isMatch` is the search's own result for
+   * it.
+   */
   observe(event: SearchedEvent, isMatch: boolean): void {
     for (const watched of this.#terms)
       if (watched.mayDiffer(event)) this.#countVariants(watched, event, isMatch);
@@ -221,7 +244,7 @@ export class NearMisses {
     return size < sizeMax;
   }
 
-  /** Counts the similar fields of an event that lacks this one. */
+  /** True if the event has the field. Otherwise, counts the event's similar fields. */
   #hasField(field: string, unknown: UnknownField, event: SearchedEvent, isMatch: boolean): boolean {
     const { terms, needle, findSimilar, similar } = unknown;
     if (this.#hasRoom({ size: this.#readable }, PROBED_EVENTS_MAX) || mayHaveField(event, field, needle)) {
@@ -252,7 +275,7 @@ export class NearMisses {
     );
   }
 
-  /** Undefined if the alternative is counted already, or exceeds a limit. */
+  /** Adds a counter for the alternative. Undefined if it is counted already, or exceeds a limit. */
   #add(alternative: Alternative, isWitness?: Counter['isWitness']): Counter | undefined {
     const key = keyOf(alternative);
     if (this.#counters.has(key) || !this.#hasRoom(this.#counters, ALTERNATIVES_MAX)) return undefined;
@@ -291,7 +314,7 @@ function mayHaveField(event: SearchedEvent, field: string, needle: Needle): bool
 
 function count(counter: Counter, event: SearchedEvent, isMatch: boolean): void {
   if ((counter.matches(event) === true) !== isMatch) counter[isMatch ? 'removed' : 'added']++;
-  // These notes are only about the events whose result changes.
+  // Notes of these two kinds are only about the events whose result changes.
   else if (counter.alternative.kind === 'in-line' || counter.alternative.kind === 'literal') return;
   if (counter.isWitness?.(event) ?? true) counter.holders++;
 }

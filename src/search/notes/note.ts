@@ -1,5 +1,5 @@
-// Notes report what nearly matched among the events that a search has read. Each one has a count
-// and the query that changes the result by that count. They never change a verdict.
+// Notes report what nearly matched among the events that a search has read. Each note has a count
+// and the query that changes the result by that count. Notes never change a verdict.
 
 export type NoteKind =
   | 'longer'
@@ -18,15 +18,18 @@ export type NoteKind =
 
 export interface Note {
   readonly kind: NoteKind;
-  /** The finding, without the suggestion. Both can quote events, so escape them for display. */
+  /**
+   * The finding, without the suggestion. The finding and the suggestion can quote events, so escape
+   * them for display.
+   */
   readonly message: string;
   /** The query to run instead, with the same options. */
   readonly query?: string;
   /** The option to set instead, with the same query. */
   readonly time?: 'log';
-  /** The events that the suggestion adds to the matches. */
+  /** The number of events that the suggestion adds to the matches. */
   readonly added: number;
-  /** The matches that it excludes. */
+  /** The number of matches that the suggestion excludes. */
   readonly removed: number;
   /** True if both counts are lower bounds, because some events were not read. */
   readonly isPartial: boolean;
@@ -35,26 +38,29 @@ export interface Note {
 /** Another reading of the question. */
 export interface Alternative extends Pick<Note, 'kind' | 'query' | 'time'> {
   /**
-   * Completes "3 more events". For `unknown-field`, `in-line` and `two-values`, a field. For
-   * `pattern` and `regex`, the whole message.
+   * The variable part of the message. Usually it completes "3 more events". For `unknown-field`,
+   * `in-line` and `two-values` it is a field, and for `pattern` and `regex` the whole message.
    */
   readonly subject: string;
-  /** The field of the term that it replaces. */
+  /** The field of the term that the alternative replaces. */
   readonly field?: string;
-  /** True if it is meant to exclude matches, as a wider term does under NOT. */
+  /** True if the alternative is meant to exclude matches, as a wider term does under NOT. */
   readonly isNarrower?: boolean;
-  /** True if it is worth a note only while it has no holders. */
+  /** True if the alternative deserves a note only while its `holders` count is zero. */
   readonly isFallback?: boolean;
 }
 
 export interface CountedAlternative extends Alternative, Pick<Note, 'added' | 'removed' | 'isPartial'> {
-  /** The events that make it worth a note, such as those that have the similar field. */
+  /**
+   * The number of events that make the alternative worth a note, such as those that have the
+   * similar field.
+   */
   readonly holders: number;
 }
 
-/** The counts behind the notes. Those of disjoint parts of a search can be merged. */
+/** The counts behind the notes. Tallies of disjoint parts of a search can be merged. */
 export interface Tally {
-  /** The events that were read with a payload. */
+  /** The number of events that were read with a payload. */
   readonly readable: number;
   readonly unreadable: number;
   /** True if the index skipped events, which an alternative may match. */
@@ -88,7 +94,10 @@ export const EMPTY_TALLY: Tally = {
 
 export const ALTERNATIVES_MAX = 128;
 
-/** Rows show these, but they are in neither the labels nor the payload. */
+/**
+ * Names that result rows show, but that are in neither the labels nor the payload, with advice for
+ * each.
+ */
 export const NOT_FIELDS = new Map([
   ['tenant', 'select a tenant as the scope, as with --tenant'],
   ['writer', 'filter a CSV export by its column "writer"'],
@@ -188,7 +197,10 @@ function nearMissNote(counted: CountedAlternative): Note {
   return noteOf(counted, `${isPartial ? 'at least ' : ''}${count} ${message}`);
 }
 
-/** Names the similar field that changes the result most, or else the most common one. */
+/**
+ * The note on an unknown field. It names the similar field that changes the result most, or else
+ * the most common one.
+ */
 function fieldNote(
   nobody: string,
   field: string,

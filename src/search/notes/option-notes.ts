@@ -3,7 +3,10 @@ import { type Note } from './note.ts';
 
 export type OptionNote = Pick<Note, 'kind' | 'message'>;
 
-/** For a field that all `matches` lack. A comma is no error, because a name can have one. */
+/**
+ * The note for a counted field that all `matches` lack. A comma in the name is not an error,
+ * because a name can have one.
+ */
 export function countByNotes(field: string, matches: number, missing: number): readonly OptionNote[] {
   if (matches === 0 || missing < matches) return [];
   const advice = adviceOn(field);
@@ -12,7 +15,7 @@ export function countByNotes(field: string, matches: number, missing: number): r
 
 function adviceOn(field: string): string {
   if (field.includes(',')) return 'the comma is read as part of the name, so count by each field separately';
-  // Results show these two beside the fields.
+  // Results show the tenant and the writer beside the fields, so users mistake them for fields.
   if (field === 'tenant')
     return "an event's tenant is not one of its fields, so search each tenant separately";
   if (field === 'writer')
@@ -20,7 +23,10 @@ function adviceOn(field: string): string {
   return 'check its spelling';
 }
 
-/** In 1973. A smaller number is more likely a year, a date or seconds. */
+/**
+ * The smallest plausible time in milliseconds, which is in 1973. A smaller number is more likely a
+ * year, a date or seconds.
+ */
 const MILLISECONDS_MIN = 1e11;
 
 export function timeNotes(bounds: Partial<Record<'since' | 'until', unknown>>): readonly OptionNote[] {

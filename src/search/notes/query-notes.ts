@@ -16,8 +16,8 @@ export type Equality = Extract<Term, { type: 'equals' }>;
 
 export interface KnownFields {
   /**
-   * The fields of the scope, the most common first. They must include each field of the query for
-   * which some event has a value, because a line has more spellings than can be listed.
+   * The fields of the scope, the most common first. The list must include each field of the query
+   * for which some event has a value, because a line has more spellings than can be listed.
    */
   readonly names: Iterable<string>;
   /** False if a field of the query may exist although `names` lacks it. */
@@ -26,11 +26,11 @@ export interface KnownFields {
   readonly hasMatches: boolean;
 }
 
-/** These notes count nothing, so their counts are lower bounds of zero. */
+/** The notes on a query. They count no events, so their counts are lower bounds of zero. */
 export function queryNotes(query: Query, { names, isComplete, hasMatches }: KnownFields): Note[] {
   const known = [...names];
   const fields = new Set(termsOf(query).flatMap((term) => ('field' in term ? term.field : [])));
-  // Spares the fields that exist a search through all names.
+  // Remove exact matches first, so that fields that exist need no search through all names.
   for (const name of known) fields.delete(name);
   const notes: Note[] = [];
   for (const field of isComplete ? fields : [])
@@ -47,8 +47,8 @@ export function lookalikeNotes(query: Query): Note[] {
 }
 
 /**
- * The first numbers of the query with more or fewer trailing zeros. Unlike a comparison, these
- * terms can use the index and the word filters.
+ * Terms for the query's first few numbers, spelled with more or fewer trailing zeros. Unlike a
+ * comparison, these terms can use the index and the word filters.
  */
 export function otherSpellings(query: Query): readonly Equality[] {
   const terms = termsOf(query).filter((term) => 'value' in term);
@@ -75,7 +75,10 @@ function spellingsOf(number: string): readonly string[] {
   return spellings;
 }
 
-/** `found` are those of `otherSpellings` that some event has. */
+/**
+ * The note on other spellings of a number. `found` are the terms of `otherSpellings` that some
+ * event matches.
+ */
 export function numberNotes(query: Query, found: readonly Equality[]): Note[] {
   const [first] = found;
   if (!first) return [];

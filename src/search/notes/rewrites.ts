@@ -10,8 +10,8 @@ export interface Rewrite {
 }
 
 /**
- * For each `a=1 a=2`, which only an event with several values matches: `a=1 OR a=2`. Returns at
- * most `limit`, because each rewrite copies the query.
+ * Rewrites each `a=1 a=2`, which only an event with several values matches, to `a=1 OR a=2`.
+ * Returns at most `limit` rewrites, because each copies the query.
  */
 export function eitherValue(query: Query, limit: number): readonly Rewrite[] {
   const conflicts = partsOf(query).flatMap((group) => {
@@ -34,7 +34,10 @@ export function eitherValue(query: Query, limit: number): readonly Rewrite[] {
   });
 }
 
-/** For each `a!=1` or `a NOT IN (1, 2)`, which also match without the field: `a!=1 a:*`. */
+/**
+ * Rewrites each `a!=1` or `a NOT IN (1, 2)`, which also match events without the field, to require
+ * the field: `a!=1 a:*`.
+ */
 export function requiringField(query: Query): readonly Rewrite[] {
   const fields = new Set<string>();
   return partsOf(query).flatMap((part) => {

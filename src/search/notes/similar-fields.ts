@@ -4,9 +4,14 @@ import { linesOf } from '../line/line.ts';
 import { fieldsOfLine } from '../line/lookup.ts';
 
 const PATH_CHARS_MAX = 200;
-/** Shorter names differ from too many others by one edit. */
+/**
+ * Minimum length of a name in which a typo is considered. Shorter names are one edit away from too
+ * many others.
+ */
 const TYPO_CHARS_MIN = 4;
-/** Allows for one edit and a few separators. */
+/**
+ * Maximum difference in length between similar names. It allows for one edit and a few separators.
+ */
 const LENGTH_DIFFERENCE_MAX = 4;
 
 const lastPart = (name: string): string => name.slice(name.lastIndexOf('.') + 1);
@@ -23,7 +28,10 @@ export function similarTo(field: string): (name: string) => boolean {
   };
 }
 
-/** The result includes `field` itself if the event names it, even without a value. */
+/**
+ * Returns a function that lists an event's fields that resemble `field`. The list includes `field`
+ * itself if the event names it, even without a value.
+ */
 export function similarFields(field: string): (event: SearchedEvent) => ReadonlySet<string> {
   const isSimilar = similarTo(field);
   return (event) => {
@@ -48,7 +56,7 @@ export function similarFields(field: string): (event: SearchedEvent) => Readonly
   };
 }
 
-/** Equal, or one insertion, deletion, substitution or transposition apart. */
+/** True if the names are equal, or one insertion, deletion, substitution or transposition apart. */
 function isClose(a: string, b: string): boolean {
   if (a === b) return true;
   if (Math.max(a.length, b.length) < TYPO_CHARS_MIN || Math.abs(a.length - b.length) > 1) return false;

@@ -9,20 +9,23 @@ import { type NoteKind } from './note.ts';
 export interface Variant {
   readonly kind: NoteKind;
   readonly replacement: Query;
-  /** True if it matches more events than the term. */
+  /** True if the variant matches more events than the term. */
   readonly isWider: boolean;
-  /** Describes the events that only one of the two matches. */
+  /** Describes the events that only one of the term and the variant matches. */
   readonly subject: string;
-  /** If set, the variant is noted only once this is true of some event. */
+  /** If set, the variant is noted only once some event passes this test. */
   readonly isWitness?: (event: SearchedEvent) => boolean;
-  /** Reverses that: the variant is noted only if no event is a witness. */
+  /** Reverses `isWitness`: the variant is noted only if no event is a witness. */
   readonly isFallback?: boolean;
 }
 
 /** The variants of one term. */
 export interface Variants {
   readonly fixed: readonly Variant[];
-  /** False only if each variant agrees with the term. Most events then need no parsing. */
+  /**
+   * False only if each variant agrees with the term on this event. This spares most events from
+   * parsing.
+   */
   readonly mayDiffer: (event: SearchedEvent) => boolean;
   /** The event's values that are the term's number, or differ from an exact term only in case. */
   readonly spellingsIn: (event: SearchedEvent) => readonly string[];
@@ -31,7 +34,7 @@ export interface Variants {
 const quoted = (text: string): string => JSON.stringify(text);
 const either = (...operands: Query[]): Query => ({ type: 'or', operands });
 
-/** Undefined if the term has none. */
+/** The variants of a term, or undefined if it has none. */
 export function variantsOf(term: Term): Variants | undefined {
   if (term.type === 'text') return wordVariants(term.literals);
   return 'field' in term ? fieldVariants(term) : undefined;
@@ -77,7 +80,7 @@ function fieldVariants(term: FieldTerm): Variants {
     replacement: exact,
     isWider: false,
     subject: `have a longer value than ${quoted(value)} in ${quoted(field)}, or another case`,
-    // If no value is exact, the user has evidently asked for a part of one.
+    // If no value is exact, the user has evidently asked for a part of a value.
     isWitness: isExact,
   };
   // If some value is exact, `=` has evidently found what the user asked for.
@@ -169,7 +172,7 @@ export function spelledAs(term: FieldTerm, value: string): Variant {
   };
 }
 
-/** Completes "3 more events". */
+/** Describes a spelling, in words that complete "3 more events". */
 export function describeSpelling(field: string, value: string): string {
   const relation = isDecimal(value) ? 'is the same number' : 'differs only in case';
   return `have ${quoted(value)} in ${quoted(field)}, which ${relation}`;

@@ -38,7 +38,9 @@ export interface History {
 
 export interface Appended {
   readonly history: History;
-  /** Must be written atomically with the new log size. */
+  /**
+   * The writes that persist the new state. They must be committed atomically with the new log size.
+   */
   readonly writes: readonly Write[];
 }
 
@@ -61,8 +63,8 @@ export function appendEntries(hash: Hash, history: History, entries: Uint8Array)
 }
 
 /**
- * The entries after the last full bundle. A view of shared memory: later states may add entries
- * behind it.
+ * The entries after the last full bundle. The result is a view of a shared buffer, to which later
+ * states may append.
  */
 export function growingEntries({ size, bundle }: History): Uint8Array {
   return bundle.bytes.subarray(0, (size % TILE_WIDTH) * ENTRY_BYTES);

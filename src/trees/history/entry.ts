@@ -29,7 +29,7 @@ export interface Entry extends BatchFields {
 }
 
 export interface EntryBatch extends BatchFields {
-  /** 32 bytes per event, concatenated. */
+  /** The event digests, 32 bytes each, concatenated. */
   readonly eventDigests: Uint8Array;
   readonly headerDigests: Uint8Array;
 }
@@ -80,7 +80,7 @@ export function encodeEntry(entry: Entry): Uint8Array {
   return writeEntry(new Uint8Array(ENTRY_BYTES), entry);
 }
 
-/** Overwrites and returns `out`. */
+/** Encodes the entry into `out` at offset `at`, and returns `out`. */
 export function writeEntry(out: Uint8Array, entry: Entry, at = 0): Uint8Array {
   writeDigest(out, at, entry.eventDigest);
   writeDigest(out, at + ENTRY_HYPER_AT, entry.hyperDigest);
@@ -97,7 +97,10 @@ function writeDigest(out: Uint8Array, at: number, digest: Uint8Array): void {
   out.set(digest, at);
 }
 
-/** Undefined if the length is wrong or the time is 2^53 or more. The digests are copies. */
+/**
+ * Decodes an entry, copying its digests. Undefined if the length is wrong or the time is 2^53 or
+ * more.
+ */
 export function decodeEntry(bytes: Uint8Array): Entry | undefined {
   return entryOf(bytes, (at) => new Uint8Array(bytes.subarray(at, at + DIGEST_BYTES)));
 }

@@ -45,7 +45,7 @@ function power(height: number): number {
 
 /**
  * Throws unless the value can be a version, size or index. Public functions check their arguments
- * with it.
+ * with this.
  */
 export function checkPosition(what: string, value: number): void {
   if (isSize(value)) return;
@@ -166,7 +166,7 @@ export function edgeTile(size: number, level: number): number {
   return Math.floor(size / power(TILE_HEIGHT * (level + 1)));
 }
 
-/** The number of hashes in that tile, 0 to 255. */
+/** The number of hashes in the tile that `edgeTile` names, 0 to 255. */
 export function edgeWidth(size: number, level: number): number {
   return Math.floor(size / power(TILE_HEIGHT * level)) % TILE_WIDTH;
 }

@@ -29,14 +29,17 @@ export interface HistoryView {
   readonly hash: Hash;
   readonly history: History;
   readonly reader: HistoryReader;
-  /** Full tiles and bundles, shared across queries. They are immutable, unlike partial ones. */
+  /**
+   * A cache of full tiles and bundles, shared across queries. They are immutable, unlike partial
+   * ones.
+   */
   readonly cache?: Lru<number, Uint8Array>;
 }
 
 export const historyCache = (bytes: number) =>
   new Lru<number, Uint8Array>(bytes, { weigh: ({ length }) => length });
 
-/** Bundles count as the level above the highest tiles. */
+/** The cache key of a tile or bundle. Bundles count as the level above the highest tiles. */
 const cacheKey = (level: number, index: number): number => index * (TILE_LEVELS + 1) + level;
 
 /** A run of entries, 137 bytes each, that begins with version `first`. */
@@ -163,8 +166,9 @@ type Nodes = (subtree: Subtree) => Uint8Array;
 const isStored = (tile: Uint8Array): boolean => tile.length === STORED_TILE_BYTES;
 
 /**
- * A full tile is cached as it is stored, and expanded when it is read again, which saves hashing
- * from then on. In a large log most tiles are evicted first, and expanding them would not pay.
+ * Reads a full tile. A full tile is cached as it is stored, and expanded when it is read again,
+ * which saves hashing from then on. In a large log most tiles are evicted first, and expanding them
+ * would not pay.
  */
 function fullTile({ cache, reader }: HistoryView, level: number, index: number): Uint8Array {
   const read = (): Uint8Array => readStored(reader, tileKey(level, index), STORED_TILE_BYTES);

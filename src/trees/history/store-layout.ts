@@ -28,7 +28,9 @@ export interface HistoryReader {
   readonly entries?: (from: number, to: number) => Uint8Array;
 }
 
-/** False for bundles, which a reader with `entries` does not need. */
+/**
+ * True if the write stores a tile. False for bundles, which a reader with `entries` does not need.
+ */
 export function isTileWrite({ key: [, kind] }: Write): boolean {
   return kind !== BUNDLE;
 }

@@ -1,7 +1,7 @@
 // A hash tile, in memory and in the store.
 //
-// In memory it has all its rows: up to 256 hashes, and every complete node above them. So an append
-// computes each new node once, and a proof only reads.
+// In memory a tile has all its rows: up to 256 hashes, and every complete node above them. So an
+// append computes each new node once, and a proof only reads.
 //
 // The store keeps the 256 hashes of a full tile, and its rows 3 and 6. With one seventh more bytes,
 // any node can be computed with at most 3 hashes instead of 127.
@@ -68,7 +68,7 @@ export function pushHashes(hash: Hash, tile: GrowingTile, added: Uint8Array): Ui
   return takeHashes(hash, tile, added.length / DIGEST_BYTES);
 }
 
-/** Does the same with the leaf hashes of entries. */
+/** Like `pushHashes`, for the leaf hashes of entries. */
 export function pushLeaves(hash: Hash, tile: GrowingTile, entries: Uint8Array): Uint8Array | undefined {
   leafHashesTo(hash, entries, tile.rows.bytes, tile.width * DIGEST_BYTES);
   return takeHashes(hash, tile, entries.length / ENTRY_BYTES);
@@ -161,8 +161,8 @@ export function fullTileNode(hash: Hash, rows: Uint8Array, row: number, position
 
 function computeNode(hash: Hash, rows: Uint8Array, row: number, position: number): void {
   const at = (rowStart(row) + position) * DIGEST_BYTES;
-  // A zero means that the node was not computed yet. One in 256 hashes begins with a zero too, and
-  // is computed each time.
+  // A zero first byte means that the node was not computed yet. One in 256 hashes begins with a
+  // zero too, and is computed each time.
   if (rows[at] !== 0 || storedRows.has(row)) return;
   computeNode(hash, rows, row - 1, 2 * position);
   computeNode(hash, rows, row - 1, 2 * position + 1);

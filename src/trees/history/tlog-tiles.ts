@@ -17,7 +17,7 @@ import { ByteWriter } from '../../base/bytes.ts';
 export interface TileName {
   readonly level: number | 'entries';
   readonly index: number;
-  /** 256, or less for a partial tile. */
+  /** The tile's width: 256, or less for a partial tile. */
   readonly width: number;
 }
 
@@ -34,7 +34,7 @@ export function formatTilePath({ level, index, width }: TileName): string {
   return `tile/${level}/${groups.join('/')}${partial}`;
 }
 
-/** Undefined for every path that `formatTilePath` would not write. */
+/** Parses the path of a tile. Undefined for every path that `formatTilePath` would not write. */
 export function parseTilePath(path: string): TileName | undefined {
   const match = PATH.exec(path);
   if (match === null) return undefined;

@@ -64,10 +64,16 @@ export function checkInclusions(
   return nextHash === proof.length && equalBytes(rootOfLevels(hash, levels), root);
 }
 
-/** The nodes at one depth, left to right. Undefined is the parent of the next pair below. */
+/**
+ * The nodes at one depth, left to right. Undefined stands for a node that is computed from the next
+ * pair in the level below.
+ */
 type Level = (Uint8Array | undefined)[];
 
-/** Hashes each level as one batch, which is several times as fast as node by node. */
+/**
+ * Computes the root. Hashes each level as one batch, which is several times as fast as node by
+ * node.
+ */
 function rootOfLevels(hash: Hash, levels: readonly Level[]): Uint8Array {
   const parentsAt = Math.max(...levels.map(({ length }) => length)) * DIGEST_BYTES;
   const nodes = new Uint8Array(2 * parentsAt);

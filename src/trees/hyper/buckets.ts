@@ -15,7 +15,7 @@ import { type QedError } from '../../base/errors.ts';
 import { copyWhole, COUNTED_WORDS, isLess, isSameKey, checksumOf, versionOf } from './leaf.ts';
 import { type Slab } from './slab.ts';
 
-/** Leaves of a bucket in memory. */
+/** Maximum number of leaves that a bucket holds in memory. */
 export const BUCKET_LEAVES = 6;
 const FILE_AT = 1;
 const FIRST_AT = 2;
@@ -40,7 +40,7 @@ export interface EvictedLeaves {
   readonly file: number;
   readonly first: number;
   readonly count: number;
-  /** The sum of their checksums. */
+  /** The sum of the leaves' checksums. */
   readonly sum: number;
 }
 
@@ -59,7 +59,7 @@ export interface Collected {
 }
 
 export class Buckets {
-  /** Leaves in memory, over all buckets. */
+  /** The number of leaves in memory, over all buckets. */
   inMemory = 0;
   readonly #stride: number;
   readonly #records: Slab;
@@ -95,7 +95,10 @@ export class Buckets {
     return this.#records.chunk(record)[this.#records.at(record) + NEXT_AT]!;
   }
 
-  /** Visits each record after the first before it reads that record. */
+  /**
+   * Visits each record of a bucket except the first. `visit` runs before the record is read, so it
+   * can validate the record's number.
+   */
   forEachLaterRecord(bucket: number, visit: (record: number) => void): void {
     for (let record = bucket, left = this.count(bucket); left > 1; left--) {
       record = this.#next(record);

@@ -16,7 +16,10 @@ import { DEPTH_MAX } from './verify.ts';
 
 const corrupt = (why: string): QedError => new QedError('store-corrupt', `a tree is corrupt: ${why}`);
 
-/** A record that is reachable twice, or also free, would be overwritten by a later insert. */
+/**
+ * Tracks which records of a slab are in use, and throws for one that is claimed twice. A record
+ * that is reachable twice, or also free, would be overwritten by a later insert.
+ */
 class Claims {
   readonly #isClaimed: Uint8Array;
   #count = 0;
@@ -35,7 +38,10 @@ class Claims {
   };
 }
 
-/** Throws `store-corrupt`. Yields now and then; the trie must not change meanwhile. */
+/**
+ * Checks the trie against its root digest and size, or throws `store-corrupt`. Yields periodically;
+ * the trie must not change meanwhile.
+ */
 export function* checkTrie(hash: Hash, trie: Trie, digest: Uint8Array, size: number): Generator<void> {
   const { buckets, stride } = trie;
   const [nodes, cells] = [new Claims(trie.slabs[0]!), new Claims(trie.slabs[1]!)];
@@ -73,7 +79,7 @@ export function* checkTrie(hash: Hash, trie: Trie, digest: Uint8Array, size: num
     inMemory += count;
   }
 
-  /** Requires that the children were checked. */
+  /** Checks that a node branches at the right bit. Its children must have been checked. */
   function checkBranch(node: number): void {
     const [left, right] = [trie.bucketBelow(trie.child(node, 0)), trie.bucketBelow(trie.child(node, 1))];
     const [words, at, depth] = [buckets.sample(left), buckets.sampleAt(left), trie.depth(node)];

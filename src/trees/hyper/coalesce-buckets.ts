@@ -4,7 +4,7 @@ import { bitOf } from './leaf.ts';
 import { type Trie } from './trie.ts';
 import { compareSubtree } from './walk-buckets.ts';
 
-/** Starts at the bucket of `start` and stops at the first bucket that is not in `file`. */
+/** Coalesces buckets, from the bucket of `start` up to the first one that is not in `file`. */
 export function coalesceBuckets(trie: Trie, start: Int32Array, file: number): void {
   let isOver = false;
   /** Returns the replacement for `reference`. */

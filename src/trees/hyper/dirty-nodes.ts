@@ -38,7 +38,10 @@ const VALUE_AT = 6;
 const BLOCK_AT = 8;
 const UNCHANGED = -1;
 
-/** Blocks hashed at once: enough to feed the batch hasher, small enough to stay in the cache. */
+/**
+ * The number of blocks hashed at once: enough to feed the batch hasher, small enough to stay in the
+ * cache.
+ */
 const RUN = 1024;
 /** With AVX-512, the hasher takes 16 blocks in the time of 2, but is slow for a remainder. */
 const [LANES, LANES_WORTH] = [16, 2];
@@ -58,7 +61,10 @@ export class DirtyNodes {
   #edgeCount = 0;
   /** Changed nodes that are still to be hashed, by depth. */
   readonly #levels: readonly Int32List[] = Array.from({ length: DEPTH_MAX }, () => new Int32List());
-  /** The levels from here on are empty. Most are, and a small batch must not pay for them. */
+  /**
+   * The first depth from which all levels are empty. Most levels are, and a small batch must not
+   * pay for visiting them.
+   */
   #levelsEnd = 0;
   /** Changed nodes whose value has not reached the top of its edge yet, and that value. */
   #open = new Int32List();
@@ -262,7 +268,7 @@ export class DirtyNodes {
 
   /** Hashes blocks and returns the index of the first new value. */
   #hashBlocks(input: Int32Array, count: number): number {
-    // Stale blocks fill the last group. The next values overwrite their digests.
+    // Stale blocks fill the last group. Later values overwrite their digests.
     const padded = count % LANES > LANES_WORTH ? count + LANES - (count % LANES) : count;
     this.#reserveValues(padded);
     const first = this.#valueCount;

@@ -26,7 +26,7 @@ export interface Extent {
 export interface Eviction {
   /** Leaves that are in files already, in key order. */
   readonly extents: readonly Extent[];
-  /** Leaves from memory, in key order. Threads can share them. */
+  /** Leaves from memory, in key order. The array is in shared memory, so threads can read it. */
   readonly leaves: Int32Array;
   /**
    * Two shared words for each of `leaves`, written by `mergeLeaves`: 1 and the checksum of the

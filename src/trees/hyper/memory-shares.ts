@@ -3,7 +3,7 @@ import { type HyperTree } from './tree.ts';
 
 type Sharing = Pick<HyperTree, 'size' | 'allocatedBytes' | 'memory'>;
 
-/** Keeps a small tree in memory beside a large one. */
+/** The smallest share, which keeps a small tree in memory beside a large one. */
 const SHARE_MIN = 1 / 16;
 
 /** Sets the limits of both trees. */

@@ -10,7 +10,10 @@ import { assert } from '../../base/errors.ts';
 import { DEPTH_MAX, EMPTY_ROOT, type HyperLeaf, isTagged, keyBit, leafBlock } from './verify.ts';
 import { bisect } from '../../base/bisect.ts';
 
-/** After `node` come its left and then its right subtree. A hash stands for a whole subtree. */
+/**
+ * An item of a pruned tree. A `node` is followed by its left and then its right subtree. A hash
+ * stands for a whole subtree.
+ */
 export type PrunedItem = 'node' | 'empty' | HyperLeaf | Uint8Array;
 
 export type PrunedTree = readonly PrunedItem[];
@@ -117,8 +120,8 @@ export function checkPruned(
  */
 class Hashes {
   /**
-   * Block 0 starts with the root's value. All other blocks are hash inputs. Empty subtrees stay
-   * zero.
+   * All blocks. Block 0 starts with the root's value. All other blocks are hash inputs. Empty
+   * subtrees stay zero.
    */
   readonly values: Uint8Array;
   /** For each depth: offsets of blocks, each followed by the offset where its hash goes. */

@@ -5,8 +5,8 @@
 // is saved until its piece has been copied.
 
 /**
- * Records in a chunk, as a power of two. A chunk is large enough for huge pages where the system
- * offers them. Untouched parts take no memory.
+ * The base-2 logarithm of the number of records in a chunk. A chunk is large enough for huge pages
+ * where the system offers them. Untouched parts take no memory.
  */
 const CHUNK_BITS = 17;
 const CHUNK = 1 << CHUNK_BITS;
@@ -16,12 +16,12 @@ const CHUNK_MASK = CHUNK - 1;
  * trees.
  */
 const FIRST = 1 << 12;
-/** Records in a piece. Copying one takes about a millisecond. */
+/** The number of records in a piece of a copy. Copying a piece takes about a millisecond. */
 const PIECE = 1 << 13;
 
 /** Allocator metadata. */
 export interface SlabHeader {
-  /** Records in use, and free ones. */
+  /** The number of records, in use or free. */
   readonly count: number;
   /** Head of the free list, or -1. The first word of each free record points to the next. */
   readonly free: number;
@@ -48,7 +48,7 @@ export class Slab {
     return this.#head;
   }
 
-  /** Records in use. */
+  /** The number of records in use. */
   get used(): number {
     return this.#head.count - this.#head.freeCount;
   }
@@ -95,7 +95,9 @@ export class Slab {
     return (record & CHUNK_MASK) * this.words;
   }
 
-  /** Must be called before a record that readers may see is changed. */
+  /**
+   * Saves a record for a copy in progress. Call this before changing a record that readers may see.
+   */
   beforeWrite(record: number): void {
     if (record >= this.#copyEnd || record < this.#copyFrom) return;
     const saved = (this.#saved[Math.floor(record / PIECE)] ??= new SavedRecords(this.words));

@@ -33,7 +33,7 @@ export interface Latest {
 }
 
 export class SortedLeaves {
-  /** The replacements made by `open`, until the caller empties the list. */
+  /** The leaves that `open` has replaced. They accumulate until the caller empties the list. */
   readonly replaced = new Int32List();
   readonly #stride: number;
   count = 0;
@@ -44,7 +44,10 @@ export class SortedLeaves {
   /** The location and content of the bucket's evicted leaves. */
   #evicted = NOTHING;
   #file = new Int32Array(64 * COUNTED_WORDS);
-  /** For each leaf in the list: its number among those in the file. Negative if it is in memory. */
+  /**
+   * For each leaf in the list: its number among those in the file. Negative if the leaf is in
+   * memory.
+   */
   #numbers = new Int32Array(64);
   /** The in-memory leaves. `#others` holds them merged with the new ones. */
   readonly #fresh = new Int32Array(BUCKET_LEAVES * COUNTED_WORDS);

@@ -23,14 +23,14 @@ export interface KeyValues {
 export class Stager {
   readonly #trie: Trie;
   readonly #changes: DirtyNodes;
-  /** What changes inside buckets. */
+  /** The changed nodes inside buckets. */
   readonly #inside: DirtyNodes;
   /** The new leaves in key order. */
   #leaves: Int32Array = new Int32Array(0);
   /** For each new leaf, the first bit that differs from a key in its target bucket. */
   #differingBits: Int32Array = new Int32Array(0);
   readonly #sorted: SortedLeaves;
-  /** For each new node its depth, and a bucket below it. */
+  /** For each new node: its depth, and a bucket below it. */
   readonly #nodes = new Int32List();
   #buckets: Int32Array = new Int32Array(64 * STAGED_WORDS);
   #bucketCount = 0;

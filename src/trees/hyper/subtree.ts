@@ -11,7 +11,7 @@ import { bytesOf } from './slab.ts';
 export interface Subtree {
   /** The first bit in which the keys below differ; 256 if there is only one. */
   readonly depth: number;
-  /** Any leaf below. Its key shares the bits above `depth` with all others. */
+  /** Returns any leaf of the subtree. Its key shares the bits above `depth` with all others. */
   readonly leaf: () => HyperLeaf;
   readonly half: (side: 0 | 1) => Subtree;
   /** The hash of a child, at the next depth. */
@@ -87,7 +87,7 @@ function hashLeaves({ hash, trie, leaves: { list, count } }: View): Uint8Array {
   return hashes;
 }
 
-/** Opening another bucket invalidates the subtrees of this one. */
+/** Loads a bucket as a subtree. Opening another bucket invalidates the subtrees of this one. */
 function openBucket(view: View, bucket: number): Subtree {
   const { hash, trie, leaves } = view;
   let hashes: Uint8Array | undefined;

@@ -47,10 +47,10 @@ export interface HyperTreeOptions {
 
 /** Metadata of a copy of the tree. */
 export interface TreeHeader {
-  /** The version that comes next. */
+  /** The version that follows the last committed batch. */
   readonly version: number;
   readonly size: number;
-  /** How many of its keys are only in files. */
+  /** How many of the tree's keys are only in files. */
   readonly filed: number;
   readonly digest: Uint8Array;
   readonly root: number;

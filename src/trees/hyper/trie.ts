@@ -41,7 +41,7 @@ export class Trie {
   readonly #nodes = new Slab(NODE_WORDS);
   /** Hash blocks and bucket records have about the same size and share one slab. */
   readonly #cells: Slab;
-  /** The nodes, then the cells. */
+  /** The slab of nodes, then the slab of cells. */
   readonly slabs: readonly Slab[];
   readonly buckets: Buckets;
   /** Words per leaf: see leaf.ts. */
@@ -112,7 +112,7 @@ export class Trie {
     return this.#nodes.chunk(node)[this.#nodes.at(node) + side]!;
   }
 
-  /** Must be called before a node that readers may see is changed. */
+  /** Saves a node for a copy in progress. Call this before changing a node that readers may see. */
   beforeWrite(node: number, block: number): void {
     this.#nodes.beforeWrite(node);
     this.#cells.beforeWrite(block);

@@ -9,7 +9,7 @@ import { concat, encodeU64, equalBytes } from '../../crypto/encoding.ts';
 import { BLOCK_BYTES, DIGEST_BYTES, type Hash } from '../../crypto/hash.ts';
 import { assert } from '../../base/errors.ts';
 
-/** Keys are event digests of 256 bits, so no path is longer. */
+/** The maximum depth of the tree. Keys are event digests of 256 bits, so no path is longer. */
 export const DEPTH_MAX = 256;
 
 export const EMPTY_ROOT: Uint8Array = new Uint8Array(DIGEST_BYTES);
@@ -28,7 +28,7 @@ export interface HyperLeaf {
 
 export type HyperPath = readonly (Uint8Array | null)[];
 
-/** Bit 0 is the most significant bit of the first byte. */
+/** Bit `i` of a key. Bit 0 is the most significant bit of the first byte. */
 export function keyBit(key: Uint8Array, i: number): 0 | 1 {
   return ((key[i >>> 3]! >>> (7 - (i & 7))) & 1) as 0 | 1;
 }
