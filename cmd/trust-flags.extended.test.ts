@@ -56,7 +56,7 @@ const SETUP: Readonly<Record<string, string>> = {
   'rules test': 'rules set a=/a',
 };
 
-/** These do not use the shared connection flags with one log, and have their own tests. */
+/** Commands that do not use the shared connection flags with one log, and have their own tests. */
 const OTHERS = /^(?:recover|gateway|relay|agent|store|audit|archive|notifierstore)\b/;
 
 async function qed(log: MemoryServer, line: string, options: RunOptions = {}) {

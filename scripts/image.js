@@ -19,8 +19,8 @@ const { name, version, license, type, overrides, dependencies } = JSON.parse(
 const needed = Object.fromEntries(NOT_BUNDLED.map((one) => [one, dependencies[one]]));
 const manifest = { name, version, license, type, overrides, dependencies: needed };
 writeFileSync(join(IMAGE, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`);
-// This also drops the other packages from the lockfile. The build has filled npm's cache, and
-// without a network no other version can be chosen.
+// The installation also drops the other packages from the lockfile. The build has filled npm's
+// cache, and without a network no other version can be chosen.
 execFileSync('npm', ['install', '--offline', '--ignore-scripts', '--no-audit', '--no-fund'], {
   cwd: IMAGE,
   stdio: 'inherit',

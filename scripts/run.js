@@ -85,7 +85,7 @@ const STAGES = {
  */
 const coresPerTool = (stage) => (stage === 'load' ? 2 : 1);
 
-/** These do not use dist/. */
+/** Tools that do not use dist/. */
 const NO_BUILD = [
   'chart',
   'checks',

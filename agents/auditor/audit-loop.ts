@@ -192,7 +192,8 @@ export class Audit {
 
   private expectBatchEnd(checkpoint: SignedHead): void {
     const { size } = checkpoint;
-    // One that is known to be invalid must not be crowded out by those that merely wait.
+    // A checkpoint that is known to be invalid must not be crowded out by those that wait for
+    // replay.
     const limit = size < this.size ? 2 * UNCHECKED_MAX : UNCHECKED_MAX;
     if (this.unchecked.size < limit && (size >= this.size || !this.endsBatch(size)))
       this.unchecked.set(size, checkpoint);

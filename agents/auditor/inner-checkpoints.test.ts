@@ -18,7 +18,7 @@ const batches = [['alice logs in'], ['mallory steals'], ['carol logs in', 'carol
 /** Version 1 repeats the index digest of version 0, so that no chain leads to it. */
 const { indexDigest } = forgedEvents(signedLog(batches), {}).balloon.entry(0);
 const hiding = build({ batches, forge: { 1: { entry: { indexDigest } } } });
-/** Its entries are valid, but it also signs size 3. */
+/** A log with valid entries that also signs size 3, which is inside a batch. */
 const splitting = build({ batches });
 const inner = splitting.snapshotAt(2);
 

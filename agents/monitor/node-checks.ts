@@ -24,7 +24,10 @@ const shardsResponse = z.object({
 export interface NodesOptions extends Omit<WatchContext, 'raise'>, FollowTiming {
   /** Configured nodes, which must respond. Discovered nodes must after their first response. */
   readonly named: readonly string[];
-  /** Its URLs are the nodes to watch. Members are added to it and removed from it. */
+  /**
+   * The source whose URLs are the nodes to watch. Cluster members are added to it and removed from
+   * it.
+   */
   readonly source: Pick<SnapshotSource, 'urls' | 'apiKey' | 'addClusterUrls' | 'removeUrl'>;
   readonly transport: Transport;
   readonly readiness: Readiness;

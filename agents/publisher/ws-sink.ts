@@ -108,7 +108,7 @@ export async function openWsServer({ host, port, journal }: WsOptions): Promise<
     const query = new URLSearchParams(request.url?.split('?', 2)[1]);
     serve(socket, query, gone.signal).catch(() => socket.terminate());
   });
-  // It repeats the errors of the HTTP server, which would otherwise be thrown.
+  // The WebSocket server repeats the errors of the HTTP server, which would otherwise be thrown.
   server.on('error', () => undefined);
   await once(http.listen({ host, port }), 'listening').catch((cause: unknown) => {
     throw new QedError('address-taken', `--sink ${name}: cannot listen there: ${reasonOf(cause)}`, { cause });

@@ -218,7 +218,10 @@ it('names a sink that has received nothing, and stays reachable', async () => {
 });
 
 describe('a publisher', () => {
-  /** Its checks and alerts run on a clock that advances whenever they are awaited. */
+  /**
+   * Starts a publisher whose checks and alerts run on a clock that advances whenever they are
+   * awaited.
+   */
   async function publisherOf(of: SignedLog, options: Partial<PublisherOptions>, listed = 1) {
     const stub = await serveStubLog(of, of.snapshots.length - 1);
     opened.push(stub.close);

@@ -51,7 +51,7 @@ const PAGE = 256;
 const PAGES_AT_ONCE = 8;
 const REQUEST_TIMEOUT_MS = 5_000;
 const KNOWN_MAX = 4_096;
-/** One range is listed again in this many polls. */
+/** The number of polls after which one range is listed again. */
 const RELIST_POLLS = 5;
 
 /** The versions up to the next range, and the snapshots that were read in them. */
@@ -93,7 +93,7 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
   const served = new Recent<State>(KNOWN_MAX);
   let versionFirst: number | undefined;
   let versionLast = -1;
-  /** Each is smaller than a page, so that one request reveals an insertion. */
+  /** Each range is smaller than a page, so that one request reveals an insertion. */
   const ranges: Range[] = [rangeFrom(0)];
   let relisted = 0;
   let polls = 0;

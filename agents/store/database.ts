@@ -126,7 +126,7 @@ export async function openSnapshotDatabase(options: SnapshotDatabaseOptions) {
         const key = conflictKey(other);
         if (store.get(key) !== undefined || conflictCount + refused.size >= CONFLICTS_MAX) continue;
         refused.add(encodeHex(key));
-        // Both sides, because the stored snapshot may be evicted.
+        // Store both sides of the conflict, because the stored snapshot may be evicted.
         also.push(put(key, encodeUtf8(`${formatLine(known)}\n${formatLine(other)}`)));
       }
       also.push(...writes, ...gapWrites(list, inserted.added, previous));
@@ -239,7 +239,10 @@ function gapKey(missing: number, before: number): Uint8Array {
   return concat(rowKey(GAP, missing), encodeU64(before));
 }
 
-/** One key for each history, so that repeating the same conflict takes no more space. */
+/**
+ * The row key of a conflict. Each history has one key, so that repeating the same conflict takes no
+ * more space.
+ */
 function conflictKey({ snapshot }: SignedSnapshot): Uint8Array {
   return concat(rowKey(CONFLICT, snapshot.version), snapshot.historyDigest);
 }

@@ -32,7 +32,10 @@ const status = async (server: Server) =>
 const lossesIn = ({ warnings }: Diagnosis) =>
   warnings.flatMap(({ code, message }) => (code === 'events-lost' ? [message] : []));
 
-/** Its first bundle has the tenant secret, a policy and an erased event. It has one backup. */
+/**
+ * Creates a log with one backup. The first bundle has the tenant secret, a policy and an erased
+ * event.
+ */
 async function openLog({ path, start, stop }: TestCluster) {
   const at = (name: string) => join(path, name);
   const options = () => ({

@@ -69,7 +69,9 @@ interface Claim {
 
 const onProgress = (): void => undefined;
 
-/** Each resolves with what it claims on success, and with undefined or an error otherwise. */
+/**
+ * Each operation resolves with what it claims on success, and with undefined or an error otherwise.
+ */
 const operations = {
   async audit(files) {
     const result = await audit({

@@ -108,7 +108,7 @@ export const auditCommand: Command<typeof options> = {
       }
       others.push({ files: await open(one, '--compare'), isCompared: true, publishes: isUrl(one) });
     }
-    // It may be the only record of a history that this log contradicts.
+    // The file to be overwritten may be the only record of a history that this log contradicts.
     if (flags.save !== undefined && (await hasContent(flags.save))) {
       const saved = resolve(flags.save);
       const { checkpointFileSource } = await import('../../agents/auditor/one-shot/checkpoint-file.ts');

@@ -23,7 +23,10 @@ function flagWords(name: string, option: Options, value: Value): readonly string
     .map((one) => `--${name}${one.startsWith('-') ? '=' : ' '}${shellQuote(one)}`);
 }
 
-/** One indented line: `words`, which must be quoted, and then the flags that `options` has. */
+/**
+ * Formats a command as an indented line: `words`, which must be quoted, and then the flags that
+ * `options` has.
+ */
 export function advisedCommand(
   words: readonly string[],
   options: Readonly<Record<string, Options>>,

@@ -44,7 +44,7 @@ export function createParser(given: readonly string[]): Argv {
   );
 }
 
-/** One dash and a word, other than `-k=KEY`, `-n5` or `-fn`. */
+/** Matches a single dash and a word, other than `-k=KEY`, `-n5` or `-fn`. */
 const NEGATED_TERM = /^-(?!-|[a-z]$|[a-z]=|f?n\d*$)/;
 
 /** yargs would take some query terms for flags or for `help`. A leading space prevents that. */
@@ -88,7 +88,7 @@ interface Command {
   /** Positional arguments, such as `<proof>`. */
   readonly positionals: string;
   readonly flags: readonly string[];
-  /** Its subcommands. */
+  /** The names of the subcommands. */
   readonly commands: readonly string[];
 }
 

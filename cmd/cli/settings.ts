@@ -84,7 +84,8 @@ function checkValue(names: TypedNames, name: string, value: unknown, source: str
   if (Array.isArray(value) && value.length === 0) throw usage(`${source} is empty`);
   if (names.boolean.includes(dashed) && typeof value !== 'boolean' && value !== 'true' && value !== 'false')
     throw usage(`${source}: expected true or false`);
-  // It would otherwise be ignored like a variable of another command.
+  // Refuse a setting named no-<flag>, which would otherwise be ignored like a variable of another
+  // command.
   if (dashed.startsWith('no-') && names.boolean.includes(dashed.slice(3)))
     throw usage(`${source}: not supported; set ${dashed.slice(3)} to true or false`);
   const isNumeric = typeof value === 'number' || (typeof value === 'string' && value.trim() !== '');

@@ -261,7 +261,8 @@ function withAdvice(error: unknown, progressPath: string | undefined, flags: Fla
       ? 'Without a progress file nothing can be resumed: see --progress-file.'
       : existsSync(progressPath) && `Fix the cause, then continue with --resume.${elsewhere}`;
   const done = logged > 0 && `The first ${logged} events of the input are logged.`;
-  // Its hint is to repeat the idempotency key, which only --resume can do.
+  // The usual hint of `outcome-unknown` is to repeat the idempotency key, which only --resume can
+  // do.
   const hint = error.code === 'outcome-unknown' ? 'Run qed status.' : error.hint;
   return new QedError(error.code, error.message, {
     cause: error,

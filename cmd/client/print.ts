@@ -39,7 +39,10 @@ export function notCheckedCaveats(limits: readonly string[]): readonly string[] 
   return limits.map((what) => `not checked: ${what}`);
 }
 
-/** One line if that fits in 80 columns. Otherwise each clause has its own, below the answer. */
+/**
+ * Formats a verdict on one line if that fits in 80 columns. Otherwise each clause has its own line,
+ * below the answer.
+ */
 function formatBrief(status: VerdictStatus, { headline, caveats = [] }: Brief): string {
   const first = visible(`Verify: ${STATUS_WORDS[status]}${headline && `: ${headline}`}`);
   const line = [first, ...caveats.map(visible)].join('; ');

@@ -3,9 +3,9 @@ import { createPool, poolSize, startWorker } from '../../src/base/workers.ts';
 import { type ScanJob } from '../../src/client/search/scan/block-scan.ts';
 import { scanOnNode } from '../../src/client/search/scan/scan-node.ts';
 
-/** Each takes about 35 MB. */
+/** The number of scan threads. Each takes about 35 MB. */
 const THREADS = poolSize(3);
-/** One to work on, and one so that the thread never waits. */
+/** Each thread has one job to work on and one queued, so that it never waits. */
 const JOBS_PER_THREAD = 2;
 
 const pool = createPool<ScanJob, Uint8Array>(THREADS, () => startWorker('scan-thread', import.meta.url));

@@ -38,7 +38,7 @@ import { queryOptions, readEventDigest, readVersion } from './event-flags.ts';
 import { describeQuery, hasTenant } from '../../src/verify/queries/label-run.ts';
 import { briefOf, completenessAdvice } from './verify-summary.ts';
 
-// These would suggest checks that do not apply to a file.
+// Omit the flags that would suggest checks that do not apply to a file.
 const { verify: _verify, forget: _forget, 'max-age': _maxAge, ...refreshOptions } = connectionOptions;
 
 const options = {

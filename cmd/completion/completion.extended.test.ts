@@ -3,7 +3,10 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { completionScript, SHELLS } from '../cli/completion-script.ts';
 import { describeCommands } from '../main.ts';
 
-/** Each calls the registered function as the shell's line editor would, with the words in "$@". */
+/**
+ * For each shell, a script that calls the registered function as the shell's line editor would,
+ * with the words in "$@".
+ */
 const DRIVERS = {
   bash: `eval "$(cat)"; COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1))
     registered=($(complete -p qed)); "\${registered[4]}"; echo "\${COMPREPLY[@]}"`,

@@ -105,7 +105,7 @@ type Name = keyof typeof options;
 
 const FEED_FLAGS = ['follow', 'cursor', 'post'] as const;
 
-/** Each flag on the left excludes each on the right. */
+/** Conflicting flags: each flag on the left excludes each flag on the right. */
 const CONFLICTS: readonly (readonly [readonly Name[], readonly Name[]])[] = [
   [FEED_FLAGS, ['from', 'count', 'count-by', 'save', 'until', 'order', 'json']],
   [['sort'], [...FEED_FLAGS, 'count', 'count-by', 'save']],

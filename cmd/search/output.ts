@@ -30,7 +30,9 @@ export interface Answer {
   readonly status: () => Outcome;
 }
 
-/** One JSON document is built in memory. The other formats stream. */
+/**
+ * Maximum size of JSON output, which is built in memory as one document. The other formats stream.
+ */
 const JSON_BYTES_MAX = 64 * 2 ** 20;
 
 const CSV_HEADER = `version,${CSV_TIMES.log},kind,writer,tenant,labels,payload,erasedBy,event,eventBase64,eventDigest,${CSV_TIMES.event}\r`;

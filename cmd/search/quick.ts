@@ -48,7 +48,10 @@ export function quickAnswer(
       context.err(`Too many distinct values: ${other} occurrences are not listed. Narrow the query.`);
   }
 
-  /** It has no `count`, so that a script cannot take the node's word for a proven number. */
+  /**
+   * The JSON result has no `count`, so that a script cannot take the node's word for a proven
+   * number.
+   */
   async function result(): Promise<object> {
     if (flags.count === true) return { reportedCount: await count() };
     if (flags.histogram) return { histogram: await histogram(), reportedCount: search.status.matches };

@@ -44,7 +44,7 @@ export const searchCommand: Command<typeof options> = {
 };
 
 async function searchEndpoint(request: SearchRequest, flags: Flags, context: ProcessContext): Promise<void> {
-  // Its schema library takes as long to load as a short search.
+  // Import the cursor on demand: its schema library takes as long to load as a short search.
   const cursor =
     flags.cursor === undefined
       ? undefined

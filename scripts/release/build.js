@@ -61,7 +61,10 @@ function packForNpm(directory, name, folder, out) {
   writeFileSync(join(out, tarball.replace(/tgz$/, 'cdx.json')), json(sbomOf(directory)));
 }
 
-/** Each gets two empty directories: one to work in, and one for its files. */
+/**
+ * The builders of the artifacts. Each gets two empty directories: one to work in, and one for its
+ * files.
+ */
 const ARTIFACTS = {
   server(work, out) {
     run(process.execPath, 'scripts/package.js', work);

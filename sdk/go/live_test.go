@@ -344,7 +344,7 @@ func TestPolicy(t *testing.T) {
 	grown, err := client.Incremental(ctx, 0, 0)
 	must(t, err)
 	save(t, "policy-incremental", grown.Proof)
-	// This witness is that of docs/reference/spec.md, which has never seen the log.
+	// The witness of docs/reference/spec.md has never seen the log.
 	outsider := readExample(t).blocks["witness"]
 	config.Trust = []byte("log " + client.trust.log.String() + "\nwitness outsider " + outsider + "\nquorum outsider\n")
 	config.Timeout = time.Second

@@ -12,7 +12,7 @@ export interface CopyResult {
   /** Exceeds `size` if the source has traces of later entries. */
   readonly knownSize?: number | undefined;
   readonly lost: Gaps;
-  /** Of the events outside the gaps. */
+  /** The payload counts of the events outside the gaps. */
   readonly payloads: PayloadCounts;
   /** What could not be compared with the stored head. */
   readonly uncompared?: readonly string[] | undefined;

@@ -50,7 +50,7 @@ export const NDJSON: Protocol = {
 export interface PostOptions {
   readonly url: string;
   readonly protocol: Protocol;
-  /** Each is `Name: value`. */
+  /** The HTTP headers, each as `Name: value`. */
   readonly headers: readonly string[];
   readonly timeoutMs: number;
   /** Called before each retry. */

@@ -106,7 +106,10 @@ function notANode(): QedError {
   });
 }
 
-/** Each attempt would get a new salt, and a gateway keeps no delivered payload to compare. */
+/**
+ * Refuses an audit event. Each attempt would get a new salt, and a gateway keeps no delivered
+ * payload to compare.
+ */
 function refuseAuditEvent(): never {
   throw new QedError('bad-request', 'cannot record the event: a gateway cannot recognize its retries', {
     hint: 'Send POST /audit-events to a node, or queue the event here with the gateway client of an SDK.',

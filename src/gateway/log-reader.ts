@@ -22,7 +22,7 @@ export interface RangePosition {
 }
 
 export interface Inclusion {
-  /** Of a prefix of the events. */
+  /** The locations of a prefix of the events. */
   readonly locations: readonly Location[];
   /** Problems that leave inclusion proven: a wrong time, or a payload that was not stored. */
   readonly alerts: readonly QedError[];

@@ -80,7 +80,7 @@ export interface MembersOptions {
   readonly intervals?: Partial<typeof defaultIntervals>;
 }
 
-/** All in milliseconds. */
+/** The default intervals, in milliseconds. */
 const defaultIntervals = {
   tick: 250,
   backoffFirst: 250,
@@ -226,7 +226,7 @@ export function startMembership(options: MembersOptions): Members {
   function validate({ data, author }: Message): Verdict {
     const announcement = parseAnnouncement(data);
     if (announcement === undefined) return 'reject';
-    // It is not repeated, so it must pass however soon it follows another.
+    // A leaving announcement is not repeated, so it must pass however soon it follows another one.
     if (announcement.isLeaving) return 'accept';
     const before = announced.get(author);
     return before && now() - before.at < intervals.tick / 2 ? 'ignore' : 'accept';

@@ -116,7 +116,7 @@ export const INVALID = rejected(() => new QedError('unauthorized', 'invalid API 
 
 const UNBOUND_ONLY: readonly Permission[] = ['admin', 'read-private', 'tenant-secret'];
 
-/** Any one of the scopes suffices. */
+/** The scopes that grant each permission. Any one of them suffices. */
 const SCOPES_FOR: Readonly<Record<Permission, readonly Scope[]>> = {
   anyone: [],
   append: ['append'],
@@ -240,7 +240,8 @@ export function hasValidKey({ name }: Credential): boolean {
 export function isPermitted(access: Access, permission: Permission, credential: Credential): boolean {
   if (isBound(credential) && UNBOUND_ONLY.includes(permission)) return false;
   if (!needsKey(access, permission)) return true;
-  // Both reveal digests of other tenants. A bound key needs membership proofs for its own events.
+  // Reads and membership proofs both reveal digests of other tenants. A bound key needs membership
+  // proofs for its own events.
   if (permission === 'read' && isBound(credential)) return false;
   if (permission === 'membership' && credential.isToken) return false;
   return hasScopeFor(credential, permission);

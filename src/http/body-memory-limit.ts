@@ -20,7 +20,10 @@ export interface BodyMemoryLimit {
 
 /** No key or tenant holds more of the limit. The rest must fit the largest append (budget.ts). */
 const OWNER_SHARE = 4 / 5;
-/** One body of a tenant at a time may exceed this, so that a large one is never starved. */
+/**
+ * The share of the limit for one tenant. One body of a tenant at a time may exceed it, so that a
+ * large body is never starved.
+ */
 const TENANT_SHARE = 1 / 4;
 
 /** A body up to this size may use the reserve, so that large ones cannot lock it out. */

@@ -105,7 +105,7 @@ export interface HttpLimits {
   readonly unauthenticatedBytesMax: number;
   /** Maximum total size of unread large responses to unauthenticated clients. */
   readonly responsesBytesMax: number;
-  /** The same for reads with a valid key. */
+  /** Maximum total size of unread large responses to reads with a valid key. */
   readonly readsBytesMax: number;
   readonly connectionsMax: number;
   /** How many of `connectionsMax` unauthenticated clients may use. */

@@ -96,7 +96,7 @@ export async function reserve(
   return {
     config: { address: { ...address, port }, flag, allowPortFallback: false },
     release() {
-      // This frees the port at once. Its callback would also wait for the open connections.
+      // `close` frees the port at once. Its callback would also wait for the open connections.
       server.close();
       if (placeholder) setTimeout(closeEarly, DRAIN_MS).unref();
       else closeEarly();

@@ -96,7 +96,8 @@ it('never passes on a burst of 1-byte chunks one by one', async () => {
 it('disconnects a client that sends thousands of 1-byte chunks', async () => {
   const socket = server.open(undefined, CHUNKED).setNoDelay().resume();
   await until('the request has arrived', () => server.seen.requests === 1);
-  // One at a time, because the parser of Node 26 itself joins the chunks that arrive together.
+  // Send one chunk at a time, because the parser of Node 26 itself joins the chunks that arrive
+  // together.
   for (let i = 0; i < 10_000 && !socket.destroyed; i++) {
     socket.write('1\r\n \r\n');
     await setImmediate();

@@ -54,7 +54,7 @@ function advance(bytes: Uint8Array, scan: Scan, pauseAt: number): void {
   } while (scan.at < pauseAt && isUnfinished(scan));
 }
 
-/** Of a string, it scans only the opening quote. */
+/** Scans one token. For a string, it scans only the opening quote. */
 function scanToken(bytes: Uint8Array, at: number, scan: Scan): number {
   const byte = bytes[at];
   if (scan.expected === 'separator') {

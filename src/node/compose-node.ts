@@ -102,7 +102,7 @@ interface Runtime {
   router?: PeerRouter;
   /** Opening it applies the log, which needs the guards. The reader and writer wait for it. */
   pipeline?: Pipeline;
-  /** They use the pipeline. Health, cosigning and the pipeline itself call them. */
+  /** The tasks use the pipeline. Health, cosigning and the pipeline itself call them. */
   tasks?: Tasks;
 }
 

@@ -19,7 +19,7 @@ export interface Health {
   readonly isOnlyClusterFull: boolean;
   /** A non-fatal condition that needs operator attention. */
   readonly warning?: string | undefined;
-  /** One item for each damaged file or archive object. */
+  /** The damaged files and archive objects. */
   readonly damage: readonly Damage[];
 }
 

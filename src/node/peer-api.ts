@@ -87,7 +87,7 @@ const HANDSHAKE: Codec<Handshake, Handshake> = {
   decode: (bytes) => ({ counter: readU64(bytes) ?? 0, checkpoint: bytes.subarray(U64_BYTES) }),
 };
 
-/** This and the next throw for a malformed response, like the rest of a state snapshot. */
+/** `VERSION_RANGE` and `GAPS` throw for a malformed response, like the rest of a state snapshot. */
 const VERSION_RANGE: Codec<VersionRange, VersionRange> = {
   encode: ({ first, end }) => new ByteWriter().u64(first).u64(end).finish(),
   decode(bytes) {

@@ -176,7 +176,8 @@ async function recoverIfDamaged(context: Context): Promise<RecoveryReport | unde
     return { ...(await run({ ...context, source, path: target, raftPath: join(target, 'raft') })), to };
   }
   return withScratchCopy(context, inspect).catch((error: unknown) => {
-    // Such as a full TMPDIR, which must not prevent a recovery in place. That reports other causes.
+    // A failed inspection, as with a full TMPDIR, must not prevent a recovery in place, which
+    // reports any other cause itself.
     if (isCopying) throw error;
     return undefined;
   });

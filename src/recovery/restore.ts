@@ -280,7 +280,7 @@ async function recountRequired(counts: PayloadCounts, state: StateReader, time: 
     }
     from = versions.at(-1)! + 1;
   }
-  // These were counted as erased, but their erasure follows the restored checkpoint.
+  // Some payloads were counted as erased, but their erasure follows the restored checkpoint.
   const unerased = Math.min(counts.erased, Math.max(0, unexpired - counts.withheld));
   counts.erased -= unerased;
   counts.withheld += unerased;

@@ -44,7 +44,7 @@ export interface EvidenceContext {
   readonly replica: Replica;
   readonly source: LogSource;
   readonly segment: Segment;
-  /** Those of the segment. */
+  /** The events of the segment. */
   readonly events: readonly ReplayedEvent[];
   readonly proofs: Pick<Tree, 'inclusion' | 'consistency'>;
 }

@@ -29,7 +29,9 @@ export interface HeaderItem {
 }
 
 export interface HeaderReader {
-  /** One item per version for a non-empty prefix of [from, to). Also reads beyond the head. */
+  /**
+   * Returns one item per version for a non-empty prefix of [from, to). Also reads beyond the head.
+   */
   readonly items: (from: number, to: number) => Promise<readonly HeaderItem[]>;
   /** The error for an invalid item, if the source can name the file. */
   readonly corruptionError?: (version: number, reason: string) => QedError;
@@ -42,7 +44,7 @@ export type NamedPayload = Omit<StoredPayload, 'version'>;
 export type PayloadItem = NamedPayload | { readonly erasedBy: number } | undefined;
 
 export interface PayloadReader {
-  /** One item per version for a non-empty prefix of [from, to). */
+  /** Returns one item per version for a non-empty prefix of [from, to). */
   readonly items: (from: number, to: number) => Promise<readonly PayloadItem[]>;
   /** The error for an invalid payload, if the source can name the file. */
   readonly corruptionError?: (version: number, reason: string) => QedError;

@@ -29,7 +29,10 @@ export type CheckHistory = (signed: SignedTree) => Promise<void>;
 /** How a tree relates to a stored head. Only `consistent` is a proof. */
 export type HeadComparison = Consistent | Conflicting | Unknown;
 
-/** All versions that both have, and that no recovery has cut off, are proven equal. */
+/**
+ * All versions that both the tree and the stored head have, and that no recovery has cut off, are
+ * proven equal.
+ */
 interface Consistent {
   readonly relation: 'consistent';
   /** The number of those versions. */

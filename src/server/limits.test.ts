@@ -272,7 +272,7 @@ describe('a tenant', () => {
       const gzip = { 'content-type': 'text/plain', 'content-encoding': 'gzip' };
       const send = (key: string) =>
         postAs(api, key, '/ingest', gzipSync('a'.repeat(SMALL_BODY_BYTES + 1)), gzip);
-      // One of these fills the share, and the last byte never arrives.
+      // One such body fills the share, and the last byte never arrives.
       const bomb = gzipSync(Buffer.alloc(2 ** 24));
       const head = `POST /ingest HTTP/1.1\r\nhost: localhost\r\napi-key: ${acme}\r\ncontent-encoding: gzip`;
       const sockets: net.Socket[] = [];

@@ -30,7 +30,9 @@ const RULES = [
   { name: 'date', pointer: '/seen', type: 'date' },
 ];
 
-/** Each changes the bytes of a word in a JSON string, but not whether a search finds it. */
+/**
+ * Each disguise changes the bytes of a word in a JSON string, but not whether a search finds it.
+ */
 const DISGUISES: readonly ((word: string) => string)[] = [
   (word) => word.toUpperCase(),
   (word) => word.replace(/[a-z]/, (letter) => `\\u00${letter.charCodeAt(0).toString(16)}`),

@@ -418,7 +418,7 @@ it('pages through a small tenant in both orders, across the steps of its chain',
 it('counts the days of each tenant under a date rule, whichever tenant has searched before', async () => {
   const days = Object.entries({ acme: '2020-01-01', globex: '2020-02-01' });
   await postAs(api, 'k', '/rules', { rules: [{ name: 'date', pointer: '/when', type: 'date' }] });
-  // So much that each tenant gets a group of its own, and with it its own bounds.
+  // The filler is so large that each tenant gets a group of its own, and with it its own bounds.
   const filler = 'x'.repeat(50_000);
   for (const [tenant, day] of days)
     await add(...many(30, (i) => ({ tenant, json: { when: `${day}T10:00:00Z`, text: `${i} ${filler}` } })));

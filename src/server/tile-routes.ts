@@ -25,7 +25,7 @@ import { bytesOf } from '../http/request-body.ts';
 import { type ScheduleRead } from './scheduled-reads.ts';
 
 const TEXT = 'text/plain; charset=utf-8';
-/** One year: a tile of a given width never changes. */
+/** Cache for one year: a tile of a given width never changes. */
 const CACHE_IMMUTABLE = 'max-age=31536000, immutable';
 const compress = promisify(gzip);
 

@@ -47,7 +47,7 @@ export interface BatchContext {
 export interface BuiltBatch {
   readonly eventDigests: Uint8Array;
   readonly headers: HeaderRun;
-  /** Of client events only. */
+  /** The payloads of the client events. */
   readonly payloads: readonly NewPayload[];
   readonly runs: readonly WriterRun[];
 }

@@ -52,7 +52,7 @@ export function pinSnapshot({ balloon }: ProofSource, at: number | undefined): S
   return snapshot;
 }
 
-/** Its bytes are views of shared buffers. */
+/** The event at a version. Its bytes are views of shared buffers. */
 export function eventAt({ balloon, entries }: ProofSource, version: number, hasHeader = true): ListedEntry {
   const entry = viewEntry(entryAt(balloon.view, version));
   if (!entry) throw corrupt(`entry ${version} cannot be read`);

@@ -77,7 +77,10 @@ interface KeyEntry {
   readonly key: Uint8Array;
   readonly versionFirst: number;
   readonly count: number;
-  /** The same key must mean the same events with the same labels. */
+  /**
+   * Identifies the request's content: a repeated key must mean the same events with the same
+   * labels.
+   */
   readonly content: Uint8Array;
   readonly seed: Uint8Array;
 }

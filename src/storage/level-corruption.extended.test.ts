@@ -166,7 +166,7 @@ describe('a table', () => {
     });
     const store = await openLevelStore(path);
     for (let n = 0; n < 100; n++) await store.write([row(LATER, n), row(LATER + 1, n)]);
-    // This writes everything to tables of 2 MB, so some hold rows of one kind only.
+    // The erasure writes everything to tables of 2 MB, so some hold rows of one kind only.
     await store.erase([[Uint8Array.of(LATER, 99), Uint8Array.of(LATER + 1, 1)]]);
     await store.close();
     const options = { checkedLater: [Uint8Array.of(LATER)] };

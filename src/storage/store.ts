@@ -89,7 +89,7 @@ export interface Store {
   close(): Promise<void>;
 }
 
-/** One character for each byte, so that the strings sort like the keys. */
+/** A key as text, with one character for each byte, so that the strings sort like the keys. */
 export function keyText(key: Uint8Array): string {
   return String.fromCharCode.apply(null, key as unknown as number[]);
 }

@@ -23,7 +23,7 @@ const PROOF_HASHES_MAX = 106;
 export interface StoredRange {
   readonly first: number;
   readonly end: number;
-  /** One inclusion proof of all its entries. */
+  /** A joint inclusion proof of all entries of the range. */
   readonly history: readonly Uint8Array[];
   readonly runs: readonly { readonly first: number; readonly end: number; readonly bytes: Uint8Array }[];
   readonly payloads: readonly RawBlock[];

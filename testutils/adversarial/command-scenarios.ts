@@ -162,7 +162,7 @@ export const COMMAND_SCENARIOS: readonly Scenario[] = [
     count: eventsOf(state, ({ payload }) => payload?.includes('theft') === true).length,
   })),
   {
-    // It may omit matches, so its claim is what it has printed falsely or twice.
+    // A quick search may omit matches, so its claim is what it has printed falsely or twice.
     operation: 'qed search',
     variant: 'quick',
     profiles: ['key'],

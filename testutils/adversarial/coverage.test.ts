@@ -10,7 +10,10 @@ import { SDK_SCENARIOS } from './sdk-scenarios.ts';
 
 const commands = (...names: string[]): string[] => names.map((name) => `qed ${name}`);
 
-/** They trust the management connection. Once one accepts a log key, it needs a scenario. */
+/**
+ * Commands that trust the management connection. Once a command accepts a log key, it needs a
+ * scenario.
+ */
 const MANAGEMENT = [
   'status',
   'archive repair',

@@ -40,7 +40,9 @@ export function driverScenarios(call: Call): Scenario[] {
     truth: (state) => ({ events: eventsOf(state, ({ version }) => version >= from && version <= to) }),
   });
 
-  /** It may omit events, so its claim is what it has returned falsely, twice or out of range. */
+  /**
+   * A search may omit events, so its claim is what it has returned falsely, twice or out of range.
+   */
   const search = (to: number): Omit<Scenario, 'profiles'> => ({
     operation: 'search',
     async run(c) {

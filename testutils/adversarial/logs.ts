@@ -230,7 +230,7 @@ export async function openLogs(): Promise<Logs> {
     openHistory('open', 3),
     openHistory('other', 3),
   ]);
-  // It has no copy from the past: appending to one would fork the log.
+  // The writable log has no copy from the past: appending to one would fork the log.
   const writable = await openLog('writable', () => NOW);
   await writable.append('opened', 'login');
   const current = { open, other, writable, tenants: await openTenantLog() };

@@ -23,7 +23,7 @@ export interface Exchange {
 export interface Mutation {
   readonly name: string;
   readonly respond: Upstream;
-  /** It can present a genuine older state, which only a maximum age rules out. */
+  /** True if the mutation can present a genuine older state, which only a maximum age rules out. */
   readonly isReplay?: boolean;
   /** By default it also applies to retries. `rest` covers all subsequent requests. */
   readonly scope?: 'once' | 'rest';

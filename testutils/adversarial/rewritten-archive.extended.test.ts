@@ -17,7 +17,7 @@ import { runQed } from '../fixtures/run-client.ts';
 import { signedLog, witness, type SignedLog } from '../fixtures/signed-log.ts';
 import { withTempDir } from '../fixtures/temp.ts';
 
-/** One event for each letter. */
+/** Makes one event for each letter. */
 const requestsOf = (events: string) => events.split('').map((event) => payloadRequest([event]));
 const logOf = (events: string) => signedLog(requestsOf(events));
 const { vkey } = logOf('a').signer;

@@ -131,7 +131,10 @@ const search = (query: string, isMatch: (event: TrueEvent) => boolean, apiKey?: 
   truth: (state) => ({ events: eventsOf(state, isMatch).toReversed() }),
 });
 
-/** It may omit matches. Its claim is what it has returned falsely or twice, even if it fails. */
+/**
+ * A quick search may omit matches. Its claim is what it has returned falsely or twice, even if it
+ * fails.
+ */
 const quickSearch = (query: string, isMatch: (event: TrueEvent) => boolean, scope = {}): Scenario => ({
   operation: 'client.quickSearch',
   variant: query,

@@ -15,7 +15,7 @@ const SESSIONS = 16;
 const SESSION_RECORDS_MAX = 40;
 const REGIONS = ['us-east-1', 'eu-west-1', 'us-west-2', 'eu-central-1', 'ap-south-1', 'sa-east-1'];
 
-/** Each with its percentage of the records, and its kinds of resources. */
+/** The services, each with its percentage of the records, and its kinds of resources. */
 const SERVICES = [
   ['ec2', 31, 'RouteTable Instance SecurityGroup Subnet Vpc Volume Image Snapshot NatGateway Address'],
   ['ssm', 17, 'Parameter Document Command Association'],
@@ -36,7 +36,7 @@ type Members = string;
 interface Call {
   readonly service: string;
   readonly name: string;
-  /** Its members, around each place for the ID of the resource. */
+  /** The call's members, split at each place for the ID of the resource. */
   readonly pieces: readonly string[];
 }
 
@@ -184,7 +184,7 @@ function recordOf(random: Random, session: Session, call: Call, time: number): s
   return `{${members.join()}}`;
 }
 
-/** Of all records, one in 2,000 has the word "quarantined", and one in 50 "not authorized". */
+/** One record in 2,000 has the word "quarantined", and one in 50 "not authorized". */
 function errorOf(random: Random, { user }: Session, { service, name }: Call): Members {
   const error = (code: string, message: string) => `"errorCode":"${code}","errorMessage":"${message}"`;
   if (random.chance(0.005)) return error('AccessDenied', `The key of ${user} is quarantined`);

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 
 export interface Connection {
-  /** One request at a time. Resolves with the raw response, and rejects if it is an error. */
+  /** Sends one request at a time. Resolves with the raw response, and rejects if it is an error. */
   readonly send: (request: Buffer) => Promise<Buffer>;
   readonly close: () => void;
 }

@@ -9,7 +9,7 @@ import { loadedLog, SEGMENT_EVENTS, timeEach, trailLog, untilBuilt, withCopy } f
 import { settings } from './search-settings.ts';
 import { qedPost, type Qed } from './servers.ts';
 
-/** Each with the pattern of the lines that match. */
+/** The questions, each with the pattern of the lines that match. */
 const TEXT_QUESTIONS: readonly (readonly [name: string, Question, RegExp])[] = [
   ['rare word', { q: 'quarantined' }, /quarantined/],
   ['absent word', { q: 'mimikatz', limit: '50' }, /mimikatz/],
@@ -71,7 +71,7 @@ export async function comparePresets(processes: Processes, directory: string): P
     lines: trailLines,
     prepare: setPreset,
   });
-  // Each has a process of its own, so that none runs code that another has warmed up.
+  // Each variant has a process of its own, so that none runs code that another has warmed up.
   const without = await withCopy(processes, directory, plainLog, (qed) => timeAll(qed, 'plain'));
   const before = await withCopy(processes, directory, presetLog, (qed) => timeAll(qed, 'ruled'));
   const after = await withCopy(processes, directory, plainLog, async (qed) => {

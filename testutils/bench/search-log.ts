@@ -17,7 +17,7 @@ export function searchLog(directory: string, events: number) {
     root,
     path: join(root, 'log'),
     isFilled,
-    /** Those of the node that filled it. */
+    /** The flags of the node that filled the log. */
     flags: isFilled ? readFileSync(done, 'utf8').split('\n').filter(Boolean) : [],
     markFilled: (flags: readonly string[]) => writeFileSync(done, flags.join('\n')),
   };

@@ -32,7 +32,7 @@ interface Question {
   readonly query: string;
   /** For a count by field. */
   readonly field?: string;
-  /** One in so many events matches. */
+  /** The question matches one event in `every`. */
   readonly every: number;
   /** The same question for grep, jq and VictoriaLogs. */
   readonly text: string;

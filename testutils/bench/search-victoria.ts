@@ -19,7 +19,10 @@ const SETTLED_CPU = 0.3;
 /** In a form that is equal for both systems. */
 interface Answer {
   readonly count?: number;
-  /** Those of a page, newest first. The systems can choose different events of the same second. */
+  /**
+   * The times of a page's events, newest first. The systems can choose different events of the same
+   * second.
+   */
   readonly times?: readonly number[];
   readonly top?: readonly string[];
   /** The counts by the start of their bucket, without the empty ones. */

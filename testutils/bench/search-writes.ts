@@ -20,7 +20,7 @@ interface Side {
   readonly qed: Qed;
   /** The events that it has not got yet. */
   readonly lines: Lines;
-  /** Its CPU seconds before the first event. */
+  /** The node's CPU seconds before the first event. */
   readonly startCpu: number;
   /** Events per second while it was loaded, without searches. */
   readonly bulkRate: number;

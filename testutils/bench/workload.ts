@@ -10,7 +10,7 @@ export const LABEL_NAMES = ['tenant', 'actor', 'action', 'target'] as const;
 export interface AuditEvent {
   /** In the order of LABEL_NAMES. */
   readonly fields: readonly [string, string, string, string];
-  /** One for each placeholder of the template. None needs escaping. */
+  /** A value for each placeholder of the template. None needs escaping. */
   readonly values: readonly (string | number)[];
 }
 

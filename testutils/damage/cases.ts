@@ -70,7 +70,10 @@ const OBJECTS: Readonly<Record<string, FileKind>> = {
   checkpoint: { folder: 'checkpoints', pattern: /^0+481-/, holds: 'derived' },
 };
 
-/** Its JSON becomes invalid, or its signature: a digit stays a digit. */
+/**
+ * The offsets at which a flipped bit invalidates a manifest's JSON, or its signature, where a digit
+ * stays a digit.
+ */
 function manifestOffsets(text: string): Offsets {
   return { body: text.indexOf('{'), footer: text.slice(0, -6).search(/\d\D*$/) };
 }

@@ -27,7 +27,7 @@ interface Remedy {
 }
 
 const HINTS_MAX = 3;
-/** These pass by themselves. */
+/** Errors that go away by themselves. */
 const TRANSIENT = ['busy', 'no-leader', 'unreachable'] as const;
 
 /** From the least to the most drastic, because a hint may offer several. */

@@ -56,7 +56,7 @@ const TENANTS = ['acme', 'globex'];
 /** Two sealed segments and an open one, between the tenant secret and the erasure. */
 const EARLY = versionsFrom(1, 9 * BATCH);
 const LATE = versionsFrom(EARLY.length + 2, 4);
-/** Of the client events. */
+/** The versions of the client events. */
 export const VERSIONS = [...EARLY, ...LATE];
 export const eventAt = (version: number): string => `event ${version}.`;
 const tenantAt = (version: number): string => TENANTS[version % TENANTS.length]!;
@@ -136,7 +136,7 @@ async function finish(site: Site): Promise<void> {
     await until('the nodes are ready', () => servers.every(isReady));
     if (site.hasArchive) await until('there is a state snapshot', () => !!manifest()?.snapshots.length);
     if (site.evicts) await until('the segments are evicted', () => filesOf(site, NODE, /-/).length === 0);
-    // One publication each, which leaves the sequence of the manifest above its floor.
+    // Publish each event separately, which leaves the sequence of the manifest above its floor.
     for (const version of LATE) {
       await append(servers[0]!, [version]);
       await until('all nodes have it', () => servers.every(({ node }) => node.reader.version === version));

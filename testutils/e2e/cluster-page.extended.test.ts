@@ -12,7 +12,7 @@ import { waitForResponse, withProcesses, type Processes } from './harness/proces
 import { describeInBrowser, findA11yViolations, waitForText } from './pages.ts';
 
 const KEY = 'key-of-the-operator';
-/** That of the tamper lab, because a node ignores alerts about other logs. */
+/** The origin of the tamper lab, because a node ignores alerts about other logs. */
 const ORIGIN = 'example.org/log';
 const WAIT_MS = 60_000;
 

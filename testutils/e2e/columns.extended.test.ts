@@ -10,7 +10,7 @@ import { waitForResponse, withProcesses } from './harness/processes.ts';
 
 const [SEGMENTS, SEGMENT_LENGTH] = [24, 256];
 const EVENTS = SEGMENTS * SEGMENT_LENGTH + 200;
-/** One in each segment. */
+/** One event in each segment is a secret. */
 const isSecret = (n: number) => n % SEGMENT_LENGTH === 7;
 const ORIGIN = 'example.org/log';
 const headers = {

@@ -40,7 +40,7 @@ it('runs the Compose deployment end to end', () =>
       env: { QED_API_KEY: KEY },
     });
     const [gatewayUrl] = await gateway.waitForOutput(/^qed .* at (http:\S+)/m);
-    // It has its metrics even without a database.
+    // The relay serves its metrics even without a database.
     const relay = processes.start(`relay -e ${api} --listen 127.0.0.1:0`, {
       env: { QED_API_KEY: KEY, DATABASE_URL: 'postgres://relay@127.0.0.1:1/shop' },
     });

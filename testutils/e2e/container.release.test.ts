@@ -102,7 +102,7 @@ describeUnless(whyNoContainers())('the image', () => {
     const needless =
       /^\/qed\/(?:dist\/)?src$|\/node_modules\/(?:typescript|fastify)$|\.d\.ts$|\/bin\/npm$|win32-x64/;
     expect(files.filter((file) => needless.test(file))).toEqual([]);
-    // These are loaded on demand, or have a fallback that would hide their absence.
+    // These packages are loaded on demand, or have a fallback that would hide their absence.
     const packages = ['@chainsafe/hashtree', '@aws-sdk/credential-provider-node', 'node-sqlite3-wasm'];
     await run('--entrypoint=node', image, '-e', packages.map((name) => `import('${name}');`).join(''));
   });
@@ -163,7 +163,7 @@ describeUnless(whyNoContainers())('the image', () => {
     const gateway = await start('gateway', shared, 'gateway --to http://127.0.0.1:8800 --spool /data/spool');
     const agent = 'agent monitor --alertsUrls http://127.0.0.1:8888 --endpoints';
     const monitor = await start('monitor', shared, `${agent} http://127.0.0.1:8800`);
-    // Its default ports belong to the healthy monitor.
+    // Wait, so that the healthy monitor takes the default ports before the next one starts.
     await untilHealthy(monitor);
     const lost = await start('lost', shared, `${agent} http://127.0.0.1:1 --node lost`);
     for (const container of [store, gateway]) await untilHealthy(container);

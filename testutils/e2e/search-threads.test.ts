@@ -7,7 +7,7 @@ import { withProcesses } from './harness/processes.ts';
 const API_KEY = 'the-key-of-the-administrator';
 const SEGMENT_LENGTH = 1_024;
 const EVENTS = 5 * SEGMENT_LENGTH + 200;
-/** One in a sealed segment, and one in the open segment. */
+/** The versions of the thefts: one in a sealed segment, and one in the open segment. */
 const THEFTS = [1_500, EVENTS - 1];
 
 /** Preloaded. It also claims two cores, because with one, the CLI starts no thread. */

@@ -8,7 +8,7 @@ import { boundPort } from '../../src/base/address.ts';
 
 export interface ForwardProxy {
   readonly url: string;
-  /** Such as "CONNECT a.test:443" or "GET http://a.test/". */
+  /** The requests so far, such as "CONNECT a.test:443" or "GET http://a.test/". */
   readonly requests: readonly string[];
   readonly close: () => void;
 }

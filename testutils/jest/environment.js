@@ -23,7 +23,7 @@ const REPORTER_FLUSH_MS = 110;
 // Optimized code ends with its test file, so optimize later. This saves an eighth of the CPU time.
 if (process.version.startsWith('v20.')) setFlagsFromString('--interrupt-budget=600000');
 
-// The same as `testSeed()`.
+// The seed is the same as that of `testSeed()`.
 fc.configureGlobal({ seed: Number(process.env['QED_SEED'] ?? 1) });
 
 // libp2p needs this on Node 20, and the product's polyfill reaches only the sandbox.
@@ -62,7 +62,7 @@ function shareClasses(sandbox) {
     for (const type of [sandbox[name], globalThis[name]]) acceptAnyRealm(type, types[`is${name}`]);
 }
 
-/** Each use of a sandbox's global, such as `Math`, calls into C++. That of a constant is free. */
+/** Each use of a sandbox's global, such as `Math`, calls into C++. Using a constant is free. */
 function declareBuiltIns(context) {
   const names = `Array, ArrayBuffer, BigInt, Boolean, Buffer, DataView, Error, Float64Array, Int32Array, JSON,
     Map, Math, Number, Object, Promise, Reflect, Set, String, Symbol, Uint8Array, Uint16Array, Uint32Array`;

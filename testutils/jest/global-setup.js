@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import process from 'node:process';
 import { bundlePrograms } from '../../scripts/bundle-programs.js';
 
-/** This is inside the project, so that the programs find their packages. */
+/** The cache is inside the project, so that the programs find their packages. */
 const CACHE = join(import.meta.dirname, '..', '..', 'node_modules', '.cache');
 
 const children = ['log-child', 'store-child', 'balloon-child'];

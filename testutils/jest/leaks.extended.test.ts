@@ -26,7 +26,8 @@ it('fails a file that leaks, and says where each handle was created', () =>
       transform: {},
     });
     const args = [join(ROOT, 'node_modules/jest/bin/jest.js'), '-i', '--forceExit', '--config', config];
-    // Its own directory for the measurements, which the report of this run must not include.
+    // The child run gets its own directory for the measurements, which the report of this run must
+    // not include.
     const env = { ...process.env, TEST_PROGRAMS: directory, FORCE_COLOR: '0' };
     const { status, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8', env });
     expect(stderr).toMatch(/interval of 88000 ms\n.*leaking\.test\.cjs:5:/);

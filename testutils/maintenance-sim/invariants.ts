@@ -13,7 +13,7 @@ export interface Event {
   readonly expiresAt: number;
   /** An erasure that names it may have been logged. */
   mayBeErased: boolean;
-  /** It was past its expiry at a time when no hold was certain. */
+  /** True if the event was past its expiry at a time when no hold was certain. */
   mayBeExpired: boolean;
   /** When its erasure was first requested. */
   erasedAt?: number;

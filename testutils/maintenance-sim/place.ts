@@ -15,7 +15,10 @@ export class Place {
   readonly #onChange: () => void;
   /** The serial numbers in each payloads file or object. */
   readonly files = new Map<string, ReadonlySet<number>>();
-  /** The same for column files. They reveal a payload, but are no copy of it. */
+  /**
+   * The serial numbers in each column file. Column files reveal a payload, but are not a copy of
+   * it.
+   */
   readonly #columns = new Map<string, ReadonlySet<number>>();
   /** The offset of a flipped bit, and the serial numbers that it has made unreadable. */
   readonly #damaged = new Map<string, { readonly at: number; readonly serials: ReadonlySet<number> }>();

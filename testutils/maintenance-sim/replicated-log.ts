@@ -10,7 +10,9 @@ import { type Peer } from '../../src/consensus/peers/peer.ts';
 import { type Random } from '../fixtures/random.ts';
 
 interface Replica {
-  /** Its WAL has the records after `compacted`, up to `received`. Both survive a crash. */
+  /**
+   * The replica's WAL has the records after `compacted`, up to `received`. Both survive a crash.
+   */
   received: number;
   compacted: number;
   /** Undefined while the node is down. */

@@ -16,7 +16,7 @@ import { until } from '../fixtures/wait-until.ts';
 
 export const NODES = ['a', 'b', 'c'] as const;
 export type NodeName = (typeof NODES)[number];
-/** These evict every segment that they can. The other node keeps all. */
+/** The nodes that evict every segment that they can. The other node keeps all. */
 export const EVICTING: readonly NodeName[] = ['a', 'b'];
 export const SEGMENT_LENGTH = 256;
 export const TIMEOUT_MS = 30_000;

@@ -60,7 +60,7 @@ function formatPage(tree: readonly CommandInfo[]): string {
     command.flags.filter((flag) => !setOf(command)?.rows.includes(rowOf(flag)));
   const others = all.flatMap(otherFlags).map((flag) => ({ name: flag.name, row: rowOf(flag) }));
   const uses = (row: string): number => others.filter((one) => one.row === row).length;
-  // Of the definitions with one name, only the most common is shared, so that names are unique.
+  // Among definitions with the same name, only the most common is shared, so that names are unique.
   const shared = new Map(
     others
       .filter(({ row }) => uses(row) >= SHARED_MIN)

@@ -16,7 +16,7 @@ type Sources = ReadonlyMap<string, string>;
 /** `state` for src/state/balloon.ts, `cmd` for cmd/main.ts. */
 const folderOf = (file: string): string => file.replace(/^src\//, '').split('/')[0]!;
 
-/** Each is `file#Name`. */
+/** The inferred types, each as `file#Name`. */
 function inferredTypes(sources: Sources): string[] {
   return [...sources].flatMap(([file, source]) =>
     Array.from(source.matchAll(INFERRED), ([, name]) => `${file}#${name}`),

@@ -214,7 +214,7 @@ describe.each(FORMATS)('$name', ({ samples, parsers, regressions = [], chars = C
   });
 });
 
-// These reach the parsers inside Fastify, its plugins and the verification of tokens.
+// These tests reach the parsers inside Fastify, its plugins and the verification of tokens.
 describe('a node', () => {
   let api: TestApi;
   let token: string;

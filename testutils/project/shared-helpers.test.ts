@@ -9,7 +9,7 @@ const RULES = [
     exceptions: [
       // Writes through the injectable Disk.
       'src/storage/disk.ts',
-      // These move existing files or directories.
+      // These files move existing files or directories.
       'src/consensus/trace/trace-file.ts',
       'src/node/startup/rebuild.ts',
       'src/node/startup/data-directory.ts',

@@ -6,9 +6,9 @@ import { monthAndDay, parse, select, type Value } from './label-rules.ts';
 
 export interface ReferenceEvent {
   readonly payload: Uint8Array | undefined;
-  /** Those in the header. */
+  /** The labels in the header. */
   readonly labels: readonly string[];
-  /** Those of them that the writer gave. */
+  /** The labels that the writer gave. */
   readonly given: readonly string[];
   readonly hasNames: boolean;
   readonly rules: readonly LabelRule[];

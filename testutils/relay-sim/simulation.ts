@@ -28,7 +28,7 @@ export class Simulation {
   readonly #log: SimulatedLog;
   readonly #random: Random;
   readonly #outbox = memoryOutbox();
-  /** Each lets a delayed request arrive, or a paused relay finish its batch. */
+  /** Each callback lets a delayed request arrive, or a paused relay finish its batch. */
   readonly #delayed: (() => Promise<unknown>)[] = [];
   /** The standby has every committed row, but nothing that relays did after the last commit. */
   #promoteStandby = this.#outbox.backUp();

@@ -8,7 +8,7 @@ import { readSink, type StoredSink } from '../../publisher/read-sink.ts';
 import { type ExternalSource } from './external-checkpoints.ts';
 
 export function sinkSource(sink: StoredSink): ExternalSource {
-  /** Its only file is its largest checkpoint, which need not have arrived last. */
+  /** The only file of a sink is its largest checkpoint, which need not have arrived last. */
   async function get(path: string): Promise<File | undefined> {
     if (path !== CHECKPOINT) return undefined;
     let largest: SignedSnapshot | undefined;

@@ -29,7 +29,7 @@ export interface StateSnapshotOptions {
   readonly temporaryPath: () => Promise<string> | undefined;
 }
 
-/** One check for each snapshot. */
+/** Checks the state snapshots, with one result for each. */
 export async function checkStateSnapshots(options: StateSnapshotOptions): Promise<readonly Check[]> {
   const name = 'state';
   const checks: Check[] = [];

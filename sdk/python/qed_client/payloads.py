@@ -57,7 +57,7 @@ class LoggedEvent:
     labels: list[str] | None = None
     """All label names, or None: they are erased with the payload, and optional for a large one."""
     tenant: str | None = None
-    """None for the default tenant, and if the name is unavailable: see `tenant_id`."""
+    """The tenant's name. None for the default tenant, or if it is unavailable: see `tenant_id`."""
     tenant_id: bytes | None = None
     """Zeros for the default tenant. Like `writer`, it is None if the header was not requested."""
     writer: str | None = None

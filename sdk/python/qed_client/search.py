@@ -80,7 +80,7 @@ class NodeSearch:
     deadline: float
     query: str
     owner: Owner | None
-    """None for all tenants."""
+    """The tenant or label to search, or None for all tenants."""
     interval: Interval
     time_kind: TimeKind
     start: Position

@@ -538,7 +538,7 @@ class LiveTest(unittest.TestCase):
         verifier = Verifier(trust=Path(POLICY or "").read_text())
         [added] = verifier.receipt(receipt, [Event(run, [run])])
         self.assertEqual(verifier.find_by_label(label, run).events[0].version, added.version)
-        # This witness is that of docs/reference/spec.md, which has never seen the log.
+        # The witness of docs/reference/spec.md has never seen the log.
         page = (ROOT / "docs/reference/spec.md").read_text()
         outsider = re.findall(r"^example\.net\S+\+\S+\+\S+$", page, re.M)[0]
         policy = f"log {VKEY}\nwitness outsider {outsider}\nquorum outsider\n"

@@ -144,7 +144,7 @@ async function findIntact(run: Run): Promise<void> {
   }
   const limiter = createConcurrencyLimiter(CONCURRENCY);
   for (const object of destination.archive ? referencesOf(destination.archive) : []) {
-    // One at a time, because they are large.
+    // Check state snapshots one at a time, because they are large.
     if (parseObjectName(object.name)?.kind === 'state') await check(object);
     else await limiter.run(() => check(object));
   }
@@ -235,7 +235,7 @@ async function transfer(run: Run, { tail, catalog, segments, snapshots }: Signed
   for (const object of segments.flatMap(({ objects }) => objects))
     await limiter.run(() => copyObject(run, object, object.kind));
   await limiter.end();
-  // One at a time, because they are large.
+  // Copy the parts of state snapshots one at a time, because they are large.
   for (const object of snapshots.flatMap(({ parts }) => parts)) await copyObject(run, object);
 }
 

@@ -56,7 +56,7 @@ export async function extend(
   );
   if (checkpoint === base.checkpoint && kept.every(Boolean)) return undefined;
   const replaced = base.tail.filter((part) => !kept.includes(part));
-  // So that the new parts lack nothing that the old ones have.
+  // Refill from the old parts first, so that the new parts lack nothing that the old ones have.
   for (const { name } of replaced.flatMap(({ objects }) => objects)) await log.refillFrom(name);
 
   const segments: Part[] = [];

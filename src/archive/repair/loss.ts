@@ -4,7 +4,7 @@ import { countLost, mergeGaps } from '../../storage/sealed/gaps.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
 import { groupBy } from '../../storage/segments/layout.ts';
 
-/** So many events of the range, which is within one segment. */
+/** The number of lost events in a range, which is within one segment. */
 export interface Loss extends VersionRange {
   readonly events: number;
 }

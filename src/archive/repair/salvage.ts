@@ -127,7 +127,7 @@ export class Salvage {
       time = readU64(bundle.entries.subarray(-ENTRY_BYTES), ENTRY_TIME_AT)!;
       const { rows, missing } = await this.payloads(bundle);
       allMissing.push(...missing);
-      // It will be refused, so the rest is only counted.
+      // The loss will be refused, so the remaining bundles are only counted.
       if (!this.#options.onLoss && losses().length > 0) continue;
       this.#group(groups, rows);
       yield* this.#encode(groups, OBJECT_BYTES);

@@ -23,7 +23,7 @@ type Log = Pick<StateReader, 'entries' | 'tenantOf'>;
 
 const CACHED_BLOCKS = 4;
 
-/** Each object is read when it is first needed. One with an intact footer yields nothing. */
+/** Each object is read when it is first needed. An object with an intact footer yields nothing. */
 export function unindexedCopies(log: Log, candidates: readonly Candidate[]): Copy[] {
   return candidates
     .filter(({ kind }) => kind === 'payloads')

@@ -25,7 +25,7 @@ import { formatTag } from '../../base/versions.ts';
 /** Computes a 32-byte MAC over `purpose` and `content` with the log's secret. */
 export type MacFunction = (purpose: string, content: Uint8Array) => Uint8Array;
 
-/** One continuous period during which a log is stored in an etcd cluster. */
+/** A continuous period during which a log is stored in an etcd cluster. */
 export interface Epoch {
   readonly id: string;
   readonly base: number;

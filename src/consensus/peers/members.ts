@@ -103,7 +103,7 @@ const key = z
 
 const nodeShape = {
   nodeId: z.string().regex(/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/),
-  /** Its Ed25519 public key. */
+  /** The node's Ed25519 public key. */
   nodeKey: key,
   /** host:port under which other nodes and clients reach it. */
   raftAddr: address,

@@ -4,7 +4,9 @@ import { assert } from '../../base/errors.ts';
 import { decodeDecimal, encodeU64, readU64 } from '../../crypto/encoding.ts';
 import { type FetchOptions, type Peer } from './peer.ts';
 
-/** One segment of a path. The last parameter of a call takes the rest of the path. */
+/**
+ * A parameter in one segment of a path. The last parameter of a call takes the rest of the path.
+ */
 export interface Parameter<Value> {
   readonly format: (value: Value) => string;
   /** Reads the value from a path segment. Undefined if the text is invalid. */
@@ -94,7 +96,10 @@ export function route<Request, Sent, Received>(
   };
 }
 
-/** Each call has one route, so their order does not matter. Other paths go to `fallback`. */
+/**
+ * Each call has one route, so the order of the routes does not matter. Other paths go to
+ * `fallback`.
+ */
 export function createRouter(routes: readonly PeerRoute[], fallback?: PeerRouter): PeerRouter {
   const byName = new Map(routes.map((one) => [one.name, one]));
   assert(byName.size === routes.length, 'a peer call has two routes');

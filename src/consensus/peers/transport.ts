@@ -70,7 +70,7 @@ export async function openTransport(options: TransportOptions): Promise<Transpor
   const faultOf = (id: number): Fault => faults.get(id) ?? {};
   const connectMs = Math.max(CONNECT_MS_MIN, 10 * tickMs);
   const closing = new AbortController();
-  // Each request and each connection attempt listens.
+  // Each request and each connection attempt adds a listener to this signal.
   setMaxListeners(0, closing.signal);
   const server = await openPeerServer({ ...options, faultOf });
 

@@ -163,8 +163,8 @@ export function entriesSize(entries: readonly Entry[]): number {
 }
 
 /**
- * As many of the first entries as fit into `maxSize`, but at least one. Otherwise an entry above
- * the limit could never be sent.
+ * The longest prefix of the entries that fits into `maxSize`, but at least one. Otherwise an entry
+ * above the limit could never be sent.
  */
 export function limitSize(entries: readonly Entry[], maxSize: number): readonly Entry[] {
   if (maxSize === Infinity) return entries;

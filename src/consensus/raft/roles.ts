@@ -40,7 +40,7 @@ export function becomeLeader(raft: Raft): void {
   // The log may hold a membership change that is not applied yet. Instead of looking for it, the
   // leader accepts no new change until the whole log is applied.
   raft.pendingConfIndex = raft.log.lastIndex();
-  // This is the leader's first own entry. Entries of earlier terms are committed together with it.
+  // Append the leader's first own entry. Entries of earlier terms are committed together with it.
   const accepted = appendEntries(raft, [{ type: 'EntryNormal', data: noBytes }]);
   assert(accepted, "a new leader's empty entry was dropped");
 }

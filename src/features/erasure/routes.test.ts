@@ -51,7 +51,7 @@ it('exits with 0 only if every named version is erased', () =>
       );
       return [exitCode, /versions (\S+) were not erased/.exec(out)?.[1]];
     }
-    // These would erase nothing, so they must not leave an erasure in the log.
+    // These requests would erase nothing, so they must not leave an erasure in the log.
     expect(await run('--version 1-2')).toEqual([64, undefined]);
     expect(await run('--version 1-3 --tenant typo')).toEqual([64, undefined]);
     expect(await run('--version 0,3 --tenant acme')).toEqual([64, undefined]);

@@ -43,7 +43,7 @@ export interface ReadEvent {
   readonly ifAbsent?: true;
 }
 
-/** One event as JSON. */
+/** Reads one event from its JSON form. */
 export function readEvent(json: unknown): ReadEvent {
   const body = isPlain(json) ? json : validate(eventBody, json);
   const { labels, tenant } = body;

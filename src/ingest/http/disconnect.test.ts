@@ -13,7 +13,7 @@ import { takeTurns } from './turns.ts';
 
 const TYPE = 'application/octet-stream';
 
-/** Its route processes one body at a time, and none completes before `resume`. */
+/** Starts a server whose route processes one body at a time, and none completes before `resume`. */
 async function serve() {
   const app = await createApp({
     access: () => ({ keys: [singleKey('root')] }),

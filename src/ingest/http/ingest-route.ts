@@ -71,7 +71,7 @@ function* eventsOf(body: Uint8Array, format: RecordFormat): Generator<Uint8Array
 function parseRequest(request: FastifyRequest) {
   const { format = FORMATS.get(request.mediaType ?? '') ?? 'auto' } = validate(querystring, request.query);
   const body = request.body instanceof Uint8Array ? request.body : new Uint8Array(0);
-  // It would be logged permanently as lines of binary text.
+  // Refuse a gzip body, which would be logged permanently as lines of binary text.
   if (body[0] === 0x1f && body[1] === 0x8b)
     throw new QedError('media-unsupported', 'the body is compressed', {
       hint: 'Set Content-Encoding: gzip.',

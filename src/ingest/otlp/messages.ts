@@ -11,7 +11,7 @@ interface Scalars {
   bool: boolean;
   /** A number, or decimal digits if a number would not be exact. */
   integer: number | string;
-  /** The same, and `NaN`, `Infinity` or `-Infinity`. */
+  /** Like `integer`, or one of the strings `NaN`, `Infinity` and `-Infinity`. */
   double: number | string;
   /** A protobuf fixed32. */
   flags: number;

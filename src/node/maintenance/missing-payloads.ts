@@ -111,7 +111,7 @@ export async function refillRequired(
   for await (const versions of missingByBundle(state, range)) {
     signal.throwIfAborted();
     if ((await requiredAmong(state, versions, now() - SKEW_MS)).length === versions.length) continue;
-    // This is as final as a deletion, so it needs the same permission.
+    // Giving up on a missing payload is as final as a deletion, so it needs the same permission.
     const required = await requiredAmong(state, versions, await expiryCutoff(signal));
     state.maintenance.clearMissing(versions.filter((version) => !required.includes(version)));
   }

@@ -37,7 +37,10 @@ interface Change extends Pick<Revision, 'expiry'> {
   readonly isAllowed?: () => boolean;
 }
 
-/** Its methods do nothing unless this node is the writer, and reject with `busy` after a race. */
+/**
+ * Rewrites the archive's payloads objects. The methods do nothing unless this node is the writer,
+ * and reject with `busy` after a race.
+ */
 export class PayloadRewriter {
   readonly #options: RewriterOptions;
   /** Expired objects that have only held payloads, under these holds. Only `expire` uses it. */
@@ -55,7 +58,7 @@ export class PayloadRewriter {
     const { state, writer } = this.#options;
     const { purged = 0, size = 0 } = writer.contents ?? {};
     if (purged >= size) return;
-    // One update around all rewrites, which fails if the archive is taken over in between.
+    // Use one update around all rewrites, which fails if the archive is taken over in between.
     await writer.update(async () => {
       const affected = await erasedSegments(state, { first: purged, end: size });
       const isAffected = ({ first }: Part): boolean => affected.includes(first);

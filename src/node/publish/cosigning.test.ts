@@ -188,7 +188,7 @@ it.each<[string, () => Promise<never>]>([
   growAll(places, 3);
   const [{ collect, signed, returns }] = places as [TestMember];
   expect(namesIn(await collect(signed(1)))).toEqual(['node0', 'node1']);
-  // It resolves before any timer can fire.
+  // `collect` resolves before any timer can fire.
   expect(await Promise.race([collect(signed(2)).then(namesIn), wait(0)])).toEqual(['node0', 'node1']);
   isDown = false;
   await until('the peer has returned', () => returns() === 1);
@@ -230,7 +230,7 @@ it('reports a root mismatch, and neither side cosigns', async () => {
   // Each disagreement is reported only once.
   await a.collect(a.signed(2));
   expect([a.disagreements.length, b.disagreements.length]).toEqual([1, 1]);
-  // They continue to cosign the sizes on which they agree.
+  // The nodes continue to cosign the sizes on which they agree.
   await a.collect(a.signed(1));
   await until('the peer has returned', () => a.returns() === 1);
   expect(namesIn(await a.collect(a.signed(1)))).toEqual(['node0', 'node1', 'node2']);

@@ -28,7 +28,7 @@ import { sleep } from '../../base/sleep.ts';
 /** A follower's record of a publication by the leader. */
 export interface Publication {
   readonly snapshot: Pick<Snapshot, 'version' | 'historyDigest'>;
-  /** Its cosignatures. */
+  /** The snapshot's cosignature lines. */
   readonly lines: string;
 }
 
@@ -39,7 +39,7 @@ export interface OutboxOptions {
   readonly version: () => number | undefined;
   /** The signed snapshot of the record that ends with this version. */
   readonly signed: (version: number) => SignedSnapshot;
-  /** The same without a signature, for a node that cannot sign at the moment. */
+  /** Like `signed`, but without a signature, for a node that cannot sign at the moment. */
   readonly snapshot: (version: number) => Snapshot;
   /** Makes old versions available to `signed` and `snapshot` while `read` runs. */
   readonly load: <Result>(versions: readonly number[], read: () => Result) => Promise<Result>;

@@ -83,7 +83,10 @@ interface Witness {
 
 const WAIT_MS = 5_000;
 const BACKOFF = { initialMs: 1_000, maxMs: 60_000 };
-/** One attempt with the cached size, one with the returned size, and one in case that changes. */
+/**
+ * The number of attempts: one with the cached size, one with the returned size, and one in case
+ * that changes.
+ */
 const TRIES = 3;
 
 /**

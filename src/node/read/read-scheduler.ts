@@ -44,9 +44,9 @@ export class ReadScheduler {
   readonly #clock: Clock;
   /** How many reads one owner may run. */
   readonly #slots: Readonly<Record<Lane, number>>;
-  /** Those with reads, or with recently used time. */
+  /** The owners with reads, or with recently used time. */
   readonly #owners = new Map<string, Owner>();
-  /** Those with queued reads, the least recently served first. */
+  /** The owners with queued reads, the least recently served first. */
   readonly #waiting = new Set<Owner>();
   /** The owner of each running read. */
   readonly #running: Record<Lane, Owner[]> = { main: [], threads: [], memory: [] };

@@ -12,7 +12,7 @@ import {
 } from './disk-rollback-detector.ts';
 import { createRouter } from '../../consensus/peers/peer-call.ts';
 
-// This node is a. Each letter is a node.
+// Each letter is a node, and the node under test is a.
 it.each([
   ['', 'a', '', 0, true],
   ['bc', 'abc', 'bc', 0, true],

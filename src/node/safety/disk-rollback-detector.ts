@@ -99,7 +99,7 @@ export function createRollbackDetector(options: RollbackDetectorOptions): Rollba
   const { engine, book = memoryCounters(), isNew = true, everyMs = EVERY_MS, timeoutMs } = options;
   const { sent, received } = book;
   const stop = new AbortController();
-  // Each handshake listens until its timeout.
+  // Each handshake listens to this signal until its timeout.
   setMaxListeners(0, stop.signal);
   /** Peers that have acknowledged the last counter sent. */
   const met = new Set<string>();

@@ -75,8 +75,8 @@ export interface ForkGuard {
    */
   readonly checkCheckpoint: (checkpoint: string, from: string) => Promise<boolean>;
   /**
-   * The same check for an unsigned report from a trusted source: a tree size, or `other` for a
-   * different history.
+   * Like `checkCheckpoint`, for an unsigned report from a trusted source: a tree size, or `other`
+   * for a different history.
    */
   readonly checkReport: (seen: number | 'other', from: string) => Promise<void>;
   /** Blocks signing and appends until the sources respond or time out (see `maySign`). */

@@ -19,7 +19,7 @@ import {
 } from './run.ts';
 
 export interface PageSearch extends SearchRequest {
-  /** Its `after` is the `next` of the previous page, in either sort order. */
+  /** The page to return. Its `after` is the `next` of the previous page, in either sort order. */
   readonly page: PageRequest;
   readonly hasProof: boolean;
 }

@@ -24,7 +24,7 @@ export interface Step extends Pick<SearchStep, 'skipped'> {
 }
 
 export interface StepPlan {
-  /** Their ranges are adjacent, in the requested order, and cover the scope. */
+  /** The steps. Their ranges are adjacent, in the requested order, and cover the scope. */
   readonly steps: Iterable<() => Promise<Step>>;
   /** True if the query's labels have chosen the candidates, which then are not the whole scope. */
   readonly isNarrowed: boolean;

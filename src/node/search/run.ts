@@ -143,7 +143,7 @@ export async function runSteps(run: SearchRun, { order, ask, visit, isDone }: St
 
   const ended = new AbortController();
   await withAnySignal([deadline, ended.signal], async (signal) => {
-    // Each step in flight listens.
+    // Each step in flight adds a listener to this signal.
     setMaxListeners(0, signal);
     const started: Promise<StepResult>[] = [];
     // The first step alone often fills a page.
@@ -151,7 +151,7 @@ export async function runSteps(run: SearchRun, { order, ask, visit, isDone }: St
     try {
       for (const step of steps) {
         const result = schedule(async () => answer(await step(), signal), { lane: 'threads', signal });
-        // It is awaited later, or abandoned.
+        // The result is awaited later, or abandoned.
         result.catch(() => undefined);
         if (started.push(result) <= ahead) continue;
         visit(await started.shift()!);

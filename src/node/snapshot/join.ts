@@ -156,7 +156,10 @@ async function complete(
   }
 }
 
-/** Those that the peer does not supply stay missing, and the running node fetches them. */
+/**
+ * Fetches the payloads of the unsealed events. Payloads that the peer does not supply stay missing,
+ * and the running node fetches them.
+ */
 async function fetchTailPayloads(state: StateMachine, peer: Peer): Promise<void> {
   const { entries, maintenance, sealed } = state;
   const fetchPage = createPeerPayloads({ peers: () => [peer] });

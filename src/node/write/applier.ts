@@ -70,7 +70,7 @@ export interface ApplierOptions {
 const SYNC_BYTES = 64 * 1024 * 1024;
 /** An engine need not keep more records than this, however small they are. */
 const SYNC_RECORDS = 16_384;
-/** Each flush syncs the segment files. */
+/** The interval between flushes, each of which syncs the segment files. */
 const WRITE_MS = 500;
 const RETRY_MS = 1_000;
 /** The pause of a follower between groups, by which its stale reads may lag. */

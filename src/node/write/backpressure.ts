@@ -63,7 +63,8 @@ export function createBackpressure({ identity, state, engine, metrics }: NodeCon
     const start = performance.now();
     const isAbandoned = () => sender?.socket.destroyed === true;
     count(request, 1);
-    // Each has an equal share of the rate, so a short request waits little beside an import.
+    // Each waiting request has an equal share of the rate, so a short request waits little beside
+    // an import.
     const eventsPerSecond = EVENTS_PER_SECOND_MIN / waiting.requests;
     const ms = Math.min(WAIT_MS_MAX, Math.round((1_000 * entryCountOf(request)) / eventsPerSecond));
     await pollUntil(() => isAbandoned() || !isAnyBehind(), ms, Math.min(ms, POLL_MS));

@@ -322,7 +322,7 @@ export class Proposer {
   }
 }
 
-/** One timer that serves all deadlines. It may fire early, but never late. */
+/** A single timer that serves all deadlines. It may fire early, but never late. */
 interface DeadlineTimer {
   readonly fireBy: (time: number) => void;
   readonly cancel: () => void;
@@ -361,7 +361,7 @@ function takeLate(waiters: Waiter[], now: number): Waiter[] {
   return shiftWhile(waiters, ({ deadline }) => deadline <= now);
 }
 
-/** All share one error, because creating it takes longer than everything else here. */
+/** All waiters share one error, because creating it takes longer than everything else here. */
 function rejectAll(waiters: readonly Waiter[], makeError: () => unknown): void {
   if (waiters.length === 0) return;
   const error = makeError();

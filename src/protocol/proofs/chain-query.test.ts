@@ -28,7 +28,7 @@ it.each<[reason: string, valid: ChainRequest, changes: ChainRequest[]]>([
     { chains: [RETENTION] },
     [{ chains: [{ ...RETENTION, kind: undefined }] }, { chains: [{ ...RETENTION, tenantId: 'ab' }] }],
   ],
-  // These would select the events of the default tenant, and the tenant secret.
+  // These changes would select the events of the default tenant, and the tenant secret.
   [
     'only a chain of rules can be inherited',
     { tenant: 'acme', chains: [{ kind: KIND.rules, inherited: true }] },

@@ -65,7 +65,7 @@ export interface AlertStore {
 }
 
 export interface GossipView {
-  /** Those heard within the last minute. */
+  /** The members that sent a message within the last minute. */
   readonly members: () => readonly HeardMember[];
   readonly idOf: (publicKey: Uint8Array) => string;
   /** True if the operator has named this member, by its address or its key. */
@@ -182,7 +182,10 @@ export async function reportAgents(
   };
 }
 
-/** One short word, so that a stranger's name cannot imitate a state or an instruction. */
+/**
+ * Reduces a name to one short word, so that a stranger's name cannot imitate a state or an
+ * instruction.
+ */
 function plainName(name: string): string {
   return name.slice(0, 64).replaceAll(/[^\w.-]/g, '_');
 }

@@ -29,7 +29,10 @@ import { type Progress } from './progress.ts';
  * milliseconds.
  */
 const GROUP_EVENTS = 4_096;
-/** The same for events with many labels: about 16,000 labels. */
+/**
+ * Approximate size of the headers per write, which bounds events with many labels: about 16,000
+ * labels.
+ */
 const GROUP_HEADER_BYTES = 512 * 1024;
 
 /** One of several records that go into one write. */
@@ -58,7 +61,10 @@ interface Own {
 /** Usually they are the identical array. */
 const isSamePayload = (a: Uint8Array, b: Uint8Array): boolean => a === b || equalBytes(a, b);
 
-/** Its own fields only save work: a node that loses them computes the same state. */
+/**
+ * Applies records to the state. The executor's own fields only save work: a node that loses them
+ * computes the same state.
+ */
 export class Executor {
   readonly #hash: Hash;
   readonly #storage: LogStorage;

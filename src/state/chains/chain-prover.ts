@@ -91,7 +91,7 @@ function* openPinned(
 ): Reads<OpenedChain> {
   yield [version];
   const link = version <= snapshot.version && linkAt(source, id, version);
-  // One error for all causes, so that it reveals nothing about events of other chains.
+  // Use one error for all causes, so that it reveals nothing about events of other chains.
   if (!link)
     throw new QedError('bad-request', 'the head is not an event of this chain in the pinned snapshot');
   return {

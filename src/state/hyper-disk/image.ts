@@ -61,7 +61,8 @@ export async function writeImage({ path, head, pieces, files, persist }: ImageTo
     const text = JSON.stringify({ ...head, digest: encodeHex(head.digest), order: endianness(), files });
     // A large buffer starts a major collection, which a small tree need not pay for.
     const imageWrite = Math.min(memoryBudget().imageWrite, PIECE_BYTES_MAX + 256 * head.size);
-    // One buffer: a new one for each write would stay resident until the next major collection.
+    // Reuse one buffer: a new one for each write would stay resident until the next major
+    // collection.
     const group = Buffer.allocUnsafeSlow(imageWrite + PIECE_BYTES_MAX);
     let end = appendPiece(group, group.write(MAGIC), encodeUtf8(text));
     // Use a large budget: copy-on-write memory grows until the image is complete.

@@ -22,7 +22,9 @@ export type LeafStore = ReturnType<typeof openLeafStore>;
 
 /** A job that is only slow must not be repeated, because both would write the same file. */
 const JOB_MS_MAX = 24 * 3_600_000;
-/** One thread for each tree, even on a single core, because a job waits for the disk. */
+/**
+ * The pool has one thread for each tree, even on a single core, because a job waits for the disk.
+ */
 const writers = createPool<LeafJob, number>(2, () => startWorker('leaf-thread', import.meta.url), JOB_MS_MAX);
 
 interface LeafFile {

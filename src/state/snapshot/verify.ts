@@ -235,7 +235,7 @@ class BatchCheck {
   #indexDigest: Uint8Array = new Uint8Array(0);
   #runs: WriterRun[] = [];
   #hasTableRows = false;
-  /** Of the last system event in a gap, until the next entry has confirmed it. */
+  /** The time of the last system event in a gap, until the next entry has confirmed it. */
   #claimedTime = 0;
 
   constructor(scan: Scan, tables: readonly Table[]) {

@@ -26,7 +26,9 @@ export interface BuildOptions {
   readonly hasRoom?: ((bytes: number) => boolean) | undefined;
 }
 
-/** So many new events are worth a file of their own. Fewer are merged with earlier files. */
+/**
+ * Minimum number of new events for a column file of their own. Fewer are merged with earlier files.
+ */
 const RUN_EVENTS = 2048;
 /** Bounds the events that the main thread holds for one build. */
 const PACKED_BYTES_MAX = 8 * MIB;
@@ -49,7 +51,7 @@ export class ColumnBuilder {
   // The inputs of `pressure`.
   /** The lag consists of the gaps from this version on, and always has the open segment's. */
   #lagFirst = Infinity;
-  /** That of the last build, as an estimate for the lag. */
+  /** Scan cost per event in the last build, used to estimate the lag. */
   #scanCost = 1;
   #scannedAt = -Infinity;
   #isBuildFailing = false;
@@ -207,7 +209,7 @@ export class ColumnBuilder {
     const range = merged(gap, smallFiles);
     try {
       const end = await this.#build(range, 'small', options);
-      // It is no failure if a final file or an eviction has meanwhile removed the gap.
+      // The build has not failed if a final file or an eviction has meanwhile removed the gap.
       this.#isBuildFailing = end === undefined && this.#gapsIn(gap)[0]?.first === gap.first;
       return end;
     } catch (error) {

@@ -194,7 +194,7 @@ export class ColumnFiles {
       file.columnsBytes === 0 || this.#jobs?.run('check', { columns: columnsIn(file) }, signal);
     const files = [...this.#unchecked];
     while (files.length > 0) {
-      // One file for each search thread. This also starts them before the first search.
+      // Check one file in each search thread. This also starts them before the first search.
       const batch = files.splice(0, this.#jobs?.searchers ?? 1);
       const results = await Promise.all(batch.map(isIntact));
       for (const [i, file] of batch.entries())

@@ -368,7 +368,7 @@ function sumOf(a = ALL_READABLE, b = ALL_READABLE): UnreadableCounts {
   };
 }
 
-/** They are adjacent, in either order. */
+/** Joins two skipped steps, which must be adjacent, in either order. */
 function joinSkipped(a: SearchStep, b: SearchStep): SearchStep {
   return {
     first: Math.min(a.first, b.first),

@@ -58,7 +58,7 @@ export interface PackedEvents {
   readonly payloads: Uint8Array;
 }
 
-/** One read of the main thread. */
+/** Limits on the events and bytes of one read by the main thread. */
 export const PACK_EVENTS = 1024;
 const PACK_BYTES = 1024 * 1024;
 

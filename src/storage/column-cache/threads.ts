@@ -38,7 +38,7 @@ const builders = () => atMost(availableParallelism() / 3, memoryBudget().columnB
 function poolOf(size: () => number, isBackground: boolean): Pool<ThreadJob, ThreadResult> {
   const workerData: ThreadData = { isBackground };
   const start = () => startWorker('column-thread', import.meta.url, { workerData, resourceLimits: HEAP });
-  // It never gives up after crashes, because nothing else would do its work.
+  // The pool never gives up after crashes, because nothing else would do its work.
   return createPool(size, start, SILENCE_MS_MAX, Infinity);
 }
 
@@ -49,7 +49,10 @@ function unqueued(size: () => number): Pool<ThreadJob, ThreadResult> {
   return (job, bytes) => threads.run(() => pool(job, bytes));
 }
 
-/** One more than a tenant may use, so that a short search need not wait for a long step. */
+/**
+ * The pool has one more thread than a tenant may use, so that a short search need not wait for a
+ * long step.
+ */
 const searchPool = unqueued(() => searchers() + 1);
 /**
  * Separate, so that the newest events do not wait for the build of a whole segment. Their build is

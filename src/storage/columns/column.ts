@@ -10,7 +10,10 @@ import { wordsOf } from './word-filter.ts';
 
 /** The values that are visited between checkpoints, in characters. */
 const CHECKPOINT_CHARS = 2_048;
-/** So many pages are cheap to test and to keep. A larger dictionary is read a page at a time. */
+/**
+ * Maximum number of pages that are cheap to test and to keep. A larger dictionary is read a page at
+ * a time.
+ */
 const FEW_PAGES = 2;
 /** A needle can cost its length for each character of a page. */
 const NEEDLE_CHARS_MAX = 256;

@@ -35,7 +35,10 @@ export interface FieldSources {
   readonly own: readonly ValueSource[];
   /** The values that the build found in lines. They apply only to rows without own values. */
   readonly lineValues: readonly ValueSource[];
-  /** Likewise the whole lines, for the rows that `lineValues` cannot decide. */
+  /**
+   * The whole lines, for the rows that `lineValues` cannot decide. They too apply only to rows
+   * without own values.
+   */
   readonly lines: readonly LineSource[];
   /** The rows with a rule of this name at the snapshot, for which `name:text` is exact. */
   readonly exact: RowSet;
@@ -70,7 +73,7 @@ export class Fields {
     return namesOf(field).reduce((rows, name) => rows.or(this.sources(name).unknown), this.#group.none);
   }
 
-  /** Those of `within` to which these sources give a value. */
+  /** The rows of `within` to which these sources give a value. */
   rowsWithValue(sources: readonly ValueSource[], within: RowSet): RowSet {
     let found = this.#group.none;
     for (const { column, rows, kind, valuesOf, clues } of sources) {

@@ -77,7 +77,7 @@ export class Group {
     return (this.#opaque ??= this.column(SHAPE).rowsWithCode(this.header.opaqueShape));
   }
 
-  /** Those of `within` that have an accepted value in any of the columns. */
+  /** The rows of `within` that have an accepted value in any of the columns. */
   rowsWhere(columns: readonly number[], test: ValueTest, within: RowSet): RowSet {
     if (columns.length === 0 || within.isEmpty()) return this.none;
     let found = this.none;
@@ -106,7 +106,7 @@ export class Group {
     if (scope.count() < this.header.rowCount) this.#scope = scope;
   }
 
-  /** Of many columns, keeps those in which a row of the scope occurs. */
+  /** Keeps the columns in which a row of the scope occurs. A short list is returned unfiltered. */
   inScope(columns: readonly number[]): readonly number[] {
     if (!this.#scope || columns.length <= FEW_COLUMNS) return columns;
     const used = (this.#columnsOfScope ??= this.#columnsOf(this.#scope));

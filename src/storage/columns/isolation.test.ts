@@ -17,7 +17,7 @@ function listOf<Item>(length: number, make: (index: number) => Item): Item[] {
   return Array.from({ length }, (_, index) => make(index));
 }
 
-/** Each makes a payload with one part for each of these distinct words. */
+/** Each structure makes a payload with one part for each of the distinct words. */
 const STRUCTURES: Record<string, (words: string[]) => string> = {
   members: (words) => `{${words.map((word) => `"${word}":1`).join()}}`,
   elements: (words) => JSON.stringify(words),
@@ -32,7 +32,7 @@ const STRUCTURES: Record<string, (words: string[]) => string> = {
   'a long name': (words) => `{"${words.join(' ')}":1}`,
 };
 
-/** Each puts JSON into a larger payload. */
+/** Each wrapper puts JSON into a larger payload. */
 const WRAPPERS: Record<string, (json: string) => string> = {
   alone: (json) => json,
   'in a searched member': (json) => `{"user":${json}}`,

@@ -11,7 +11,7 @@ function compareMatches({ sort, order }: PageRequest, a: Match, b: Match): numbe
   return order === 'asc' ? ascending : -ascending;
 }
 
-/** Its public members are those of `Answer`, for the caller to add to. */
+/** Merges answers. The public members are those of `Answer`, for the caller to add to. */
 export class AnswerMerger {
   count = 0;
   readonly by: readonly { readonly field: string; readonly values: Counter; missing: number }[];

@@ -23,7 +23,10 @@ export interface Scope {
 
 export interface Match {
   readonly version: number;
-  /** Its event time or log time, as the question says. 0 in a page that is sorted by version. */
+  /**
+   * The event time or the log time, whichever the question asks for. 0 in a page that is sorted by
+   * version.
+   */
   readonly time: number;
 }
 
@@ -75,12 +78,14 @@ export interface Answer {
   readonly matches: readonly Match[];
   /** The number of matches. 0 for a page. */
   readonly count: number;
-  /** One for each field of `Question.by`. */
+  /** The counts for each field of `Question.by`. */
   readonly by: readonly FieldCounts[];
   /** The histogram, as arguments for `Histogram.add`. */
   readonly times: readonly (readonly [time: number, count: number])[];
   readonly fields: Counts;
-  /** Those of `Question.soughtFields` that were found. A full page may not have looked further. */
+  /**
+   * The fields of `Question.soughtFields` that were found. A full page may not have looked further.
+   */
   readonly foundFields: readonly string[];
   /** The versions for which the query is neither true nor false, such as truncated records. */
   readonly undecided: readonly number[];
@@ -94,7 +99,7 @@ export interface ColumnsAnswer extends Answer {
 /** A client event with its payload. */
 export interface Row {
   readonly version: number;
-  /** Its log time. */
+  /** The event's log time. */
   readonly time: number;
   /** The encoded header. It decides the tenant, because names beside a payload are not verified. */
   readonly header: Uint8Array;

@@ -7,7 +7,7 @@ import { bytesOf } from './numbers.ts';
 import { type Row } from './question.ts';
 import { type RuleContext } from './rules.ts';
 
-/** Its id in hex. */
+/** The row's tenant ID, in hex. */
 export function tenantOfRow({ header }: Row): string {
   return bytesOf(header).toString('hex', HEADER_TENANT_AT, HEADER_STORED_AT);
 }

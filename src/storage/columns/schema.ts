@@ -9,10 +9,16 @@ export const TENANT = 0;
 export const SHAPE = 1;
 /** The payloads that are text, or a single JSON scalar. */
 export const TEXT = 2;
-/** Their children hold whole labels, and have `labelName` as their key. */
+/**
+ * The parent columns of labels. Their children hold whole labels, and have `labelName` as their
+ * key.
+ */
 export const GIVEN_LABELS = 3;
 export const DERIVED_LABELS = 4;
-/** Its children repeat the values inside lines, under the keys of `indexLine`. */
+/**
+ * The parent column of line values. Its children repeat the values inside lines, under the keys of
+ * `indexLine`.
+ */
 export const LINE_VALUES = 5;
 /** Has an empty value for each row whose lines are not all in `LINE_VALUES`. */
 export const UNINDEXED_LINES = 6;
@@ -45,7 +51,10 @@ export const OPAQUE = '';
 /** Follows the columns of a shape. As a column it would be `TENANT`, which no shape lists. */
 const SEPARATOR = '\0';
 
-/** One character for each column. The limits of a build keep them below the surrogates. */
+/**
+ * Encodes a shape with one character for each column. The limits of a build keep the characters
+ * below the surrogates.
+ */
 export function encodeShape({ columns, lineFields }: Shape): string {
   const text = String.fromCharCode(...columns);
   return lineFields.length === 0 ? text : text + SEPARATOR + JSON.stringify(lineFields);

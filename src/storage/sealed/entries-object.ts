@@ -66,7 +66,10 @@ export interface EncodedBundle extends BundleSummary {
   readonly frames: readonly Uint8Array[];
 }
 
-/** Each function takes any version of the object, and returns the part that covers it. */
+/**
+ * The index of an entries object. Each function takes any version of the object, and returns the
+ * part that covers it.
+ */
 export interface EntriesIndex {
   readonly summary: (version: number) => BundleSummary;
   /** A whole bundle. Decoding verifies everything in it against the `root` of its summary. */

@@ -23,7 +23,7 @@ it(`matches the reference during eviction and copying, seed ${seed} (QED_SEED re
     let pieces: Int32Array[] = [];
     let version = 0;
     for (let batch = 0; batch < 35; batch++) {
-      // All three may overlap with inserts.
+      // Collecting, committing and copying may all overlap with inserts.
       if (file !== undefined && random.chance(0.5)) {
         tree.commitEviction(file, parts.shift()!);
         if (parts.length === 0) file = undefined;

@@ -142,7 +142,7 @@ class Hashes {
 
   /** Hashes everything, deepest level first, and returns the value of the root. */
   finish(hash: Hash): Uint8Array {
-    // One buffer for all levels: passing a new array to native code costs more than a hash.
+    // Use one buffer for all levels: passing a new array to native code costs more than a hash.
     const scratch = new Uint8Array(1.5 * this.#used);
     for (const due of this.#due.reverse()) {
       const inputs = scratch.subarray(0, (due.length / 2) * BLOCK_BYTES);

@@ -219,7 +219,7 @@ describe('hyper proofs under attack', () => {
           : checkMember(nativeHash, keyQuery, version, altered, root);
       expect(accepts(path)).toBe(true);
       for (const altered of pathVariants(path)) {
-        // This includes paths with one more empty sibling below an empty subtree.
+        // The variants include paths with one more empty sibling below an empty subtree.
         expect(accepts(altered)).toBe(false);
         rejected++;
       }

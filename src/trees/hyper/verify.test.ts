@@ -106,7 +106,8 @@ it('is sound for crafted 64-byte events: all paths of 300 small trees', () => {
         const isTrue = first === (isMember ? leaf.version : undefined);
         if (reports) count.true += 1;
         if (reports && !isTrue) throw new Error(`round ${round}: a false word about ${encodeHex(key)} holds`);
-        // All of these lead to the root. They are rejected only by the rule about tagged siblings.
+        // All these paths lead to the root. They are rejected only by the rule about tagged
+        // siblings.
         if (!isTrue) count.falseBelowLeaf += 1;
       }
     }

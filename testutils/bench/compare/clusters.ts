@@ -66,7 +66,7 @@ export async function compareClusters({ processes, directory, row }: Bench): Pro
   await row('cluster-bulk', () => compareRates(onLeaders(bulks)));
 }
 
-/** Of one core, as the mean of the members. */
+/** CPU use in percent of one core, as the mean of the members. */
 async function cpuPercent(pids: readonly number[]): Promise<number> {
   const read = () =>
     new Map(pids.flatMap((pid) => threadsOf(pid).map((thread) => [thread, threadSecondsOf(pid, thread)])));

@@ -5,7 +5,7 @@ import { BULK_CONNECTIONS, BULK_EVENTS, PAGE_EVENTS, type Store } from '../serve
 import { labelsOf, nextEvents, textOf, type AuditEvent } from '../workload.ts';
 import { settings } from './settings.ts';
 
-/** They are on 11 % and 19 % of the events. */
+/** Labels that are on 11 % and 19 % of the events. */
 export const COMMON_LABELS = ['tenant:org_1', 'action:account.viewed'];
 /** Scans and warm-up read only this many of the first events. Cold pages read only later ones. */
 export const SCANNED_EVENTS = Math.ceil(settings.events / 4);

@@ -34,7 +34,7 @@ function readArguments() {
   // npm keeps such an option, but passes on its value, which would count as a path.
   if (process.env['npm_config_tests'] || process.env['npm_config_workers'])
     refuse('Put -- before the options, or npm takes them for its own.');
-  // One more than there are cores, because many tests wait for timers.
+  // Use one more worker than there are cores, because many tests wait for timers.
   const workers = { type: 'string', default: String(availableParallelism() + 1) } as const;
   try {
     return parseArgs({

@@ -115,7 +115,7 @@ function wideLine(): string {
   return `x ${JSON.stringify({ [`k${serial++}${'語'.repeat(490)}`]: fields })}`;
 }
 
-/** Each has a wide line and an event that is too large for the columns: 3 MB in total. */
+/** Each request has a wide line and an event that is too large for the columns: 3 MB in total. */
 export function wideLines(): HttpRequest[] {
   return times(24, () => ({ path: '/events/bulk', body: { events: [wideLine(), 'x'.repeat(66_000)] } }));
 }

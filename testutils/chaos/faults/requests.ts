@@ -29,7 +29,7 @@ interface RequestOptions {
   readonly timeoutMs?: number;
 }
 
-/** One attempt. Throws unless the status is 2xx. */
+/** Sends a request once. Throws unless the status is 2xx. */
 export async function request(
   { apiKey }: Cluster,
   url: string,

@@ -13,7 +13,7 @@ import { LEAF_TAG } from '../../../src/trees/hyper/verify.ts';
 import { inclusionsProof } from '../../../src/trees/history/reader.ts';
 import { type ChainJson } from '../../fixtures/responses.ts';
 
-/** One event per batch. Even versions are alice's, except `hidden`. */
+/** A log with one event per batch. Even versions are alice's, except `hidden`. */
 function logOf(count: number, hidden?: number): SignedLog {
   const labelOf = (i: number) => (i % 2 === 0 && i !== hidden ? 'user:alice' : 'user:bob');
   return signedLog(

@@ -6,7 +6,10 @@ import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 
-/** Its peer version must be at least PEER_VERSION_MIN, and below PEER_VERSION. */
+/**
+ * The earlier build's commit. Its peer version must be at least PEER_VERSION_MIN, and below
+ * PEER_VERSION.
+ */
 const COMMIT = 'dd444fd872c6d5e311a475d52d8abff1a4d097a2';
 const ROOT = join(import.meta.dirname, '../../..');
 /** Not in node_modules, where bundlers ignore tsconfig.json. */
@@ -38,7 +41,7 @@ async function build(): Promise<void> {
     await run('git', [...GIT_OPTIONS, 'archive', '--output', join(cwd, 'source.tar'), COMMIT]);
     await run('tar', ['-xf', 'source.tar'], { cwd });
     const env = { ...process.env, NODE_EXTRA_CA_CERTS: process.env['TEST_EXTRA_CA_CERTS'] };
-    // Its `prepare` script builds dist.
+    // The checkout's `prepare` script builds dist.
     await run('npm', ['ci', '--prefer-offline', '--no-audit', '--no-fund'], { cwd, env });
     await rename(cwd, checkout);
   } finally {

@@ -89,7 +89,8 @@ async function runTests(
 ): Promise<string> {
   const { stdout, stderr } = await runSdkCommand(command, args, join(SDK, folder), environment);
   const output = stdout + stderr;
-  // Both exit with 0 if a test skips itself because a variable is not set.
+  // Go's and Python's test runners exit with 0 if a test skips itself because a variable is not
+  // set.
   const skipped = output.match(SKIPPED);
   if (skipped) throw new Error(`${command} skipped tests:\n${skipped.join('\n')}`);
   return output;

@@ -214,7 +214,7 @@ async function recoverLog(processes: Processes, directory: string, database: Dat
   expect(await recovery.ended).toBe(0);
   await startNode(1);
   expect(await actions()).toEqual(['a']);
-  // These take the versions of the lost events.
+  // The new rows take the versions of the lost events.
   commit(database, 'acme', names('c', 20));
   writeFileSync(path('trust'), recovery.stdout());
   await untilRows(0);

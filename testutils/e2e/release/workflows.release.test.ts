@@ -54,7 +54,8 @@ it('pins actions by commit, because a tag can be moved', () => {
     readFileSync(join(ROOT, `.github/workflows/${name}.yml`), 'utf8'),
   );
   const unpinned = text.join('').match(/(?<=uses: )\S+@(?![\da-f]{40} )\S+/g);
-  // It must keep up with the metadata versions that PyPI accepts.
+  // PyPI's action is not pinned, because it must keep up with the metadata versions that PyPI
+  // accepts.
   expect(unpinned).toEqual(['pypa/gh-action-pypi-publish@release/v1']);
 });
 

@@ -45,9 +45,9 @@ export interface RepairProgress {
   checkpoints: number;
   /** The events that this repair has given up. */
   lost: number;
-  /** Those that remain, on the disk or in the archive. */
+  /** The gaps that remain, on the disk or in the archive. */
   gaps: Gaps;
-  /** Likewise, the segments with an accepted loss of payloads. */
+  /** The segments with an accepted loss of payloads, on the disk or in the archive. */
   incomplete: Gaps;
   isManifestRebuilt: boolean;
   /** The location was empty, although the log had an archive. */
@@ -159,7 +159,7 @@ async function repairArchive(
       rebuildManifest(context, backup, (isUploaded) => count(progress, isUploaded)),
     ).catch(async (cause: unknown) => {
       if (onLoss || !(cause instanceof QedError) || cause.code !== 'archive-foreign') throw cause;
-      // Its hint may suggest consent, which would cover these too.
+      // The error's hint may suggest consenting to a loss, which would cover these losses too.
       const losses = await withEvicted(context, tally);
       if (losses.length > 0) cause.message += `; ${describeLosses(losses)}`;
       throw cause;

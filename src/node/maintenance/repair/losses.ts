@@ -26,7 +26,7 @@ export async function missingIn({ sealed }: StateReader, segment: VersionRange) 
   return { unaccepted, acceptedCount: missing.length - unaccepted.length };
 }
 
-/** Of the local segments. */
+/** The losses in the local segments. */
 export async function lossesOf(state: StateReader): Promise<Losses> {
   const { sealed, payloads, entries } = state;
   const incomplete: VersionRange[] = [];

@@ -83,7 +83,10 @@ export class Scrubber {
     );
   }
 
-  /** Their files change, so they are the likeliest to be damaged, and sealing will need them. */
+  /**
+   * Checks the unsealed segments. Their files change, so they are the likeliest to be damaged, and
+   * sealing will need them.
+   */
   async #checkUnsealed(): Promise<void> {
     const { state, health } = this.#options;
     for (const segment of this.#unchecked)

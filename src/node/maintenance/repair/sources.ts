@@ -54,7 +54,10 @@ export function salvageOf(context: RepairContext, copies: readonly Copy[]): Salv
   return new Salvage({ ...context, retention }, copies);
 }
 
-/** This node, the archive and any backup, the peers, and last the files that lack a footer. */
+/**
+ * The copies of a segment, in order: this node, the archive and any backup, the peers, and last the
+ * files that lack a footer.
+ */
 export async function copiesOf(context: RepairContext, segment: VersionRange): Promise<Copy[]> {
   const { state, engine, store, identity, listed, signal } = context;
   const sealed = state.sealed.at(segment.first);
@@ -95,7 +98,7 @@ export async function openArchiveCopies(
   const outages: Copy[] = [];
   function orOutage<Item>(finding: Promise<Item[]>): Promise<Item[]> {
     return finding.catch(() => {
-      // It matters only if no other copy has the data.
+      // An outage matters only if no other copy has the data.
       outages.push({ bundle: () => finding.then(() => undefined), payloads: () => finding.then(() => []) });
       return [];
     });

@@ -71,7 +71,7 @@ async function repairEntries(
     ...(await members()).map((peer) => peerCopy(peer, signal)),
   ]);
   if (segment) return repairSealed(segments, copies, segment);
-  // All of them, because each attempt to open the state may replay many entries.
+  // Repair all unsealed bundles, because each attempt to open the state may replay many entries.
   for (const [first, end] of split(sealed.end, entries.size, TILE_WIDTH))
     await repairUnsealed(segments, copies, { first, end });
   return isReadable(segments, damage.first);

@@ -38,7 +38,7 @@ test.each<[string, (number: number) => string]>([
   ['trailing zeros', (number) => '\0'.repeat(number)],
   ['the order of characters', (number) => spell(number, 'ab', 'ba')],
   ['high bits', (number) => spell(number, '!', 'a')],
-  // These collide under a polynomial hash with any seed.
+  // Thue-Morse blocks collide under a polynomial hash with any seed.
   ['Thue-Morse blocks', (number) => spell(number, thueMorse('a', 'b'), thueMorse('b', 'a'))],
   // V8 hashes only the length of such a string.
   ['the end of a long text', (number) => String(number).padStart(17_000)],

@@ -47,7 +47,7 @@ export interface RowFacts {
   readonly tenantId: string;
   readonly shape: string;
   readonly logTime: number;
-  /** Its event time in the absence of date rules. */
+  /** The row's event time in the absence of date rules. */
   readonly detectedTime: number;
 }
 

@@ -29,7 +29,7 @@ export interface RowContent {
   readonly source: string;
   readonly nodes: JsonDocument;
   readonly labels: readonly string[];
-  /** So many of the first labels are given, and the others derived. */
+  /** The number of leading labels that are given. The others are derived. */
   readonly givenCount: number;
   readonly lineFields: readonly string[];
   /** Undefined if a query has to parse the lines. */

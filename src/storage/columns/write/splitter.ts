@@ -22,7 +22,7 @@ class PathNode {
   readonly parent: PathNode | undefined;
   readonly key: Key;
   readonly hasValues: boolean;
-  /** Its children with and without values. */
+  /** The node's children with and without values. */
   scalars: Map<Key, PathNode> | undefined;
   containers: Map<Key, PathNode> | undefined;
   /** The node that last followed it. Events repeat their order, so this saves most lookups. */
