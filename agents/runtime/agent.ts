@@ -14,7 +14,7 @@ import { type Gossip } from '../../src/gossip/gossip.ts';
 import { startMembership, type AgentState, type Member } from '../../src/gossip/members.ts';
 import { openGossip, portOf } from '../../src/gossip/open.ts';
 import { joinSnapshots, subscribeHeads, type Heads, type Received } from '../../src/gossip/snapshots.ts';
-import { proxyAwareTransport } from '../../src/client/transport/proxy-node.ts';
+import { proxyAwareTransport } from '../../src/http/proxy-node.ts';
 import { formatAddress, listen, type ListenConfig } from '../../src/http/listen.ts';
 import { registerProcessMetrics } from '../../src/http/metrics.ts';
 import { withPublicCas } from '../../src/http/outbound.ts';

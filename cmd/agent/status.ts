@@ -32,7 +32,7 @@ export const status: Command<typeof options> = {
     const given = readUrls(flags['agent-endpoint'], '--agent-endpoint');
     const urls = given.length > 0 ? given : readUrls(DEFAULT_ENDPOINTS, '--agent-endpoint');
     const { httpRequest } = await import('../../src/base/http/http-client.ts');
-    const { proxyAwareTransport } = await import('../../src/client/transport/proxy-node.ts');
+    const { proxyAwareTransport } = await import('../../src/http/proxy-node.ts');
     const { transport, close } = proxyAwareTransport();
     context.defer(close);
     const found: string[] = [];

@@ -42,7 +42,7 @@ export async function openFiles(
     return files;
   }
   const { openHttpFiles } = await import('../../src/archive/http-files.ts');
-  const { proxyAwareTransport } = await import('../../src/client/transport/proxy-node.ts');
+  const { proxyAwareTransport } = await import('../../src/http/proxy-node.ts');
   const { transport, close } = proxyAwareTransport({ ca: readCa(flags['tls-ca']) });
   defer(close);
   return openHttpFiles({

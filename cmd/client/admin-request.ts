@@ -8,7 +8,7 @@ import { QedError, connectionHint } from '../../src/base/errors.ts';
 import { openSession } from '../../src/client/client.ts';
 import { get } from '../../src/client/session.ts';
 import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
-import { proxyAwareTransport } from '../../src/client/transport/proxy-node.ts';
+import { proxyAwareTransport } from '../../src/http/proxy-node.ts';
 import { formatVkey } from '../../src/crypto/vkey.ts';
 import { adminUrls, parseResponse, type adminOptions, type mgmtOptions } from '../cli/admin.ts';
 import { readCa, readSeconds, usage } from '../cli/flags.ts';

@@ -13,7 +13,7 @@ import { type HeadStore } from '../../src/client/verified-head.ts';
 import { createClient, type Client, type ClientOptions } from '../../src/client/client.ts';
 import { type Evidence } from '../../src/verify/evidence/evidence.ts';
 import { isLoopbackUrl } from '../../src/base/address.ts';
-import { proxyAwareTransport } from '../../src/client/transport/proxy-node.ts';
+import { proxyAwareTransport } from '../../src/http/proxy-node.ts';
 import { hasCode, QedError, reasonOf } from '../../src/base/errors.ts';
 import { readCa, readSeconds, readUrls, usage, listOption } from '../cli/flags.ts';
 import { headOptions, readTrust, TRUST_HINT, trustOption } from '../cli/trust-flag.ts';

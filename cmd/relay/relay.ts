@@ -1,7 +1,7 @@
 // qed relay: delivers the events that PostgreSQL transactions have committed with qed.audit().
 import { isLoopbackUrl } from '../../src/base/address.ts';
 import { readWholeCredential } from '../../src/client/tenants.ts';
-import { proxyAwareTransport } from '../../src/client/transport/proxy-node.ts';
+import { proxyAwareTransport } from '../../src/http/proxy-node.ts';
 import { formatAddress, listen } from '../../src/http/listen.ts';
 import { SCHEMA } from '../../src/relay/schema.ts';
 import { type Command } from '../cli/command.ts';

@@ -4,7 +4,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { QedError } from '../../src/base/errors.ts';
 import { classifyResponse } from '../../src/client/transport/classify-response.ts';
-import { proxyAwareTransport } from '../../src/client/transport/proxy-node.ts';
+import { proxyAwareTransport } from '../../src/http/proxy-node.ts';
 import { type Transport } from '../../src/client/transport/transport.ts';
 import { singleKey } from '../../src/http/auth.ts';
 import { type SignedTree } from '../../src/replay/stored-head.ts';

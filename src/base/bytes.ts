@@ -324,3 +324,6 @@ export function hasAt(bytes: Uint8Array, at: number, part: Uint8Array): boolean 
   for (let i = 0; i < part.length; i++) if (bytes[at + i] !== part[i]) return false;
   return true;
 }
+
+export const parserOf = (bytes: Uint8Array): ByteReader =>
+  new ByteReader(bytes, (reason) => new Error(reason));

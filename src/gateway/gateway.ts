@@ -13,7 +13,7 @@ import { backoffMs } from '../base/retry.ts';
 import { isBaseUrl } from '../client/client.ts';
 import { bytesOf, type Content } from '../client/session.ts';
 import { type Transport } from '../client/transport/transport.ts';
-import { proxyAwareTransport } from '../client/transport/proxy-node.ts';
+import { proxyAwareTransport } from '../http/proxy-node.ts';
 import { encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
 import { rejectUnknownOptions, SWITCH, type OptionNames } from '../base/options.ts';

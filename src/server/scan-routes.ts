@@ -5,7 +5,7 @@ import { DEFAULT_JSON_LIMITS, jsonBody } from '../http/request-body.ts';
 import { listResponse, octets, version } from '../http/schemas.ts';
 import { type Node } from '../node/node.ts';
 import { LIST_ENTRIES_MAX } from '../protocol/proofs/list-proof.ts';
-import { encodeStoredRange, RANGE_EVENTS_MAX } from '../storage/stored-range.ts';
+import { encodeStoredRange, RANGE_EVENTS_MAX } from '../protocol/blocks/stored-range.ts';
 import { listJson } from './proof-json.ts';
 import { type ScheduleRead } from './scheduled-reads.ts';
 

@@ -8,7 +8,7 @@ import { equalBytes } from '../crypto/encoding.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
 import { hasHeaderLength } from '../protocol/header.ts';
 import { type LogView } from '../protocol/system-events/index.ts';
-import { joinHeaders } from '../storage/segments/entry-block.ts';
+import { joinHeaders } from '../protocol/blocks/entry-block.ts';
 import { openSegments, type Segments } from '../storage/segments/open.ts';
 import { type KeyRange, type Store, corrupt } from '../storage/store.ts';
 import { type WriteBuffer } from '../storage/write-buffer.ts';

@@ -60,7 +60,12 @@ it.each([
   ['a server import in the client', 'src/client/a-node.ts', from('../server/serve.ts'), UPWARD],
   ['a server import in the gateway', 'src/gateway/a.ts', from('../server/serve.ts'), 'belongs in src/ingest'],
   ['a clock in a parser', 'src/ingest/otlp/a.ts', 'Date.now();', 'must be pure'],
-  ['a client import in the server', 'src/server/a.ts', from('../client/index.ts'), UPWARD],
+  [
+    'a client import in the server',
+    'src/server/a.ts',
+    from('../client/index.ts'),
+    'must not depend on the client',
+  ],
   ['an import of src/index.ts', 'src/server/a.ts', from('../index.ts'), UPWARD],
   ['a command import in an agent', 'agents/a.ts', from('../cmd/qed.ts'), UPWARD],
   ['any other folder in base', 'src/base/errors.ts', from('../crypto/hash.ts'), UPWARD],

@@ -11,6 +11,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['protocol'],
   ['verify'],
   ['search'],
+  ['client'],
   ['storage'],
   ['state'],
   ['replay'],
@@ -21,7 +22,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['ingest'],
   ['node'],
   ['features'],
-  ['server', 'client'],
+  ['server'],
   ['gateway', 'relay', 'import', 'feed', 'embed', 'recovery'],
   ['web', 'index'],
   ['agents'],
@@ -33,6 +34,9 @@ const NOTIFIER_STORE = { path: /^testutils\/notifierstore/, importer: 'cmd' };
 
 /** The demo can tamper with responses, so no other command may contain its code. */
 const DEMO = /^cmd\/demo\//;
+
+/** The client's transport for commands, which shares the proxy settings of a node's requests. */
+const PROXY_TRANSPORT = 'src/http/proxy-node.ts';
 
 /** Pure code receives time, randomness and I/O as arguments. */
 const PURE =
@@ -152,7 +156,16 @@ function importError(file: string, target: string, sources: ReadonlyMap<string, 
   if (!isProduct(target)) return 'test code';
   if (DEMO.test(target) && !DEMO.test(file) && file !== 'cmd/main.ts') return 'only for qed demo';
   if (from === 'gateway' && to === 'server') return 'shared request handling belongs in src/ingest';
+  if (to === 'client' && isNodeCode(file)) return 'a node must not depend on the client';
   return from === to || layerOf(target) < layerOf(file) ? undefined : 'not a lower layer';
+}
+
+/** True for the layers between the client and the programs that use it. */
+function isNodeCode(file: string): boolean {
+  const layer = layerOf(file);
+  return (
+    layer > layerOf('src/client/a.ts') && layer <= layerOf('src/server/a.ts') && file !== PROXY_TRANSPORT
+  );
 }
 
 function nodeOnlyImports(file: string, list: readonly Import[]): string[] {

@@ -7,7 +7,7 @@ import { freePort } from '../../../testutils/fixtures/temp.ts';
 import { classifyFailure } from './classify-response.ts';
 import { createClient } from '../client.ts';
 import { createClient as createNodeClient } from '../index-node.ts';
-import { proxyAwareTransport } from './proxy-node.ts';
+import { proxyAwareTransport } from '../../http/proxy-node.ts';
 import { startForwardProxy } from '../../../testutils/fakes/forward-proxy.ts';
 import { httpTransport, nodeTransport } from './transport-node.ts';
 import { RESPONSE_BYTES_MAX } from '../../base/http/transport.ts';

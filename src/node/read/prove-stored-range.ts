@@ -1,10 +1,14 @@
 // Builds a range of stored blocks with its proof. Blocks mix tenants: the caller must authorize
 // a reader of all of them. They hold no payload that a list of the same versions would not return.
 import { QedError } from '../../base/errors.ts';
-import { BLOCK_EVENTS } from '../../storage/segments/entry-block.ts';
+import { BLOCK_EVENTS } from '../../protocol/blocks/entry-block.ts';
 import { split } from '../../storage/segments/layout.ts';
-import { type RawBlock } from '../../storage/raw-block.ts';
-import { RANGE_EVENTS_MAX, RANGE_PLAIN_BYTES_MAX, type StoredRange } from '../../storage/stored-range.ts';
+import { type RawBlock } from '../../protocol/blocks/raw-block.ts';
+import {
+  RANGE_EVENTS_MAX,
+  RANGE_PLAIN_BYTES_MAX,
+  type StoredRange,
+} from '../../protocol/blocks/stored-range.ts';
 import { inclusionsProof } from '../../trees/history/reader.ts';
 import { pinSnapshot } from '../../state/event-page.ts';
 import { versionsFrom } from '../../state/payloads.ts';

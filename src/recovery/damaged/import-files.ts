@@ -17,7 +17,7 @@ import { IMPORT_ENTRIES } from '../../replay/replica.ts';
 import { tenantIdIn } from '../../state/retention.ts';
 import { type ImportingState } from '../../state/state-machine.ts';
 import { SYSTEM_COPY, type SystemRow } from '../../state/system-rows.ts';
-import { type PackedRun } from '../../storage/segments/entry-block.ts';
+import { type PackedRun } from '../../protocol/blocks/entry-block.ts';
 import { groupBy } from '../../storage/segments/layout.ts';
 import { SEGMENT_NAME } from '../../storage/segments/open.ts';
 import { type NewPayload } from '../../storage/segments/types.ts';

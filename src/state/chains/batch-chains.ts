@@ -4,7 +4,7 @@ import { assert } from '../../base/errors.ts';
 import { DIGEST_BYTES, type Hash } from '../../crypto/hash.ts';
 import { HEADER_TENANT_AT, HEADER_WRITER_AT, LABEL_LINK_BYTES, LINK_BYTES } from '../../protocol/header.ts';
 import { CHAIN_ID_BYTES, indexKeys, LABEL_DIGEST_BYTES } from '../../protocol/labels.ts';
-import { type JoinedHeaders } from '../../storage/segments/entry-block.ts';
+import { type JoinedHeaders } from '../../protocol/blocks/entry-block.ts';
 import { type KeyValues } from '../../trees/hyper/stager.ts';
 import { viewOf } from '../../base/bytes.ts';
 

@@ -9,7 +9,7 @@ import { type Link } from '../../protocol/header.ts';
 import { ENTRY_BYTES, ENTRY_KIND_AT } from '../../trees/history/entry.ts';
 import { HyperTree } from '../../trees/hyper/tree.ts';
 import { ChainGrouper, type HeaderRun, LINK_WORDS } from './batch-chains.ts';
-import { joinHeaders } from '../../storage/segments/entry-block.ts';
+import { joinHeaders } from '../../protocol/blocks/entry-block.ts';
 
 export type { HeaderRun };
 

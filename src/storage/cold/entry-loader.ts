@@ -6,7 +6,7 @@ import { TILE_WIDTH } from '../../trees/history/position.ts';
 import { type Codec } from '../sealed/codec.ts';
 import { entriesFooter, type EntriesIndex } from '../sealed/entries-object.ts';
 import { decodeBlock, type Block } from '../sealed/object.ts';
-import { BLOCK_EVENTS, type PackedRun } from '../segments/entry-block.ts';
+import { BLOCK_EVENTS, type PackedRun } from '../../protocol/blocks/entry-block.ts';
 import { keyOf, bundleOf, ROW } from '../segments/layout.ts';
 import { type SealedFiles } from '../segments/sealed-files.ts';
 import { type SealedSegment, type SegmentFiles } from '../segments/types.ts';

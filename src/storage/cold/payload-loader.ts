@@ -10,7 +10,7 @@ import { DamageError } from '../sealed/damage.ts';
 import { type Block } from '../sealed/object.ts';
 import { payloadsFooter, type PayloadsIndex } from '../sealed/payloads-object.ts';
 import { groupBy } from '../segments/layout.ts';
-import { type RawBlock } from '../raw-block.ts';
+import { type RawBlock } from '../../protocol/blocks/raw-block.ts';
 import {
   decodePayloads,
   encodePayloads,

@@ -18,7 +18,7 @@ import {
 import { payloadsFooter, type PayloadsIndex } from '../sealed/payloads-object.ts';
 import { type Changes } from '../segments/changes.ts';
 import { type EntryReader } from '../segments/entries.ts';
-import { type PackedRun } from '../segments/entry-block.ts';
+import { type PackedRun } from '../../protocol/blocks/entry-block.ts';
 import { bundleOf, groupBy } from '../segments/layout.ts';
 import { decodePayloads, encodePayloads, type PayloadBlock, type RowOf } from '../segments/payload-block.ts';
 import { type Payloads } from '../segments/payloads.ts';

@@ -3,15 +3,16 @@
 // themselves: an entries block ends where its checksum matches, a payloads block with its DEFLATE
 // stream. After damage, the scan resumes at the next offset at which a block can begin.
 import { inflateRawSync } from 'node:zlib';
-import { viewOf } from '../../base/bytes.ts';
+import { viewOf, parserOf } from '../../base/bytes.ts';
 import { decodeJson } from '../../crypto/encoding.ts';
 import { nodeCodec as codec } from '../sealed/codec-node.ts';
 import { CHECKSUM_BYTES } from '../sealed/codec.ts';
 import { entriesFooter } from '../sealed/entries-object.ts';
-import { describeObject, parserOf, SEGMENT_LENGTH } from '../sealed/object.ts';
-import { BLOCK_EVENTS, findBlockStart, PackedRun, skipEvent } from '../segments/entry-block.ts';
+import { describeObject, SEGMENT_LENGTH } from '../sealed/object.ts';
+import { BLOCK_EVENTS, findBlockStart, PackedRun, skipEvent } from '../../protocol/blocks/entry-block.ts';
 import { type BlockLocation } from '../segments/layout.ts';
-import { decodePayloads, PLAIN_BYTES_MAX } from '../segments/payload-block.ts';
+import { decodePayloads } from '../segments/payload-block.ts';
+import { PLAIN_BYTES_MAX } from '../../protocol/blocks/stored-range.ts';
 import { type StoredPayload } from '../segments/types.ts';
 import { TILE_WIDTH } from '../../trees/history/position.ts';
 import { seedOf, versionOf, withBitCorrected } from './checksums.ts';

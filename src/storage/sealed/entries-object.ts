@@ -3,7 +3,7 @@
 //   bundle = frame(32 packed entries)* ‖ frame(level-0 tile) ‖ frame(system payloads)
 //   system payloads = (u8 position in the bundle ‖ u32 length ‖ payload)*
 //   index = for each bundle: u64 first time ‖ root[32] ‖ varint(length) of each frame
-import { ByteWriter, readU64, type ByteReader } from '../../base/bytes.ts';
+import { ByteWriter, readU64, type ByteReader, parserOf } from '../../base/bytes.ts';
 import { assert } from '../../base/errors.ts';
 import { concatAll, equalBytes } from '../../crypto/encoding.ts';
 import { DIGEST_BYTES, digestMany, type Hash } from '../../crypto/hash.ts';
@@ -20,13 +20,12 @@ import {
   tilePeaks,
   type Tile,
 } from '../../trees/history/tile.ts';
-import { BLOCK_EVENTS, packBlock, PackedRun, plainRunOf } from '../segments/entry-block.ts';
+import { BLOCK_EVENTS, packBlock, PackedRun, plainRunOf } from '../../protocol/blocks/entry-block.ts';
 import { split } from '../segments/layout.ts';
 import { frame, unframe, type Codec } from './codec.ts';
 import {
   assembleObject,
   footerBlock,
-  parserOf,
   type Block,
   type EncodedObject,
   type EntriesDescriptor,

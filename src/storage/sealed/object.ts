@@ -5,7 +5,7 @@
 //
 // A descriptor repeats the summary and adds hashes, so whoever trusts it can trust the footer.
 // Blocks have only checksums: verify their content against the history tree.
-import { ByteReader, ByteWriter } from '../../base/bytes.ts';
+import { ByteReader, ByteWriter, parserOf } from '../../base/bytes.ts';
 import { concatAll, encodeUtf8, equalBytes } from '../../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
 import { frame, unframe, type Codec } from './codec.ts';
@@ -87,8 +87,6 @@ const MAGIC = encodeUtf8('qed1');
 const KINDS = ['entries', 'payloads'] as const;
 const TRAILER_BYTES = 4;
 
-export const parserOf = (bytes: Uint8Array): ByteReader =>
-  new ByteReader(bytes, (reason) => new Error(reason));
 const readDigest = (reader: ByteReader): Uint8Array => new Uint8Array(reader.bytes(DIGEST_BYTES));
 
 function writeSummary(writer: ByteWriter, summary: Summary): ByteWriter {

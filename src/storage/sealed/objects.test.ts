@@ -1,7 +1,7 @@
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import { batchAt, headerAt, sequence, storedAt } from '../../../testutils/fixtures/segments.ts';
 import { splitHeaders } from '../../../testutils/fixtures/split-headers.ts';
-import { ByteWriter } from '../../base/bytes.ts';
+import { ByteWriter, parserOf } from '../../base/bytes.ts';
 import { concatAll, encodeHex } from '../../crypto/encoding.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { ENTRY_BYTES, ENTRY_KIND_AT } from '../../trees/history/entry.ts';
@@ -13,7 +13,6 @@ import { encodeBundle, encodeEntriesObject, entriesFooter, type Bundle } from '.
 import {
   describeObject,
   memorySource,
-  parserOf,
   readBlock,
   readBlocks,
   readDescriptor,

@@ -3,9 +3,10 @@
 //   index = erased versions ‖ varint(erasure) of each ‖ withheld versions ‖ bundle*
 //   bundle = varint(number) ‖ varint(bytes of its blocks) ‖ u32 length ‖ block*
 //   block = varint(bytes) ‖ varint(bytes before compression) ‖ versions
-import { ByteWriter, type ByteReader } from '../../base/bytes.ts';
+import { ByteWriter, type ByteReader, parserOf } from '../../base/bytes.ts';
 import { TILE_WIDTH } from '../../trees/history/position.ts';
-import { groupBy, bundleOf, readVersions, scanVersions, writeVersions } from '../segments/layout.ts';
+import { groupBy, bundleOf } from '../segments/layout.ts';
+import { readVersions, scanVersions, writeVersions } from '../../protocol/blocks/version-list.ts';
 import {
   BLOCK_BYTES,
   compressRows,
@@ -20,7 +21,6 @@ import { decoding } from './damage.ts';
 import {
   assembleObject,
   footerBlock,
-  parserOf,
   readBlocks,
   type Absences,
   type Block,

@@ -22,7 +22,7 @@ import {
   plainRunOf,
   type EventRun,
   type JoinedHeaders,
-} from './entry-block.ts';
+} from '../../protocol/blocks/entry-block.ts';
 import {
   fileName,
   keyOf,

@@ -1,20 +1,18 @@
 // A block of payloads before compression: (varint(length) ‖ payload)*, then the names of all events
 // as one JSON array of [tenant or "", ...labels]. An index has the versions and this size.
 // A stored block is frame(flag(compressed) ‖ bytes).
-import { ByteWriter, varintBytes } from '../../base/bytes.ts';
+import { ByteWriter, varintBytes, parserOf } from '../../base/bytes.ts';
 import { decodeUtf8, encodeUtf8 } from '../../crypto/encoding.ts';
-import { EVENT_BYTES_MAX } from '../../protocol/limits.ts';
-import { type BlockContent, type RawBlock } from '../raw-block.ts';
+import { type BlockContent, type RawBlock } from '../../protocol/blocks/raw-block.ts';
 import { frame, unframe, type BlockCodec } from '../sealed/codec.ts';
 import { decoding } from '../sealed/damage.ts';
-import { decodeBlock, parserOf, type Block } from '../sealed/object.ts';
+import { decodeBlock, type Block } from '../sealed/object.ts';
 import { bundleOf, type BlockLocation } from './layout.ts';
 import { type NewPayload, type PayloadReads, type PlainBlock, type StoredPayload } from './types.ts';
 import { isStrings } from '../../base/json.ts';
+import { PLAIN_BYTES_MAX } from '../../protocol/blocks/stored-range.ts';
 
 export const BLOCK_BYTES = 8 * 1024;
-/** Above the largest event with its names. Bounds the memory that a forged block can claim. */
-export const PLAIN_BYTES_MAX = 4 * EVENT_BYTES_MAX;
 const [SECOND_MS, DAY_MS] = [1000, 86_400_000];
 
 export interface CompressedRows extends BlockContent {

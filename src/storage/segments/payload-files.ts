@@ -18,13 +18,12 @@ import {
   bundleOf,
   rangeOf,
   readerOf,
-  readVersions,
   ROW,
-  writeVersions,
   type BlockLocation,
   type Written,
 } from './layout.ts';
-import { type BlockContent } from '../raw-block.ts';
+import { readVersions, writeVersions } from '../../protocol/blocks/version-list.ts';
+import { type BlockContent } from '../../protocol/blocks/raw-block.ts';
 import {
   compressBlock,
   deadlineOf,

@@ -17,7 +17,7 @@ import {
 import { type Absences, type EncodedObject, type VersionRange } from '../sealed/object.ts';
 import { encodePayloadsObjects } from '../sealed/payloads-object.ts';
 import { type Entries } from './entries.ts';
-import { BLOCK_EVENTS } from './entry-block.ts';
+import { BLOCK_EVENTS } from '../../protocol/blocks/entry-block.ts';
 import { bundleOf, split } from './layout.ts';
 import { retainRows, type CompressedRows, type PayloadBlock } from './payload-block.ts';
 import { type Payloads } from './payloads.ts';

@@ -18,7 +18,8 @@ import {
 } from '../sealed/object.ts';
 import { encodePayloadsObjects, payloadsFooter } from '../sealed/payloads-object.ts';
 import { revisePayloads, type Revision } from '../sealed/revise.ts';
-import { groupBy, keyOf, readerOf, readVersions, ROW, writeVersions } from './layout.ts';
+import { groupBy, keyOf, readerOf, ROW } from './layout.ts';
+import { readVersions, writeVersions } from '../../protocol/blocks/version-list.ts';
 import { type PayloadFile, type PayloadFiles, type PayloadFilesParts } from './payload-files.ts';
 import { createRenderer, type RendererParts } from './render.ts';
 import { checkSegmentLength } from './sealed-files.ts';

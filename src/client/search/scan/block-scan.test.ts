@@ -7,11 +7,11 @@ import { signedLog, type SignedLog } from '../../../../testutils/fixtures/signed
 import { decodeUtf8, encodeUtf8 } from '../../../crypto/encoding.ts';
 import { nativeHash } from '../../../crypto/hash-node.ts';
 import { tenantSecretEvent } from '../../../protocol/system-events/tenant-secret.ts';
-import { type RawBlock } from '../../../storage/raw-block.ts';
-import { packBlock, plainRunOf } from '../../../storage/segments/entry-block.ts';
+import { type RawBlock } from '../../../protocol/blocks/raw-block.ts';
+import { packBlock, plainRunOf } from '../../../protocol/blocks/entry-block.ts';
 import { encodePayloads } from '../../../storage/segments/payload-block.ts';
 import { type StoredPayload } from '../../../storage/segments/types.ts';
-import { encodeStoredRange } from '../../../storage/stored-range.ts';
+import { encodeStoredRange } from '../../../protocol/blocks/stored-range.ts';
 import { entryAt, inclusionsProof } from '../../../trees/history/reader.ts';
 import { MARK, portableScan } from './block-scan.ts';
 

@@ -1,7 +1,7 @@
 // Scans blocks with zlib and OpenSSL, on the calling thread.
 import { constants, inflateRawSync } from 'node:zlib';
 import { opensslHash } from '../../../crypto/hash-openssl.ts';
-import { type RawBlock } from '../../../storage/raw-block.ts';
+import { type RawBlock } from '../../../protocol/blocks/raw-block.ts';
 import { BlockScan, NameCache, type ScanJob } from './block-scan.ts';
 
 let names: NameCache | undefined;

@@ -5,11 +5,15 @@ import { administrators, clientOf, postAs } from '../../../../testutils/fixtures
 import { NATIVE } from '../../../../testutils/fixtures/signed-log.ts';
 import { openTestApi, type TestApi } from '../../../../testutils/fixtures/test-node.ts';
 import { decodeJson, encodeUtf8 } from '../../../crypto/encoding.ts';
-import { parserOf } from '../../../storage/sealed/object.ts';
-import { type RawBlock } from '../../../storage/raw-block.ts';
+import { parserOf } from '../../../base/bytes.ts';
+import { type RawBlock } from '../../../protocol/blocks/raw-block.ts';
 import { decodePayloads, encodePayloads } from '../../../storage/segments/payload-block.ts';
 import { type StoredPayload } from '../../../storage/segments/types.ts';
-import { encodeStoredRange, readStoredRange, type StoredRange } from '../../../storage/stored-range.ts';
+import {
+  encodeStoredRange,
+  readStoredRange,
+  type StoredRange,
+} from '../../../protocol/blocks/stored-range.ts';
 import { type ClientOptions, type SearchOptions } from '../../index.ts';
 import { scanOnNode } from './scan-node.ts';
 

@@ -2,7 +2,7 @@
 // result is as complete as if it had evaluated every event, and then requests the candidates.
 import { QedError } from '../../../base/errors.ts';
 import { type VerifiedEvent } from '../../../protocol/proofs/payloads.ts';
-import { RANGE_EVENTS_MAX } from '../../../storage/stored-range.ts';
+import { RANGE_EVENTS_MAX } from '../../../protocol/blocks/stored-range.ts';
 import { type PageProof } from '../../../verify/queries/matches.ts';
 import { type QueryContext } from '../../../verify/queries/query.ts';
 import { selectionQuery, type InclusiveRange } from '../../../verify/queries/range.ts';

@@ -15,6 +15,7 @@ import {
   U64_BYTES,
   viewOf,
   type ByteReader,
+  parserOf,
 } from '../../base/bytes.ts';
 import { concatAll } from '../../crypto/encoding.ts';
 import { DIGEST_BYTES, type AddMessage, type Hash } from '../../crypto/hash.ts';
@@ -25,9 +26,9 @@ import {
   HEADER_TENANT_AT,
   HEADER_WRITER_AT,
   LINK_BYTES,
-} from '../../protocol/header.ts';
-import { LABEL_DIGEST_BYTES } from '../../protocol/labels.ts';
-import { SALT_BYTES } from '../../protocol/salt.ts';
+} from '../header.ts';
+import { LABEL_DIGEST_BYTES } from '../labels.ts';
+import { SALT_BYTES } from '../salt.ts';
 import {
   ENTRY_BYTES,
   ENTRY_HEADER_AT,
@@ -36,7 +37,6 @@ import {
   ENTRY_KIND_AT,
   ENTRY_TIME_AT,
 } from '../../trees/history/entry.ts';
-import { parserOf } from '../sealed/object.ts';
 
 export interface JoinedHeaders {
   /** The encoded headers, concatenated. */

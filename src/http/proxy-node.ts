@@ -1,8 +1,12 @@
 // The transport of commands, agents and the gateway. It needs undici, so the SDK does not have it.
-import { createOutbound, readBody, type OutboundOptions } from '../../http/outbound.ts';
-import { createProxySelector } from '../../http/proxy-settings.ts';
-import { nodeTransport, type NodeTransport, type NodeTransportOptions } from './transport-node.ts';
-import { responseBytesMax } from './transport.ts';
+import { createOutbound, readBody, type OutboundOptions } from './outbound.ts';
+import { createProxySelector } from './proxy-settings.ts';
+import {
+  nodeTransport,
+  type NodeTransport,
+  type NodeTransportOptions,
+} from '../client/transport/transport-node.ts';
+import { responseBytesMax } from '../client/transport/transport.ts';
 
 /**
  * Like `nodeTransport`, but uses the proxy of the environment. Direct requests stay with

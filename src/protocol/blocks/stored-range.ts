@@ -5,15 +5,17 @@
 //   payloads = versions ‖ varint(plain bytes) ‖ flag(compressed) ‖ sized(block)
 //
 // The runs have exactly the events of the range. Payload blocks may reach beyond it, or be absent.
-import { ByteWriter, type ByteReader } from '../base/bytes.ts';
-import { concatAll } from '../crypto/encoding.ts';
-import { DIGEST_BYTES } from '../crypto/hash.ts';
-import { TILE_WIDTH } from '../trees/history/position.ts';
-import { BLOCK_EVENTS } from './segments/entry-block.ts';
-import { readVersions, writeVersions } from './segments/layout.ts';
+import { ByteWriter, type ByteReader } from '../../base/bytes.ts';
+import { concatAll } from '../../crypto/encoding.ts';
+import { DIGEST_BYTES } from '../../crypto/hash.ts';
+import { TILE_WIDTH } from '../../trees/history/position.ts';
+import { BLOCK_EVENTS } from './entry-block.ts';
+import { readVersions, writeVersions } from './version-list.ts';
 import { type RawBlock } from './raw-block.ts';
-import { PLAIN_BYTES_MAX } from './segments/payload-block.ts';
+import { EVENT_BYTES_MAX } from '../limits.ts';
 
+/** Above the largest event with its names. Bounds the memory that a forged block can claim. */
+export const PLAIN_BYTES_MAX = 4 * EVENT_BYTES_MAX;
 export const RANGE_EVENTS_MAX = 4_096;
 /** For all payload blocks together. Bounds the work and memory that a forged response can cause. */
 export const RANGE_PLAIN_BYTES_MAX = 16 * 1024 * 1024;
