@@ -290,7 +290,7 @@ function reportUndated(
   );
 }
 
-/** Undefined if they cannot be read, as with an append-only key. */
+/** The history of label rules. Undefined if they cannot be read, as with an append-only key. */
 async function knownRules(flags: Flags, context: ProcessContext): Promise<KnownRules> {
   try {
     const { history } = await readRuleHistory({ ...flags, forget: false }, context);

@@ -32,7 +32,7 @@ interface Column {
   readonly title: string;
   readonly cellOf: (match: Match) => string;
   readonly widthMax: number;
-  /** True if it keeps its width when there is too little room. */
+  /** True if the column keeps its width when there is too little room. */
   readonly isFixed?: boolean;
 }
 

@@ -60,7 +60,7 @@ export interface MemberStatus extends MemberRecord {
   readonly isLeader: boolean;
   /** Round trip to this node. Undefined for the node itself, and while there is no connection. */
   readonly roundTripMs: number | undefined;
-  /** True while it runs a build whose peer protocol this node does not support. */
+  /** True while the member runs a build whose peer protocol this node does not support. */
   readonly isIncompatible?: boolean;
   /** Highest index known to match the leader's log. Only available on the leader. */
   readonly matchIndex: number | undefined;

@@ -119,7 +119,8 @@ export class Delivery {
       await spool.save({ range: (follows ? undefined : wanted) ?? (await log.rangeFor(owner)) });
       return false;
     }
-    // In this order, so that the archived size refers to a history that has the retained events.
+    // Read the position before rewinding, so that the archived size refers to a history that has
+    // the retained events.
     const position = await log.position(range);
     if (await this.#rewind()) return false;
     this.#sender.hasArchive = position.archivedSize !== undefined;

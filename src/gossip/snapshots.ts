@@ -139,7 +139,7 @@ export function joinSnapshots(gossip: Gossip, options: SnapshotsOptions) {
   }
 
   gossip.onListener(() => {
-    // If this is lost, the peer receives the next one.
+    // If this message is lost, the peer receives the next one.
     setTimeout(() => void sendHeads().catch(() => undefined), SEND_HEAD_DELAY_MS).unref();
   });
 

@@ -21,7 +21,7 @@ export interface DeliveryOptions {
   readonly now: () => number;
   /** Sends an unacknowledged chunk again even if its idempotency key may have expired. */
   readonly resend: boolean;
-  /** Without it, an outage ends the run. */
+  /** Retries during an outage. Without this option, an outage ends the run. */
   readonly waitOut: WaitOut | undefined;
   readonly warn: (text: string) => void;
   /** Called at once, because a pipe may run for months before its verdict. */

@@ -15,7 +15,10 @@ export interface Health {
   readonly error: QedError | undefined;
   /** True if the local state is intact and caught up, even if appends are unavailable. */
   readonly isStateUsable: boolean;
-  /** True if its only problem is that the cluster has no space. Reads and erasures still work. */
+  /**
+   * True if the node's only problem is that the cluster has no space. Reads and erasures still
+   * work.
+   */
   readonly isOnlyClusterFull: boolean;
   /** A non-fatal condition that needs operator attention. */
   readonly warning?: string | undefined;

@@ -59,7 +59,8 @@ export async function deliverBatch(
   let archivedSize: number;
   let attempts: readonly Attempt[];
   try {
-    // In this order, so that a rollback between the two cannot make a lost event look archived.
+    // Read the archived size before the lookup, so that a rollback between the two cannot make a
+    // lost event look archived.
     archivedSize = await log.archivedSize();
     attempts = (await log.lookUp(rows)).map((lookup, i) => ({ row: rows[i]!, ...lookup }));
   } catch (caught) {

@@ -42,7 +42,10 @@ export interface AppendRequest {
 
 export type Events = Pick<AppendRequest, 'eventDigests' | 'events' | 'labels' | 'tenants'>;
 
-/** By their digests, because requests are copies of these objects. */
+/**
+ * The events that `markChecked` has marked. They are keyed by their digests, because requests are
+ * copies of the marked objects.
+ */
 const checked = new WeakMap<Uint8Array, Pick<Events, 'events' | 'labels'>>();
 
 /**

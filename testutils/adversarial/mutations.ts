@@ -7,7 +7,7 @@ export interface Sources {
   readonly current: Upstream;
   /** What the same logs responded in the past. */
   readonly older: Upstream;
-  /** What they responded before their first event. */
+  /** What the logs responded before their first event. */
   readonly empty: Upstream;
 }
 

@@ -15,7 +15,7 @@ export interface Event {
   mayBeErased: boolean;
   /** True if the event was past its expiry at a time when no hold was certain. */
   mayBeExpired: boolean;
-  /** When its erasure was first requested. */
+  /** When the event's erasure was first requested. */
   erasedAt?: number;
   /** The version of its acknowledged erasure. */
   erasedBy?: number;

@@ -53,7 +53,7 @@ const BUCKET_FAULTS: readonly BucketFault[] = [
   'late uploads',
 ];
 const SEGMENT_EVENTS = 256;
-/** With so many events after it, a segment is evicted without waiting for its columns. */
+/** The number of later events after which a segment is evicted without waiting for its columns. */
 const EVICTING_EVENTS = 5 * SEGMENT_EVENTS;
 const SETTLE_ROUNDS_MAX = 12;
 /** In virtual time. */

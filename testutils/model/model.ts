@@ -36,7 +36,10 @@ export interface ModelEvent extends ClientEvent {
     readonly writer: string;
     readonly day: number;
   };
-  /** True once it has been expired without a hold. A later hold protects only remaining copies. */
+  /**
+   * True once the event has been expired without a hold. A later hold protects only remaining
+   * copies.
+   */
   mayBeDeleted: boolean;
 }
 

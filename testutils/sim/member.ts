@@ -50,7 +50,7 @@ export interface Cluster {
   readonly settings: Settings;
   readonly hooks: MutationHooks;
   readonly members: Map<number, Member>;
-  /** Without it, all members can connect to each other and participate at once. */
+  /** Without admission, all members can connect to each other and participate at once. */
   readonly hasAdmission?: boolean;
   /** Observes each member's replicated log. */
   readonly watcher?: LogOptions['watcher'];

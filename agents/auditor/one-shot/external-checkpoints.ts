@@ -21,11 +21,11 @@ import { proveFork } from '../../../src/replay/stored-head.ts';
 export interface ExternalSource {
   readonly files: Files;
   /**
-   * Whether it counts as a comparison. False for the audited location, whose checkpoint cannot
-   * confirm itself.
+   * Whether the source counts as a comparison. False for the audited location, whose checkpoint
+   * cannot confirm itself.
    */
   readonly isCompared: boolean;
-  /** Whether it lists published snapshots, as nodes, stores and sinks do. */
+  /** Whether the source lists published snapshots, as nodes, stores and sinks do. */
   readonly publishes: boolean;
   /** Reads the snapshots of a sink. Other sources list theirs through `files`. */
   readonly lines?: () => AsyncIterable<string>;

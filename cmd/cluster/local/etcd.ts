@@ -52,7 +52,7 @@ export interface EtcdView extends NodeProcess {
   readonly nodeId: string;
   readonly url: string;
   readonly isLeader: boolean;
-  /** True if it responds and has a leader. */
+  /** True if the member responds and has a leader. */
   readonly isHealthy: boolean;
   /** etcd's own Raft term and index. Undefined if the member does not respond. */
   readonly term: number | undefined;

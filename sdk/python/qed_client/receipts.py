@@ -105,7 +105,7 @@ class SentEvent(NamedTuple):
 class AppendRequest:
     events: Sequence[SentEvent]
     key: bytes | None
-    """The idempotency key. None for a saved receipt, which proves the events but not the request."""
+    """The idempotency key. None for a saved receipt, which proves the events, not the request."""
     created_at: int | None = None
     """When a random idempotency key was generated."""
     writer: str | None = None

@@ -77,7 +77,7 @@ class TopValues(NamedTuple):
     """The values of one field among the matches."""
 
     values: dict[str, int]
-    """With their counts, the most frequent first."""
+    """The values with their counts, the most frequent first."""
     other: int
     """The occurrences of all values that are not listed."""
     missing: int

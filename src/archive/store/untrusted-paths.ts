@@ -12,7 +12,10 @@ const { O_CREAT, O_NOFOLLOW, O_RDONLY, O_RDWR } = fs.constants;
 /** Opens a file on Windows without sharing it. Node.js passes on this flag of libuv unnamed. */
 const UV_FS_O_EXLOCK = 0x1000_0000;
 const DESCRIPTORS = '/proc/self/fd';
-/** Without it, a link that appears after the check is followed. */
+/**
+ * Whether open files have paths under /proc. Without such paths, a link that appears after the
+ * check is followed.
+ */
 const hasDescriptorPaths = existsSync(DESCRIPTORS);
 
 /** Locks held by this process, which the kernel would grant again. */

@@ -14,7 +14,7 @@ export interface StoppedWal {
   /** True if nothing can have been committed without this node. */
   readonly isOnlyVoter: boolean;
   readonly last: { readonly term: number; readonly index: number };
-  /** True if it has lost records that the database has applied. */
+  /** True if the WAL has lost records that the database has applied. */
   readonly isShort: boolean;
   /** The index before its first record: it has those after `start` and up to `end`. */
   readonly start: number;

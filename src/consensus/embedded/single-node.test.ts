@@ -100,7 +100,7 @@ describe('single-node cluster', () => {
     for (let value = 0; value < 3; value++)
       await appendSingleNode(log, payload(value, RECORD_BYTES_MAX - 100));
     const next = await log.committed(committed);
-    // Two of them fit.
+    // Two records fit.
     expect(next).toMatchObject({ upTo: committed + 2 });
     expect(() => log.submit(new Uint8Array(RECORD_BYTES_MAX + 1))).toThrow('a record of');
     await log.close();

@@ -11,7 +11,7 @@ import { type ConfChange } from '../raft/membership.ts';
 
 /** A node's identity and advertised addresses. */
 export type NodeRecord = z.output<typeof nodeSchema>;
-/** With its numeric id in Raft. */
+/** A member, with its numeric ID in Raft. */
 export type MemberRecord = z.output<typeof memberSchema>;
 export type MemberTable = z.output<typeof tableSchema>;
 /** The cluster membership as of a log entry. Stored in the WAL. */

@@ -187,7 +187,7 @@ function peerOf({ nodeId }: MemberRecord, request: (what: PeerRequest) => Promis
 
 interface PeerRequest extends FetchOptions {
   readonly path: string;
-  /** Without it, the request is a GET. */
+  /** Without a body, the request is a GET. */
   readonly body?: string;
   readonly bytesMax: number;
   /** An injected delay, which counts towards the timeout. */

@@ -28,7 +28,7 @@ export interface SoftState {
 }
 
 export interface Ready {
-  /** Undefined if it did not change. The same holds for `hardState`. */
+  /** The new soft state, or undefined if it did not change. The same holds for `hardState`. */
   readonly softState: SoftState | undefined;
   readonly hardState: HardState | undefined;
   readonly readStates: readonly ReadState[];

@@ -9,7 +9,7 @@ export interface MessageSpan {
   readonly sentAt: number;
   /** Scheduled arrival time, if known. */
   readonly dueAt: number | undefined;
-  /** When it arrived or was lost. Undefined until then. */
+  /** When the message arrived or was lost. Undefined until then. */
   endAt: number | undefined;
   isLost: boolean;
 }

@@ -29,7 +29,10 @@ const EVENTS_MIN = {
 };
 /** A log is quiet below this rate of appends. */
 const QUIET_EVENTS_PER_SECOND = 100;
-/** If so many events arrive in one pause, the segment is soon sealed, and built as a whole. */
+/**
+ * The number of events in one pause that indicates an import. The segment is then soon sealed, and
+ * built as a whole.
+ */
 const IMPORT_EVENTS = 3_000;
 
 export type DiskRoom = Pick<DiskReserve, 'available' | 'bytes'>;

@@ -46,7 +46,10 @@ export async function erasedSegments(state: StateReader, events: VersionRange): 
   return { isEmpty: numbers.size === 0, includes, hasObject };
 }
 
-/** With their old versions. `read` is called after the listing, so it knows every listed commit. */
+/**
+ * Lists the unreferenced objects, with their old versions. `read` is called after the listing, so
+ * it knows every listed commit.
+ */
 export async function listUnreferenced(
   store: ObjectStore,
   read: () => Contents | Promise<Contents>,

@@ -145,7 +145,7 @@ export async function openPublishing({ node, path, ...options }: PublishingOptio
     node.cluster.status().isLeader ? node.cluster.status().term : undefined;
   const gate = createLeaderGate({
     leaderTerm,
-    // In this case openOutbox verifies the log.
+    // Without sources, `openOutbox` verifies the log.
     verifiedTerm: sources.length === 0 ? leaderTerm() : undefined,
     verify: verifyLog,
     onOpen: () => outbox.notify(),

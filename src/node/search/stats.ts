@@ -56,7 +56,7 @@ export async function searchStats(
       order: 'desc',
       ask: () => ({ soughtFields: fields.sought() }),
       visit(result) {
-        // Only their number is needed, and their list has no bound.
+        // Only the number of undecided events is needed, and their list has no bound.
         for (const answer of result.answers) merger.add({ ...answer, undecided: [] });
         unsearched = addUnsearched(unsearched, unsearchedIn(result));
         fields.observe(result);

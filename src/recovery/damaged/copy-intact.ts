@@ -43,7 +43,7 @@ type TreeOptions = Pick<StateOptions, 'segmentLength'>;
 export interface DamagedSource {
   readonly path: string;
   readonly scratch: ScratchCopy;
-  /** Why it does not open. Undefined if the operator has asked for the copy. */
+  /** Why the data directory does not open. Undefined if the operator has asked for the copy. */
   readonly damage: string | undefined;
 }
 

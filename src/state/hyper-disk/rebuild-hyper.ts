@@ -14,7 +14,7 @@ import { digestsOf } from '../balloon.ts';
  * are no readers to block.
  */
 const REPLAY_EVENTS = 1 << 16;
-/** Fewer, because a header can have hundreds of keys. */
+/** Headers are replayed in smaller steps, because a header can have hundreds of keys. */
 const REPLAY_HEADERS = 1 << 13;
 
 /** Reads the stored headers of the versions in [from, to). */

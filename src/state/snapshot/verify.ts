@@ -302,7 +302,7 @@ class BatchCheck {
     const intact = earlier.filter((named) => !gapAt(lost, named));
     const scope = await loadScope(state.entries, intact, tenantId);
     const { referencedTime } = scope;
-    // Whether it covers a lost version depends on that version's header.
+    // Whether the erasure covers a lost version depends on that version's header.
     const claimed = earlier.filter(
       (named) => gapAt(lost, named) && state.payloads.erasedBy(named) === version,
     );

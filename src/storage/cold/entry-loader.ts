@@ -230,7 +230,7 @@ export class EntryLoader {
     );
   }
 
-  /** Undefined if it would take a read of the object. */
+  /** The index of a segment's entries. Undefined if getting it would take a read of the object. */
   #knownIndex({ first, isLocal, entries }: SealedSegment): EntriesIndex | undefined {
     const known = this.#indexes.peek(entries.name);
     if (known || isLocal) return known;

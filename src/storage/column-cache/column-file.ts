@@ -39,7 +39,7 @@ export interface RowTable {
 export interface Origin extends VersionRange {
   /** Identifies the entries from which it was built. */
   readonly seed: number;
-  /** False if its segment was still open. A larger file then replaces it. */
+  /** False if the file's segment was still open. A larger file then replaces it. */
   readonly isSealed: boolean;
   /** The size of the payloads and headers from which it was built. */
   readonly sourceBytes: number;
@@ -144,7 +144,7 @@ export async function readSummary(files: Files, name: string, size: number): Pro
   return isComplete ? fileOf(name, size, summary) : undefined;
 }
 
-/** Undefined if it is damaged, or the file is gone. */
+/** Reads the row table. Undefined if it is damaged, or the file is gone. */
 export async function readTable(files: Files, file: ColumnFile): Promise<RowTable | undefined> {
   const { name, origin, tableBytes, columnsBytes } = file;
   const framed = await files.read(name, file.bytes - columnsBytes - tableBytes, tableBytes);

@@ -258,7 +258,10 @@ export class ColumnSearch implements Searcher {
     ).flatMap(versionsIn);
   }
 
-  /** Undefined if they must be counted, and always if a payload is absent: it may have arrived. */
+  /**
+   * The counts of unreadable events, if known. Undefined if they must be counted, and always if a
+   * payload is absent: it may have arrived.
+   */
   #knownCounts(
     file: ColumnFile,
     part: VersionRange,

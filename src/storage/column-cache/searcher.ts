@@ -16,9 +16,12 @@ export interface SearchScope {
 }
 
 export interface SearchStep extends VersionRange {
-  /** True if it is expected to have no event in the range of time, and so to cost little. */
+  /** True if the step is expected to have no event in the range of time, and so to cost little. */
   readonly isCheap?: boolean;
-  /** Set if it certainly has none. It then needs no further call: these are its `unreadable`. */
+  /**
+   * Set if the step certainly has no event in the range of time. The step then needs no further
+   * call, and this value is its `unreadable`.
+   */
   readonly skipped?: UnreadableCounts | undefined;
 }
 

@@ -6,7 +6,7 @@ export class RowSet {
   static readonly NONE: RowSet = new RowSet(new Int32Array(0));
 
   readonly #words: Int32Array;
-  /** True if it is known to have every row of the group. */
+  /** True if the set is known to have every row of the group. */
   readonly #isFull: boolean;
 
   private constructor(words: Int32Array, isFull = false) {

@@ -115,7 +115,7 @@ export class Schema {
     return this.where((column) => this.isLabel(column) && this.paths[column]!.key === name);
   }
 
-  /** True if its key is the name of a member, or `ELEMENT`. */
+  /** True if the column's key is the name of a member, or `ELEMENT`. */
   isPath(column: number): boolean {
     return this.paths[column]!.parent >= PAYLOAD;
   }

@@ -33,7 +33,10 @@ export const IMMUDB_ROWS = [
   'go-disk',
 ] as const;
 
-/** With their labels, these fit immudb's default limit of 1,024 entries in a transaction. */
+/**
+ * Events per batch. With their labels, they fit immudb's default limit of 1,024 entries in a
+ * transaction.
+ */
 const BATCH_EVENTS = 200;
 const READERS = 4;
 

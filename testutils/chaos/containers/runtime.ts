@@ -133,7 +133,8 @@ export class Container {
     const log = openSync(this.#logFile, 'a');
     const { signal } = this.#stop;
     while (!signal.aborted) {
-      // In its own session, like a real container, which also gives it its own share of the CPU.
+      // The process runs in its own session, like a real container, which also gives it its own
+      // share of the CPU.
       this.#process = spawn(program!, args, { detached: true, stdio: ['ignore', log, log] });
       await once(this.#process, 'exit');
       this.#process = undefined;

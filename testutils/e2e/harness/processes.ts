@@ -12,7 +12,7 @@ export interface RunningProcess {
   readonly pid: number;
   /** Everything that it has printed so far, on both streams. */
   readonly output: () => string;
-  /** What it has printed so far on standard output. */
+  /** What the process has printed so far on standard output. */
   readonly stdout: () => string;
   /**
    * Waits until the output matches every pattern, and returns each first capture group. Rejects if
