@@ -1,7 +1,7 @@
 // qed archive repair: asks a running node to check and repair its files and its archive.
 import { resolve } from 'node:path';
 import { isErrorCode, QedError } from '../../src/base/errors.ts';
-import { get, postJson } from '../../src/client/session.ts';
+import { get, postJson } from '../../src/verify/live/caller.ts';
 import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
 import { repairStatus } from '../../src/server/node-status.ts';
 import { mgmtOptions, parseResponse, printUnverified, EXIT_CODES_HELP } from '../cli/admin.ts';

@@ -6,7 +6,7 @@ import { z } from 'zod';
 import { omitUndefined } from '../../src/base/options.ts';
 import { QedError, connectionHint } from '../../src/base/errors.ts';
 import { openSession } from '../../src/client/client.ts';
-import { get } from '../../src/client/session.ts';
+import { get } from '../../src/verify/live/caller.ts';
 import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
 import { proxyAwareTransport } from '../../src/http/proxy-node.ts';
 import { formatVkey } from '../../src/crypto/vkey.ts';

@@ -9,7 +9,7 @@ import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { formatVkey, parseVkey } from '../../src/crypto/vkey.ts';
 import { trustKey, type TrustRoot } from '../../src/verify/trust.ts';
-import { type HeadStore } from '../../src/client/verified-head.ts';
+import { type HeadStore } from '../../src/verify/live/verified-head.ts';
 import { createClient, type Client, type ClientOptions } from '../../src/client/client.ts';
 import { type Evidence } from '../../src/verify/evidence/evidence.ts';
 import { isLoopbackUrl } from '../../src/base/address.ts';

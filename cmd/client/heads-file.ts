@@ -12,7 +12,7 @@ import { dirname } from 'node:path';
 import { makeDirectorySync } from '../../src/base/make-directory.ts';
 import { fieldOf, fieldsOf, isObject } from '../../src/base/json.ts';
 import { editFileAtomicSync } from '../../src/base/atomic-file.ts';
-import { checkUnchanged, type HeadStore } from '../../src/client/verified-head.ts';
+import { checkUnchanged, type HeadStore } from '../../src/verify/live/verified-head.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { decodeHex, encodeHex, isSize } from '../../src/crypto/encoding.ts';
 import { formatVkey } from '../../src/crypto/vkey.ts';

@@ -2,7 +2,7 @@
 import { formatMembership } from '../../src/protocol/proofs/proof.ts';
 import { encodeHex } from '../../src/crypto/encoding.ts';
 import { type Membership } from '../../src/client/membership.ts';
-import { tenantName } from '../../src/client/session.ts';
+import { tenantName } from '../../src/verify/live/session.ts';
 import { byIndex } from '../../src/verify/index-reliance.ts';
 import { type Command } from '../cli/command.ts';
 import { connect, connectionOptions, readOptions, tenantOptions } from './connect.ts';

@@ -19,7 +19,7 @@ import { mergeRanges, rangesOf, type Ranges } from '../../src/client/erasure/ran
 import { describeLocked, isSameErasure, requestErasure } from '../../src/client/erasure/requests.ts';
 import { checkReason, readSelection } from '../../src/client/erasure/selection.ts';
 import { tenantOrAll } from '../../src/client/read-scope.ts';
-import { tenantName, type TenantOption } from '../../src/client/session.ts';
+import { tenantName, type TenantOption } from '../../src/verify/live/session.ts';
 import { readCredential, readWholeCredential } from '../../src/client/tenants.ts';
 import { countVersions, erasureEvent } from '../../src/protocol/system-events/erasure.ts';
 import { confirm, describeGuessable, describeNearMisses, describePlan } from './preview.ts';

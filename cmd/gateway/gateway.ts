@@ -25,7 +25,7 @@ import {
   EXIT_CODES_HELP,
 } from '../cli/admin.ts';
 import { apiRequest, sendAdminRequest } from '../client/admin-request.ts';
-import { get, postJson } from '../../src/client/session.ts';
+import { get, postJson } from '../../src/verify/live/caller.ts';
 import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
 import { software } from '../version/version.ts';
 import { readTrustText, trustOption } from '../cli/trust-flag.ts';

@@ -12,7 +12,7 @@ import {
   type KeyRequest,
 } from '../../src/client/admin/api-keys.ts';
 import { type ChangeResponse } from '../../src/client/admin/submit.ts';
-import { get } from '../../src/client/session.ts';
+import { get } from '../../src/verify/live/caller.ts';
 import { readCredential } from '../../src/client/tenants.ts';
 import {
   credentialEvent,

@@ -2,7 +2,7 @@
 import { z } from 'zod';
 import { type InferredOptionTypes } from 'yargs';
 import { decodeHex } from '../../src/crypto/encoding.ts';
-import { get, postJson } from '../../src/client/session.ts';
+import { get, postJson } from '../../src/verify/live/caller.ts';
 import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
 import { UNVERIFIED, mgmtOptions, parseResponse, printUnverified, EXIT_CODES_HELP } from '../cli/admin.ts';
 import { print, type Command, type CommandNode } from '../cli/command.ts';

@@ -1,7 +1,7 @@
 // qed retention: manages the lifetime, minimum age and legal hold of payloads.
 import { z } from 'zod';
 import { VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
-import { postJson } from '../../src/client/session.ts';
+import { postJson } from '../../src/verify/live/caller.ts';
 import { readWholeCredential } from '../../src/client/tenants.ts';
 import { retentionChange, type PolicySettings } from '../../src/client/admin/setting-changes.ts';
 import { readPolicies } from '../../src/client/admin/retention-policies.ts';

@@ -1,6 +1,6 @@
 // The flags of `qed search`, and the search that they describe.
 import { type InferredOptionTypes } from 'yargs';
-import { EmptyLogError } from '../../src/client/session.ts';
+import { EmptyLogError } from '../../src/verify/live/accept-snapshot.ts';
 import { type Client } from '../../src/client/client.ts';
 import { tenantOrAll } from '../../src/client/read-scope.ts';
 import { type SearchOptions } from '../../src/client/search/api.ts';

@@ -1,7 +1,7 @@
 // qed status: asks every member for its own state, so it works without a leader.
 import { type InferredOptionTypes } from 'yargs';
 import { type z } from 'zod';
-import { get } from '../../src/client/session.ts';
+import { get } from '../../src/verify/live/caller.ts';
 import { agentsReport } from '../../src/server/status/agents.ts';
 import { collectReports, faultOf } from '../../src/server/status/collect.ts';
 import {

@@ -3,7 +3,7 @@ import { QedError } from '../base/errors.ts';
 import { encodeHex } from '../crypto/encoding.ts';
 import { parseTimestamp } from '../protocol/label-rules/derive.ts';
 import { auditFields, isPlainData, PAYLOAD_SALT_BYTES, type Entity } from '../protocol/audit-event.ts';
-import { type TenantOption } from './session.ts';
+import { type TenantOption } from '../verify/live/session.ts';
 
 /** Optional fields that are null or empty are omitted from the payload. */
 export interface AuditEvent {

@@ -12,20 +12,16 @@ import {
   type ClientVerdict,
 } from '../verify/checks.ts';
 import { asLogged, countsCheck, type LoggedEvent } from '../verify/logged-event.ts';
-import {
-  NoTenantsError,
-  queryPages,
-  wantsPayloads,
-  type QueryOptions,
-  type QueryPage,
-} from './query-pages.ts';
+import { queryPages, wantsPayloads, type QueryOptions } from './query-pages.ts';
+import { NoTenantsError, type QueryPage } from '../verify/live/label-pages.ts';
 import { clausesOf, hasTenant, type LabelQuery } from '../verify/queries/label-run.ts';
 import { type InclusiveRange } from '../verify/queries/range.ts';
 import { requireScopeAt } from './read-scope.ts';
 import { saveProof } from './save.ts';
 import { Heads, ruleChains } from './search/heads.ts';
 import { hasSuppliedKey } from './search/scope.ts';
-import { selectTenant, tenantName, type Session } from './session.ts';
+import { type Session } from './session.ts';
+import { selectTenant, tenantName } from '../verify/live/session.ts';
 
 export interface FindOptions extends QueryOptions {
   /** Retains the proofs in memory for `save`. Default: false. */

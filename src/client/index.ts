@@ -49,11 +49,12 @@ export { verifyEvidence, type CheckedEvidence } from '../verify/evidence/verify.
 export { parsePolicy, thresholdPolicy, type Policy } from '../crypto/policy.ts';
 export { type FindOptions, type LabelResult } from './find.ts';
 export { parseTrust, type TrustInput, type TrustRoot } from '../verify/trust.ts';
-export { HistoryLostError, type HeadStore } from './verified-head.ts';
+export { HistoryLostError, type HeadStore } from '../verify/live/verified-head.ts';
 export { type ListOptions, type EventFound, type Selection } from './list.ts';
 export { type WideScope } from './read-scope.ts';
 export { type ReadFrom } from './transport/node-pool.ts';
-export { type Content, type Event, type TenantOption, type ReadScope } from './session.ts';
+export { type Content, type Event, type ReadScope } from './session.ts';
+export { type TenantOption } from '../verify/live/session.ts';
 export { fetchTransport, type Transport, type TransportResponse } from './transport/transport.ts';
 export { type Check, type Checked, type CheckName, type ClientVerdict } from '../verify/checks.ts';
 export { type IndexClaim } from '../verify/index-reliance.ts';

@@ -3,13 +3,13 @@
 // Only the range is independent of the log's index.
 import { omitUndefined } from '../base/options.ts';
 import { QedError } from '../base/errors.ts';
-import { latest } from './proof-requests.ts';
+import { latest } from '../verify/live/accept-snapshot.ts';
 import { requireComplete, rangeCheck, inclusionCheck, type Checked, conclude } from '../verify/checks.ts';
 import { withIndexNote } from '../verify/index-reliance.ts';
 import { checkScope, requireScope, type WideScope } from './read-scope.ts';
 import { type Session, type ReadScope } from './session.ts';
 import { countPayloads } from '../protocol/proofs/payloads.ts';
-import { queryContext, runPages, runQuery } from './run-query.ts';
+import { queryContext, runPages, runQuery } from '../verify/live/run-query.ts';
 import { asLogged, type LoggedEvent, countsCheck } from '../verify/logged-event.ts';
 import { pageQuery, rangeQuery } from '../verify/queries/range.ts';
 import { clausesOf, hasTenant, type LabelQuery } from '../verify/queries/label-run.ts';

@@ -23,7 +23,7 @@ import {
   type ProvenMemberships,
 } from '../verify/queries/membership.ts';
 import { tlogProofOf } from '../verify/saved/tlog-proof.ts';
-import { runQuery } from './run-query.ts';
+import { runQuery } from '../verify/live/run-query.ts';
 import { anchorTlogProof, saveProof, treeOf, type Savable } from './save.ts';
 import { checkEventsQuery } from '../protocol/proofs/multiproof.ts';
 

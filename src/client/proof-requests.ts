@@ -3,7 +3,6 @@
 import {
   parseIncremental,
   formatSignedSnapshot,
-  parseSignedSnapshot,
   type IncrementalProof,
   type SignedSnapshot,
 } from '../protocol/proofs/proof.ts';
@@ -12,17 +11,12 @@ import { QedError } from '../base/errors.ts';
 import { readInfo, type Info } from './responses.ts';
 import { conclude, consistencyCheck, type Check, type Checked } from '../verify/checks.ts';
 import { batchQuery } from '../verify/queries/range.ts';
-import { queryContext, runQuery } from './run-query.ts';
+import { queryContext, runQuery } from '../verify/live/run-query.ts';
 import { saveProof, type Savable } from './save.ts';
-import {
-  fetchIncremental,
-  deadline,
-  get,
-  notRolledBack,
-  acceptSnapshot,
-  type Session,
-  type AcceptedSnapshot,
-} from './session.ts';
+import { type Session } from './session.ts';
+import { fetchIncremental, fetchSnapshot } from '../verify/live/accept-snapshot.ts';
+import { deadline, type AcceptedSnapshot } from '../verify/live/session.ts';
+import { get } from '../verify/live/caller.ts';
 import { checkVersion } from '../protocol/arguments.ts';
 
 /**
@@ -109,27 +103,6 @@ async function checkBatch(session: Session, version: number, pinned: AcceptedSna
 async function checkFreshness(session: Session, until: number): Promise<readonly Check[]> {
   if (session.maxAgeMs === undefined) return [];
   return (await fetchSnapshot(session, undefined, until)).checks.filter(({ name }) => name === 'freshness');
-}
-
-export function latest(session: Session): Promise<AcceptedSnapshot> {
-  return fetchSnapshot(session, undefined, deadline(session));
-}
-
-async function fetchSnapshot(
-  session: Session,
-  version: number | undefined,
-  until: number,
-): Promise<AcceptedSnapshot> {
-  async function fetch(attempt: Session, since: number): Promise<AcceptedSnapshot> {
-    const json = await attempt.caller.callJson(get(`/snapshots/${version ?? 'latest'}`), until);
-    return acceptSnapshot(attempt, parseSignedSnapshot(json), since, until);
-  }
-  if (version === undefined) return notRolledBack(session, fetch);
-  const accepted = await fetch(session, -1);
-  const signed = accepted.signedSnapshot;
-  if (signed.snapshot.version >= version) return accepted;
-  const message = `the snapshot ends at version ${signed.snapshot.version} and does not cover ${version}`;
-  throw new QedError('query-mismatch', message);
 }
 
 export async function info(session: Session): Promise<Info> {

@@ -9,12 +9,10 @@ import {
   type LabelQuery,
   type LabelRequest,
 } from '../verify/queries/label-run.ts';
-import { formatLabelRequest, labelQuery, type LabelPage } from '../verify/queries/label.ts';
-import { queryContext, runPages } from './run-query.ts';
-import { type SavedPart } from './save.ts';
-import { type AcceptedSnapshot, type Session, type ReadScope } from './session.ts';
+import { type Session, type ReadScope } from './session.ts';
 import { isSize } from '../crypto/encoding.ts';
 import { parseTime } from '../search/time.ts';
+import { type QueryPage, NoTenantsError, labelPages } from '../verify/live/label-pages.ts';
 
 export interface QueryOptions extends ReadScope {
   /** The first version. Default: the start of the log. */
@@ -35,20 +33,6 @@ export interface QueryOptions extends ReadScope {
   readonly digestsOnly?: boolean | undefined;
 }
 
-export type QueryPage = LabelPage & SavedPart;
-
-/** The chain of the tenant secret is proven empty in `pinned`, so no named tenant has events. */
-export class NoTenantsError extends QedError {
-  readonly pinned: AcceptedSnapshot;
-
-  constructor(pinned: AcceptedSnapshot) {
-    super('tenant-key-missing', 'cannot derive the tenant key: the log has no tenants yet', {
-      hint: 'Add an event for any tenant first.',
-    });
-    this.pinned = pinned;
-  }
-}
-
 export const wantsPayloads = ({ digestsOnly, limit }: QueryOptions): boolean =>
   digestsOnly !== true && limit !== 0;
 
@@ -66,12 +50,6 @@ export async function* queryPages(
     if (!(error instanceof NoTenantsError)) throw error;
     yield emptyPage(unresolved, error);
   }
-}
-
-export async function* labelPages(session: Session, query: LabelRequest, signal?: AbortSignal) {
-  const request = formatLabelRequest(query);
-  for await (const page of runPages(session, labelQuery(query, queryContext(session)), { signal }))
-    yield { ...page, kind: 'label' as const, request };
 }
 
 function emptyPage(query: LabelRequest, error: NoTenantsError): QueryPage {

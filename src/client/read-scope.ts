@@ -3,7 +3,8 @@
 import { hasCode, QedError } from '../base/errors.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { queryPages } from './query-pages.ts';
-import { type AcceptedSnapshot, type ReadScope, type Session, type TenantOption } from './session.ts';
+import { type ReadScope, type Session } from './session.ts';
+import { type AcceptedSnapshot, type TenantOption } from '../verify/live/session.ts';
 
 export interface WideScope extends ReadScope {
   /** Reads every tenant. A client that has a tenant still reads only that one. */

@@ -7,9 +7,8 @@ import { addSignatures } from '../crypto/note.ts';
 import { thresholdPolicy } from '../crypto/policy.ts';
 import { parseSignedSnapshot } from '../protocol/proofs/proof.ts';
 import { createClient, openSession, type ClientOptions } from './client.ts';
-import { latest } from './proof-requests.ts';
-import { checkPinned } from './session.ts';
-import { PUBLISHED_MAX } from './witness-quorum.ts';
+import { latest, checkPinned } from '../verify/live/accept-snapshot.ts';
+import { PUBLISHED_MAX } from '../verify/live/witness-quorum.ts';
 
 const log = signedLog([[digestOf('a')], [digestOf('b')]]);
 const { time, historyDigest } = log.snapshots[1]!;

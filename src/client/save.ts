@@ -6,21 +6,16 @@ import { incrementalHashes } from '../protocol/proofs/verify.ts';
 import { extendInclusion } from '../trees/history/derive.ts';
 import { formatLine, PROOF_FORMAT } from '../verify/saved/format.ts';
 import { checkLinked } from '../verify/saved/history.ts';
-import { type SavedKind } from '../verify/saved/replay.ts';
 import { formatTlogProof, type TlogProof } from '../verify/saved/tlog-proof.ts';
 import { type TreeHead } from '../verify/trust.ts';
-import { type Recorded } from './run-query.ts';
-import { deadline, fetchIncremental, type AcceptedSnapshot, type Session } from './session.ts';
+import { type SavedPart } from '../verify/live/run-query.ts';
+import { type Session } from './session.ts';
+import { fetchIncremental } from '../verify/live/accept-snapshot.ts';
+import { deadline, type AcceptedSnapshot } from '../verify/live/session.ts';
 
 export interface Savable {
   /** The text of a saved proof, which `verifyFile` checks offline. */
   readonly save: () => Promise<string>;
-}
-
-/** The header is taken from the first part. */
-export interface SavedPart extends Recorded {
-  readonly kind: SavedKind;
-  readonly request: object;
 }
 
 /** Yields the lines of a saved proof, or none if there are no parts. */

@@ -2,7 +2,9 @@
 import { QedError } from '../base/errors.ts';
 import { fieldOf } from '../base/json.ts';
 import { LABEL_BYTES_MAX } from '../protocol/labels.ts';
-import { deadline, postJson, selectTenant, tenantName, type Session, type ReadScope } from './session.ts';
+import { type Session, type ReadScope } from './session.ts';
+import { deadline, selectTenant, tenantName } from '../verify/live/session.ts';
+import { postJson } from '../verify/live/caller.ts';
 
 export const SUGGESTIONS_DEFAULT = 20;
 /** The highest `limit` that a node accepts. */

@@ -1,12 +1,8 @@
-// Resolves tenant keys. A wrong key proves any chain empty, so a key comes only from the caller or
-// from the tenant secret, proven to be alone in its chain.
+// Reads from a credential which tenant it is bound to.
 import { QedError } from '../base/errors.ts';
-import { tenantSecretOf } from '../verify/queries/label.ts';
-import { createTenantCache, type TenantOf } from '../protocol/tenant-cache.ts';
-import { BOUND_KEY_PREFIX, checkTenantName, tenantFromKey, UNBOUND_HEADER } from '../protocol/tenant.ts';
+import { BOUND_KEY_PREFIX, UNBOUND_HEADER } from '../protocol/tenant.ts';
 import { isIssued, parseBoundCredential, tokenClaims, tokenScope } from './bound-credential.ts';
-import { NoTenantsError, queryPages } from './query-pages.ts';
-import { selectTenant, tenantName, type Session, type TenantOption } from './session.ts';
+import { tenantName, type TenantOption } from '../verify/live/session.ts';
 import { type Transport } from './transport/transport.ts';
 
 /** Returns the secret to send, and the tenant of the client. */
@@ -66,37 +62,4 @@ export function tenantSelector(apiKey: string | undefined): (name: string | unde
   const own = tenantName(readWholeCredential(apiKey, undefined).tenant);
   return (name = own) =>
     own === undefined || name === own ? name : tenantName(readCredential(apiKey, name).tenant);
-}
-
-export function createTenantResolver(sessionOf: () => Session): Session['resolveTenant'] {
-  let cache: Promise<TenantOf> | undefined;
-  return async (given, options) => {
-    const session = sessionOf();
-    const tenant = selectTenant(session, given);
-    const { hash } = session.primitives;
-    if (tenantName(tenant) === undefined) return undefined;
-    if (typeof tenant !== 'string') return tenantFromKey(hash, tenant!);
-    if (typeof session.tenant === 'object' && session.tenant.name === tenant)
-      return tenantFromKey(hash, session.tenant);
-    checkTenantName(tenant);
-    // A request that is already in flight may predate the secret, so its failure is not shared.
-    await cache?.catch(() => undefined);
-    if (options?.refetch) cache = undefined;
-    cache ??= fetchSecret(session).then(
-      (secret) => createTenantCache(hash, () => secret),
-      (error: unknown) => {
-        cache = undefined;
-        throw error;
-      },
-    );
-    return (await cache)(tenant);
-  };
-}
-
-export async function fetchSecret(session: Session): Promise<Uint8Array> {
-  for await (const { events, run, pinned } of queryPages(session, 'qed:tenant-secret', { limit: 1 })) {
-    if (run.count === 0) throw new NoTenantsError(pinned);
-    return tenantSecretOf({ events, run });
-  }
-  throw new QedError('bug', 'a query returned no page');
 }

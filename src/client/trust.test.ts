@@ -9,7 +9,7 @@ import { openSnapshot } from '../verify/snapshot-head.ts';
 import { continueTrust, keysOf, parseTrust } from '../verify/trust.ts';
 import { createClient } from './client.ts';
 import { type Transport } from './transport/transport.ts';
-import { checkUnchanged, type HeadStore } from './verified-head.ts';
+import { checkUnchanged, type HeadStore } from '../verify/live/verified-head.ts';
 
 function memoryStore(head?: unknown) {
   const store = {

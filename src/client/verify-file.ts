@@ -11,9 +11,10 @@ import { concludeFile, openFile, type CheckedFile } from '../verify/saved/file.t
 import { splitLines, startsProof, type ProofFile } from '../verify/saved/format.ts';
 import { type Expected } from '../verify/saved/kind.ts';
 import { toTrustRoot, type TrustInput } from '../verify/trust.ts';
-import { latest } from './proof-requests.ts';
+import { latest } from '../verify/live/accept-snapshot.ts';
 import { anchorLine, anchorTlogProof } from './save.ts';
-import { tenantName, type Session } from './session.ts';
+import { type Session } from './session.ts';
+import { tenantName } from '../verify/live/session.ts';
 
 export interface FileRequest extends Omit<Expected, 'rules'> {
   /** Unix time in milliseconds. Default: the system clock. */

@@ -7,7 +7,9 @@ import { formatVkey } from '../crypto/vkey.ts';
 import { formatViewerLink } from '../protocol/credential-text.ts';
 import { TOKEN_PREFIX } from '../protocol/tenant.ts';
 import { formatBoundCredential, tokenClaims } from './bound-credential.ts';
-import { deadline, postJson, tenantName, type Session, type TenantOption } from './session.ts';
+import { type Session } from './session.ts';
+import { deadline, tenantName, type TenantOption } from '../verify/live/session.ts';
+import { postJson } from '../verify/live/caller.ts';
 
 export interface ViewerTokenOptions {
   /** Default: the client's tenant. */

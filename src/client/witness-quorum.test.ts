@@ -9,7 +9,7 @@ import { createLogSigner } from '../crypto/signer.ts';
 import { createClient } from './client.ts';
 import { QedError } from '../base/errors.ts';
 import { trustKey } from '../verify/trust.ts';
-import { createQuorumTracker, PUBLISHED_MAX, type QuorumSource } from './witness-quorum.ts';
+import { createQuorumTracker, PUBLISHED_MAX, type QuorumSource } from '../verify/live/witness-quorum.ts';
 
 const log = logOf(10);
 const [one, two, three] = [witness(51), witness(52), witness(53)] as const;

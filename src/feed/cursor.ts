@@ -6,7 +6,7 @@ import { writeFileAtomic } from '../base/atomic-file.ts';
 import { QedError, reasonOf, usage } from '../base/errors.ts';
 import { fieldOf } from '../base/json.ts';
 import { Mutex } from '../base/mutex.ts';
-import { type HeadStore } from '../client/verified-head.ts';
+import { type HeadStore } from '../verify/live/verified-head.ts';
 import { asPattern } from '../search/notes/lookalikes.ts';
 import { parseQuery, termsOf } from '../search/parse.ts';
 import { LANGUAGE_VERSION } from '../search/wire.ts';

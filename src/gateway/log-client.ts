@@ -7,7 +7,8 @@ import { createCaller, type CallerOptions } from '../client/transport/request-re
 import { isRejection } from '../client/transport/classify-response.ts';
 import { openSession } from '../client/client.ts';
 import { detectMissingSuffix, readCredential } from '../client/tenants.ts';
-import { get, postJson, type Session } from '../client/session.ts';
+import { type Session } from '../client/session.ts';
+import { get, postJson } from '../verify/live/caller.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
 import { decodeHex, decodeUtf8, encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash } from '../crypto/hash-node.ts';

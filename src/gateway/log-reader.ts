@@ -1,7 +1,10 @@
 // Proves that a gateway's events are in a log, by receipts from its nodes.
 import { hasCode, QedError } from '../base/errors.ts';
-import { latest, snapshot } from '../client/proof-requests.ts';
-import { acceptSnapshot, deadline, notRolledBack, postJson, type Session } from '../client/session.ts';
+import { snapshot } from '../client/proof-requests.ts';
+import { latest, acceptSnapshot, notRolledBack } from '../verify/live/accept-snapshot.ts';
+import { type Session } from '../client/session.ts';
+import { deadline } from '../verify/live/session.ts';
+import { postJson } from '../verify/live/caller.ts';
 import { concat, encodeHex, encodeU64, equalBytes } from '../crypto/encoding.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
 import {

@@ -7,7 +7,7 @@ import { type SignedSnapshot } from '../protocol/proofs/proof.ts';
 import { encodeHex } from '../crypto/encoding.ts';
 import { UNCHECKED, type ClientVerdict } from '../verify/checks.ts';
 import { type Client } from '../client/client.ts';
-import { tenantName } from '../client/session.ts';
+import { tenantName } from '../verify/live/session.ts';
 import { LABELS_MAX } from '../protocol/labels.ts';
 import { DISTINCT_LABELS_MAX } from '../protocol/limits.ts';
 import { hasCode, usage, type QedError } from '../base/errors.ts';

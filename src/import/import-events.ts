@@ -1,7 +1,7 @@
 // One run of an import: starts or resumes it, and removes its progress file once it is complete.
 import { existsSync, rmSync } from 'node:fs';
 import { usage } from '../base/errors.ts';
-import { tenantName } from '../client/session.ts';
+import { tenantName } from '../verify/live/session.ts';
 import { formatVkey } from '../crypto/vkey.ts';
 import { cutOf } from '../verify/saved-key.ts';
 import { appendLines, type AppendOptions, type BulkResult, type Source } from './append-lines.ts';

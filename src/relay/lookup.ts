@@ -2,7 +2,7 @@
 // not expire, is the same for every API key, and survives erasure.
 import { hasCode } from '../base/errors.ts';
 import { queryPages } from '../client/query-pages.ts';
-import { runQuery } from '../client/run-query.ts';
+import { runQuery } from '../verify/live/run-query.ts';
 import { type Session } from '../client/session.ts';
 import { encodeHex } from '../crypto/encoding.ts';
 import { PAGE_EVENTS_MAX } from '../protocol/proofs/chain-query.ts';

@@ -77,7 +77,7 @@ const EXCLUSIVE = [
   {
     rule: 'must use an existing driver of the tracker',
     pattern: /\b(step|initialState)\b[^;]*\/tracker\.ts'/,
-    owners: ['src/client/verified-head.ts', 'agents/runtime/snapshots/head-tracker.ts'],
+    owners: ['src/verify/live/verified-head.ts', 'agents/runtime/snapshots/head-tracker.ts'],
   },
 ];
 

@@ -13,7 +13,7 @@ import { EMPTY_VIEW, SCOPES, type Scope } from '../../protocol/system-events/log
 import { DEFAULT_TENANT_ID } from '../../protocol/tenant.ts';
 import { formatBoundCredential } from '../bound-credential.ts';
 import { type LabelReader } from '../find.ts';
-import { postJson } from '../session.ts';
+import { postJson } from '../../verify/live/caller.ts';
 import { type ApiRequest } from '../transport/request-retry.ts';
 import { readSettingHistory } from './setting-history.ts';
 import { readChangeResponse, unexpectedResponse, type Change, type ChangeResponse } from './submit.ts';

@@ -7,7 +7,8 @@ import { originHeader } from '../../protocol/origin-header.ts';
 import { type Salted } from '../../protocol/system-events/codec.ts';
 import { type SystemEvent } from '../../protocol/system-events/system-event.ts';
 import { type LabelReader } from '../find.ts';
-import { deadline, type Session, type TenantOption } from '../session.ts';
+import { type Session } from '../session.ts';
+import { deadline, type TenantOption } from '../../verify/live/session.ts';
 import { type ApiRequest } from '../transport/request-retry.ts';
 
 /** Returns the JSON of the response. Never repeats a POST that may have taken effect. */

@@ -1,6 +1,6 @@
 // Derives a tenant's retention policy from the proven chains of that tenant and the default tenant.
 import { type LabelReader } from '../find.ts';
-import { type TenantOption } from '../session.ts';
+import { type TenantOption } from '../../verify/live/session.ts';
 import { minimumAgeAt, retentionEvent } from '../../protocol/system-events/retention.ts';
 import { type LoggedPolicy } from '../../protocol/system-events/log-view.ts';
 import { readSettingHistory } from './setting-history.ts';

@@ -4,7 +4,7 @@ import { type LabelRule } from '../../protocol/label-rules/rule.ts';
 import { rulesEvent } from '../../protocol/system-events/label-rules.ts';
 import { type RetentionPolicy, type RuleSet } from '../../protocol/system-events/log-view.ts';
 import { retentionEvent } from '../../protocol/system-events/retention.ts';
-import { postJson } from '../session.ts';
+import { postJson } from '../../verify/live/caller.ts';
 import { readSettingHistory } from './setting-history.ts';
 import { readChangeResponse, unexpectedResponse, type Change, type ChangeResponse } from './submit.ts';
 

@@ -3,7 +3,7 @@ import { QedError } from '../../base/errors.ts';
 import { decideVerdict, type CheckResult } from '../../base/verdict.ts';
 import { type SystemEvent } from '../../protocol/system-events/system-event.ts';
 import { type LabelReader } from '../find.ts';
-import { type TenantOption } from '../session.ts';
+import { type TenantOption } from '../../verify/live/session.ts';
 
 interface WithSalt {
   readonly salt: unknown;

@@ -9,7 +9,7 @@ import { type SystemEvent } from '../../protocol/system-events/system-event.ts';
 import { liveKey } from '../../verify/saved-key.ts';
 import { keysOf } from '../../verify/trust.ts';
 import { type Client } from '../client.ts';
-import { type TenantOption } from '../session.ts';
+import { type TenantOption } from '../../verify/live/session.ts';
 import { confirmChange, markChange, unconfirmed, type Send } from './change.ts';
 
 export interface AdminConnection {

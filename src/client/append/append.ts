@@ -5,16 +5,14 @@ import { QedError } from '../../base/errors.ts';
 import { type ApiRequest } from '../transport/request-retry.ts';
 import {
   bytesOf,
-  deadline,
   IDEMPOTENCY_KEY_BYTES,
   post,
   postBytes,
   type Content,
   type IdempotencyKey,
   type Session,
-  tenantName,
-  type TenantOption,
 } from '../session.ts';
+import { deadline, tenantName, type TenantOption } from '../../verify/live/session.ts';
 import { BATCH_EVENTS_MAX } from '../../protocol/limits.ts';
 import { formatPayload } from '../../protocol/proofs/listed-entry.ts';
 import { idempotencyKeyFromText } from '../../protocol/salt.ts';

@@ -6,11 +6,10 @@
 import { QedError } from '../../base/errors.ts';
 import { fieldOf, itemsOf } from '../../base/json.ts';
 import { encodeHex, encodeUtf8 } from '../../crypto/encoding.ts';
-import { mayBeLag, post, withOrigin, type Session } from '../session.ts';
+import { post, withOrigin, type Session } from '../session.ts';
+import { mayBeLag } from '../../verify/live/accept-snapshot.ts';
 import { classifyFailure, classifyResponse, type AttemptResult } from '../transport/classify-response.ts';
 import {
-  acceptReceipt,
-  readResponse,
   resultOf,
   sendAlone,
   withAppendedHint,
@@ -19,6 +18,7 @@ import {
   type Call,
   type Progress,
 } from './send.ts';
+import { acceptReceipt, readResponse } from '../../verify/live/receipt.ts';
 
 const PATH = '/events/multi';
 /** Small enough that the client verifies one response while the node works on the next request. */

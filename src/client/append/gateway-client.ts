@@ -6,7 +6,8 @@ import { encodeUtf8 } from '../../crypto/encoding.ts';
 import { formatPayload } from '../../protocol/proofs/listed-entry.ts';
 import { auditPayload, type AuditEvent } from '../audit-event.ts';
 import { INTERACTIVE_DEADLINE_MS, openSession, type ClientOptions } from '../client.ts';
-import { bytesOf, deadline, IDEMPOTENCY_KEY_BYTES, post, tenantName, type Session } from '../session.ts';
+import { bytesOf, IDEMPOTENCY_KEY_BYTES, post, type Session } from '../session.ts';
+import { deadline, tenantName } from '../../verify/live/session.ts';
 
 export interface GatewayClientOptions extends Pick<
   ClientOptions,

@@ -1,22 +1,22 @@
 // Sends an append. All its retries share one idempotency key, so it is logged once. The receipt in
 // the response proves the events, their labels and tenants.
 import { QedError } from '../../base/errors.ts';
-import { isObject } from '../../base/json.ts';
 import { encodeHex } from '../../crypto/encoding.ts';
 import { formatSignedSnapshot, type SignedSnapshot } from '../../protocol/proofs/proof.ts';
-import {
-  checkAppendResponse,
-  incompleteChecks,
-  parseAppendResponse,
-  type SentEvent,
-} from '../../protocol/proofs/receipt-verify.ts';
-import { type Tenant } from '../../protocol/tenant.ts';
-import { rootBefore } from '../../trees/history/verify.ts';
-import { appendCheck, conclude, type Check, type Checked } from '../../verify/checks.ts';
+import { type Checked } from '../../verify/checks.ts';
 import { formatSavedReceipt } from '../../verify/queries/receipt.ts';
 import { saveProof } from '../save.ts';
-import { acceptSnapshot, notRolledBack, withOrigin, type Session, type TenantOption } from '../session.ts';
+import { withOrigin, type Session } from '../session.ts';
+import { notRolledBack } from '../../verify/live/accept-snapshot.ts';
 import { type ApiRequest, type FirstAttempt } from '../transport/request-retry.ts';
+import {
+  type SentItem,
+  type SentAppend,
+  type AcceptedReceipt,
+  readResponse,
+  acceptReceipt,
+  concludeAppend,
+} from '../../verify/live/receipt.ts';
 
 interface Appended extends Checked {
   /**
@@ -46,20 +46,13 @@ export interface AddedBulk extends Appended {
   readonly versionLast: number;
 }
 
-export interface Item {
-  readonly payloadDigest: Uint8Array;
-  readonly payload: Uint8Array | undefined;
-  readonly labels: readonly string[] | undefined;
-  readonly tenant: TenantOption | undefined;
+export interface Item extends SentItem {
   /** Only for the single event of a call. */
   readonly ifAbsent: true | undefined;
 }
 
-export interface Call {
+export interface Call extends SentAppend {
   readonly items: readonly Item[];
-  readonly idempotencyKey: Uint8Array;
-  readonly createdAt: number | undefined;
-  readonly until: number;
   readonly request: ApiRequest;
   /** For one small event: its JSON in a coalesced request. */
   readonly item: string | undefined;
@@ -98,79 +91,20 @@ export function withHead(request: ApiRequest, origin: ApiRequest['headers'], ver
   return { ...request, headers: { ...request.headers, ...origin, ...head } };
 }
 
-export function readResponse(json: unknown) {
-  if (!isObject(json)) return { ...parseAppendResponse(json), incremental: undefined };
-  const { incremental, ...appended } = json;
-  return { ...parseAppendResponse(appended), incremental };
-}
-
-/** Verifies the receipt of one call, or of several calls with one event each. */
-export async function acceptReceipt(
-  session: Session,
-  response: ReturnType<typeof readResponse>,
-  calls: readonly Call[],
-  since: number,
-) {
-  const { hash } = session.primitives;
-  const { receipt, signedSnapshot, incremental } = response;
-  const { idempotencyKey, until } = calls[0]!;
-  const sent = await sentEvents(
-    session,
-    calls.flatMap(({ items }) => items),
-  );
-  const eventKeys = calls.length > 1 ? calls.map((call) => call.idempotencyKey) : undefined;
-  const query = { events: sent, idempotencyKey, eventKeys, now: session.now(), credential: session.writer };
-  const { events } = checkAppendResponse(response, query, hash);
-  const from = receipt.version;
-  const prefix =
-    from === 0 ? undefined : { version: from - 1, historyDigest: rootBefore(hash, from, receipt.history) };
-  const pinned = await acceptSnapshot(session, signedSnapshot, since, until, { prefix, incremental });
-  return { response, sent, events, pinned, now: query.now };
-}
-
-/** Runs after the append, because the first event of a tenant creates the tenant secret. */
-async function sentEvents(session: Session, items: readonly Item[]): Promise<readonly SentEvent[]> {
-  const tenants = new Map<TenantOption | undefined, Tenant | undefined>();
-  for (const { tenant } of items)
-    if (!tenants.has(tenant)) tenants.set(tenant, await session.resolveTenant(tenant));
-  return items.map(({ payloadDigest, payload, labels, tenant }) => ({
-    payloadDigest,
-    isPayloadSent: payload !== undefined,
-    labels,
-    tenant: tenants.get(tenant),
-  }));
-}
-
 /** The result of the call whose events begin at `start`. It reveals nothing of the other calls. */
-export function resultOf(
-  session: Session,
-  { response, sent, events, pinned, now }: Awaited<ReturnType<typeof acceptReceipt>>,
-  { items, idempotencyKey, createdAt }: Call,
-  start: number,
-): AddedBulk {
+export function resultOf(session: Session, accepted: AcceptedReceipt, call: Call, start: number): AddedBulk {
+  const { response, sent, events, pinned } = accepted;
   const { writer, time } = response.receipt;
-  const end = start + items.length;
-  const own = events.slice(start, end);
+  const own = events.slice(start, start + call.items.length);
   const [from, to] = [own[0]!.version, own.at(-1)!.version];
-  const query = { events: sent.slice(start, end), idempotencyKey, createdAt, now };
-  const incomplete = incompleteChecks(
-    { version: from, time },
-    query,
-    own.map(({ header }) => header),
-  );
-  const open = incomplete.map(({ code, message, hint }): Check => ({
-    name: 'append',
-    status: 'incomplete',
-    code,
-    message: hint === undefined ? message : `${message}. ${hint}`,
-  }));
+  const { included, verified, verdict } = concludeAppend(session, accepted, call, start);
   return {
     // Copied, because the digests of all calls share a buffer.
     eventDigests: own.map(({ eventDigest }) => eventDigest.slice()),
     versions: own.map(({ version }) => version),
     versionFirst: from,
     versionLast: to,
-    included: session.trust !== undefined && incomplete.every(({ code }) => code !== 'receipt-keyless'),
+    included,
     writer,
     time,
     signedSnapshot: response.signedSnapshot,
@@ -183,7 +117,8 @@ export function resultOf(
       return saveProof(session, [{ kind: 'receipt', request, pinned, inputs: [input] }]);
     },
     toJSON: addedBulkJson,
-    ...conclude(session, ['append'], [...pinned.checks, appendCheck({ from, to }), ...open]),
+    verified,
+    verdict,
   };
 }
 

@@ -10,11 +10,12 @@ import { requireComplete } from '../../verify/checks.ts';
 import { keysOf } from '../../verify/trust.ts';
 import { confirmChange, markChange, senderOf, type Send } from '../admin/change.ts';
 import { findByLabel } from '../find.ts';
-import { latest } from '../proof-requests.ts';
+import { latest } from '../../verify/live/accept-snapshot.ts';
 import { checkScope, requireScope, type WideScope } from '../read-scope.ts';
 import { search } from '../search/search.ts';
-import { selectTenant, tenantName, type Session } from '../session.ts';
-import { createTenantResolver } from '../tenants.ts';
+import { type Session } from '../session.ts';
+import { selectTenant, tenantName } from '../../verify/live/session.ts';
+import { createTenantResolver } from '../../verify/live/tenant-keys.ts';
 import type {
   ErasureControl,
   ErasureOptions,

@@ -7,7 +7,7 @@ import { readPolicies } from '../admin/retention-policies.ts';
 import { type LabelReader } from '../find.ts';
 import { tenantOrAll } from '../read-scope.ts';
 import { type Match, type Search, type SearchOptions, type SearchStatus } from '../search/api.ts';
-import { tenantName, type TenantOption } from '../session.ts';
+import { tenantName, type TenantOption } from '../../verify/live/session.ts';
 import { hasSalt } from './guessable.ts';
 
 /** The fields or labels that name who acted. The first one that an event has counts. */

@@ -4,8 +4,10 @@ import { QedError } from '../../base/errors.ts';
 import { erasureIn } from '../../verify/queries/erasure.ts';
 import { END_OF_MATCHES, formatMatches, splitMatches } from '../../verify/queries/matches.ts';
 import { tenantOrAll } from '../read-scope.ts';
-import { proofLines, type SavedPart } from '../save.ts';
-import { type Session, type TenantOption } from '../session.ts';
+import { proofLines } from '../save.ts';
+import { type SavedPart } from '../../verify/live/run-query.ts';
+import { type Session } from '../session.ts';
+import { type TenantOption } from '../../verify/live/session.ts';
 import { openSource } from '../search/chain-source.ts';
 import { readRequest } from '../search/request.ts';
 

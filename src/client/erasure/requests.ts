@@ -5,7 +5,7 @@ import { fieldsOf } from '../../base/json.ts';
 import { isSize } from '../../crypto/encoding.ts';
 import { type Erasure } from '../../protocol/system-events/erasure.ts';
 import { type Send } from '../admin/change.ts';
-import { get, postJson } from '../session.ts';
+import { get, postJson } from '../../verify/live/caller.ts';
 
 const DATE_MS_MAX = 8.64e15;
 

@@ -2,7 +2,7 @@
 import { bucketWidth, type Histogram } from '../../search/folds.ts';
 import { isCharted } from '../../search/time.ts';
 import { evaluatePages, type Hit } from './evaluate-pages.ts';
-import { mapConcurrently } from './merge.ts';
+import { mapConcurrently } from '../../base/map-concurrently.ts';
 import { type Progress } from './progress.ts';
 import { type SearchRequest, type Source } from './source.ts';
 

@@ -13,7 +13,7 @@ import { tenantIdOf, type Tenant } from '../../protocol/tenant.ts';
 import { effectiveHistory, type RuleChange, type RuleHistory } from '../../search/rule-history.ts';
 import { chainPage, chainPages } from '../../verify/queries/chain.ts';
 import { type PageProof } from '../../verify/queries/matches.ts';
-import { queryContext, runPages, runQuery, type Recorded } from '../run-query.ts';
+import { queryContext, runPages, runQuery, type Recorded } from '../../verify/live/run-query.ts';
 import { type Session } from '../session.ts';
 
 export type ChainPage = VerifiedChain & Recorded;

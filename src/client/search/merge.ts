@@ -1,24 +1,12 @@
 // Merges ordered streams of pages by version, holding one page of each.
 import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
 import { type EventPage } from '../../verify/queries/query.ts';
+import { mapConcurrently } from '../../base/map-concurrently.ts';
 
 interface Reader<Page> {
   readonly stream: AsyncGenerator<Page, unknown>;
   page?: Page;
   events: readonly VerifiedEvent[];
-}
-
-const REQUESTS_MAX = 8;
-
-/** Like `Promise.all` over `map`, with a bounded number of requests in flight. */
-export async function mapConcurrently<Item, Result>(
-  items: readonly Item[],
-  map: (item: Item) => Promise<Result>,
-): Promise<Result[]> {
-  const results: Result[] = [];
-  for (let at = 0; at < items.length; at += REQUESTS_MAX)
-    results.push(...(await Promise.all(items.slice(at, at + REQUESTS_MAX).map(map))));
-  return results;
 }
 
 /** Yields each version once, with the pages that the events came from. */

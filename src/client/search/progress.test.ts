@@ -2,7 +2,7 @@
 import { logTransport } from '../../../testutils/fakes/log-transport.ts';
 import { NATIVE } from '../../../testutils/fixtures/signed-log.ts';
 import { openSession } from '../client.ts';
-import { latest } from '../proof-requests.ts';
+import { latest } from '../../verify/live/accept-snapshot.ts';
 import { Progress } from './progress.ts';
 import { readRequest } from './request.ts';
 

@@ -16,12 +16,12 @@ import { labelClauses } from '../../search/plan.ts';
 import { effectiveHistory, mayHaveDateRule, rulesAt, type RuleHistory } from '../../search/rule-history.ts';
 import { sieveOf } from '../../search/sieve.ts';
 import { rangeQuery, timeQuery, type InclusiveRange } from '../../verify/queries/range.ts';
-import { NoTenantsError } from '../query-pages.ts';
-import { queryContext, runPages, runQuery } from '../run-query.ts';
+import { NoTenantsError } from '../../verify/live/label-pages.ts';
+import { queryContext, runPages, runQuery } from '../../verify/live/run-query.ts';
 import { type Session } from '../session.ts';
-import { fetchSecret } from '../tenants.ts';
+import { fetchSecret } from '../../verify/live/tenant-keys.ts';
 import { decodeRules, Heads, OWN_RULES, responseOf } from './heads.ts';
-import { mapConcurrently } from './merge.ts';
+import { mapConcurrently } from '../../base/map-concurrently.ts';
 import { sievedPages, type Filter } from './scan/sieved-pages.ts';
 import { type Owner, type SearchRequest, type Source, type SourcePage } from './source.ts';
 

@@ -4,7 +4,7 @@ import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
 import { explainDifference, type Difference } from '../../search/label-form.ts';
 import { isByEventTime } from '../../search/time.ts';
 import { END_OF_MATCHES, formatMatches, splitMatches } from '../../verify/queries/matches.ts';
-import { type SavedPart } from '../save.ts';
+import { type SavedPart } from '../../verify/live/run-query.ts';
 import { evaluatePages } from './evaluate-pages.ts';
 import { type Progress } from './progress.ts';
 import { type ProofPages, type Source } from './source.ts';

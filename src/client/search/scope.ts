@@ -4,7 +4,7 @@ import { type ChainSelector } from '../../protocol/proofs/chain-query.ts';
 import { listsPayload } from '../../protocol/proofs/list-proof.ts';
 import { type Tenant } from '../../protocol/tenant.ts';
 import { labelClauses } from '../../search/plan.ts';
-import { type NoTenantsError } from '../query-pages.ts';
+import { type NoTenantsError } from '../../verify/live/label-pages.ts';
 import { type Session } from '../session.ts';
 import { type ProvenScope, type SearchRequest } from './source.ts';
 

@@ -9,8 +9,8 @@ import { type RuleHistory } from '../../search/rule-history.ts';
 import { type Check } from '../../verify/checks.ts';
 import { type PageProof } from '../../verify/queries/matches.ts';
 import { type EventPage } from '../../verify/queries/query.ts';
-import { type SavedPart } from '../save.ts';
-import { type AcceptedSnapshot } from '../session.ts';
+import { type SavedPart } from '../../verify/live/run-query.ts';
+import { type AcceptedSnapshot } from '../../verify/live/session.ts';
 import { type SearchOptions } from './api.ts';
 import { type Strategy } from './strategy.ts';
 

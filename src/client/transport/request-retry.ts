@@ -17,26 +17,17 @@ import {
   type Failure,
   type AttemptResult,
 } from './classify-response.ts';
+import { type LogCaller, type LogRequest } from '../../verify/live/caller.ts';
 
-export interface ApiRequest {
-  readonly method: 'GET' | 'POST';
-  /** The path of the URL, beginning with a slash. */
-  readonly path: string;
-  readonly headers?: Readonly<Record<string, string>>;
-  readonly body?: Uint8Array;
+export interface ApiRequest extends LogRequest {
   /** True for a write, which can take effect even if its response is lost. */
   readonly isWrite?: boolean;
   /** For a write without an idempotency key: retried only if it certainly had no effect. */
   readonly atMostOnce?: boolean;
   /** True if status 202, which has no receipt, is a success. */
   readonly isForGateway?: boolean;
-  /** Overrides the caller's `stale` option. If false, the leader is preferred. */
-  readonly stale?: boolean;
   /** Disables retries and returns the response regardless of its status. */
   readonly once?: boolean;
-  /** Additional timeout for long polling, or for a search. */
-  readonly waitMs?: number;
-  readonly signal?: AbortSignal | undefined;
   /** True for an append of small events, which a healthy node completes quickly. */
   readonly isSmall?: boolean;
   /** Continues after this attempt, which the request shared with others. */
@@ -75,15 +66,13 @@ export interface CallerOptions extends RetryDependencies {
   readonly after?: Clock['after'] | undefined;
 }
 
-export interface Caller {
+export interface Caller extends LogCaller {
   /** Sends a request, with retries and failover. `until` is the absolute deadline. */
   readonly call: (request: ApiRequest, until: number) => Promise<TransportResponse>;
   /** Like `call`, but parses the response as JSON. */
   readonly callJson: (request: ApiRequest, until: number) => Promise<unknown>;
   /** Makes only the first attempt of a write with a JSON response. */
   readonly begin: (request: ApiRequest, until: number) => Promise<FirstAttempt>;
-  /** Makes the next call begin with another node. */
-  readonly rotate: () => void;
 }
 
 /**

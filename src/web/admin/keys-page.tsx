@@ -9,7 +9,7 @@ import {
   type IssuedKey,
 } from '../../client/admin/api-keys.ts';
 import { applyChange, type ChangeResult } from '../../client/admin/submit.ts';
-import { get } from '../../client/session.ts';
+import { get } from '../../verify/live/caller.ts';
 import { type CredentialChange } from '../../protocol/system-events/credential.ts';
 import { SCOPES, type LoggedCredential, type Scope } from '../../protocol/system-events/log-view.ts';
 import { fieldOf, Note } from '../console/components.tsx';

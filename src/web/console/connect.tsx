@@ -3,7 +3,7 @@
 import { parseTrust } from '../../verify/trust.ts';
 import { type Evidence } from '../../verify/evidence/evidence.ts';
 import { createReadClient, openSession, type ClientOptions } from '../../client/client.ts';
-import { get } from '../../client/session.ts';
+import { get } from '../../verify/live/caller.ts';
 import type { Diagnosis } from '../../server/status/diagnose.ts';
 import { chooseKey, createHeadStore, type BrowserStorage } from './trust.ts';
 import { fetchProxySession, watchProxySession, type ProxySession } from './proxy-session.tsx';

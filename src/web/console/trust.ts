@@ -4,7 +4,7 @@
 // State is persisted in the injected browser storage. API keys are never stored there.
 import { fieldsOf } from '../../base/json.ts';
 import { keysOf, parseTrust, type TrustRoot } from '../../verify/trust.ts';
-import { checkUnchanged, type HeadStore } from '../../client/verified-head.ts';
+import { checkUnchanged, type HeadStore } from '../../verify/live/verified-head.ts';
 import { formatVkey } from '../../crypto/vkey.ts';
 import { QedError } from '../../base/errors.ts';
 

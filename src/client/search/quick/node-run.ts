@@ -19,14 +19,10 @@ import {
   type StatsParameters,
   type StatsOptions,
 } from '../../../search/wire.ts';
-import {
-  acceptSnapshot,
-  checkPinned,
-  deadline,
-  EmptyLogError,
-  postJson,
-  type Session,
-} from '../../session.ts';
+import { type Session } from '../../session.ts';
+import { acceptSnapshot, checkPinned, EmptyLogError } from '../../../verify/live/accept-snapshot.ts';
+import { deadline } from '../../../verify/live/session.ts';
+import { postJson } from '../../../verify/live/caller.ts';
 import { type Match, type QuickStatus, type Statistics } from '../api.ts';
 import { createOpener } from '../evaluate-pages.ts';
 import { matchOf } from '../search.ts';

@@ -6,7 +6,7 @@ import { chainIdOf } from '../../../protocol/proofs/chain-query.ts';
 import { headerOf } from '../../../protocol/proofs/listed-entry.ts';
 import { type VerifiedEvent } from '../../../protocol/proofs/payloads.ts';
 import { UNCONFIRMED_KEY } from '../../../verify/checks.ts';
-import { NoTenantsError } from '../../query-pages.ts';
+import { NoTenantsError } from '../../../verify/live/label-pages.ts';
 import { isUnscoped, tenantRequired } from '../../read-scope.ts';
 import { type Session } from '../../session.ts';
 import { Heads, ruleChains } from '../heads.ts';

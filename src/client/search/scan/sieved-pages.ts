@@ -6,9 +6,11 @@ import { RANGE_EVENTS_MAX } from '../../../protocol/blocks/stored-range.ts';
 import { type PageProof } from '../../../verify/queries/matches.ts';
 import { type QueryContext } from '../../../verify/queries/query.ts';
 import { selectionQuery, type InclusiveRange } from '../../../verify/queries/range.ts';
-import { queryContext, runQuery } from '../../run-query.ts';
-import { deadline, postJson, type AcceptedSnapshot, type Session } from '../../session.ts';
-import { createPrefetcher } from '../../transport/prefetch.ts';
+import { queryContext, runQuery } from '../../../verify/live/run-query.ts';
+import { type Session } from '../../session.ts';
+import { deadline, type AcceptedSnapshot } from '../../../verify/live/session.ts';
+import { postJson } from '../../../verify/live/caller.ts';
+import { createPrefetcher } from '../../../base/prefetch.ts';
 import { type Exclusion, type SearchRequest, type SourcePage } from '../source.ts';
 import { MARK, portableScan, type ScanJob } from './block-scan.ts';
 

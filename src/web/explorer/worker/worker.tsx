@@ -5,7 +5,7 @@
 import { QedError } from '../../../base/errors.ts';
 import { createReadClient, type ClientOptions } from '../../../client/client.ts';
 import { fetchTransport, type Transport } from '../../../client/transport/transport.ts';
-import { checkUnchanged, type HeadStore } from '../../../client/verified-head.ts';
+import { checkUnchanged, type HeadStore } from '../../../verify/live/verified-head.ts';
 import { type SignedSnapshotJson } from '../../../protocol/proofs/proof.ts';
 import { type Evidence } from '../../../verify/evidence/evidence.ts';
 import { JOBS, type JobControl, type JobName, type Progress, type RunJob } from './jobs.ts';

@@ -6,23 +6,28 @@
 // advanced, because concurrent responses can arrive out of order.
 //
 // A tracker follows one origin. A new one starts once the rules of the trust file are satisfied.
-import { Mutex } from '../base/mutex.ts';
+import { Mutex } from '../../base/mutex.ts';
 import {
   formatSignedSnapshot,
   parseSignedSnapshot,
   type SignedSnapshot,
   type SignedSnapshotJson,
   type Snapshot,
-} from '../protocol/proofs/proof.ts';
-import { checkSnapshot, incrementalHashes, notExtended, type Primitives } from '../protocol/proofs/verify.ts';
-import { equalBytes } from '../crypto/encoding.ts';
-import { QedError } from '../base/errors.ts';
-import { contradiction, type Evidence } from '../verify/evidence/evidence.ts';
-import { checkConsistency } from '../trees/history/verify.ts';
-import { continuity, historyLost, pastOf, type RequiredPrefix } from '../verify/head.ts';
-import { openSnapshot, type OpenedSnapshot } from '../verify/snapshot-head.ts';
-import { type PastKey, type TrustRoot } from '../verify/trust.ts';
-import { initialState, isSameTree, pairOf, step, verifiedAt, type HeadState } from '../verify/tracker.ts';
+} from '../../protocol/proofs/proof.ts';
+import {
+  checkSnapshot,
+  incrementalHashes,
+  notExtended,
+  type Primitives,
+} from '../../protocol/proofs/verify.ts';
+import { equalBytes } from '../../crypto/encoding.ts';
+import { QedError } from '../../base/errors.ts';
+import { contradiction, type Evidence } from '../evidence/evidence.ts';
+import { checkConsistency } from '../../trees/history/verify.ts';
+import { continuity, historyLost, pastOf, type RequiredPrefix } from '../head.ts';
+import { openSnapshot, type OpenedSnapshot } from '../snapshot-head.ts';
+import { type PastKey, type TrustRoot } from '../trust.ts';
+import { initialState, isSameTree, pairOf, step, verifiedAt, type HeadState } from '../tracker.ts';
 
 /** Persists the head. `load` returns the last saved JSON value, or undefined. */
 export interface HeadStore {

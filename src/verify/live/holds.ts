@@ -1,20 +1,20 @@
 // Reads from the logged retention policies which tenants are under a legal hold.
-import { hasCode, QedError, reasonOf } from '../base/errors.ts';
-import { Lru, shared } from '../base/lru.ts';
-import { decodeHex, encodeHex } from '../crypto/encoding.ts';
-import { KIND } from '../protocol/entry-kinds.ts';
-import { PAGE_EVENTS_MAX } from '../protocol/proofs/chain-query.ts';
-import { type ChainQuery } from '../protocol/proofs/chain-verify.ts';
-import { headerOf } from '../protocol/proofs/listed-entry.ts';
-import { type VerifiedEvent } from '../protocol/proofs/payloads.ts';
-import { EMPTY_VIEW, type LogView } from '../protocol/system-events/log-view.ts';
-import { heldSince, retentionEvent } from '../protocol/system-events/retention.ts';
-import { DEFAULT_TENANT_ID, TENANT_ID_BYTES } from '../protocol/tenant.ts';
-import { chainPages } from '../verify/queries/chain.ts';
-import { type HoldStarts, type TenantReference } from '../verify/queries/query.ts';
+import { hasCode, QedError, reasonOf } from '../../base/errors.ts';
+import { Lru, shared } from '../../base/lru.ts';
+import { decodeHex, encodeHex } from '../../crypto/encoding.ts';
+import { KIND } from '../../protocol/entry-kinds.ts';
+import { PAGE_EVENTS_MAX } from '../../protocol/proofs/chain-query.ts';
+import { type ChainQuery } from '../../protocol/proofs/chain-verify.ts';
+import { headerOf } from '../../protocol/proofs/listed-entry.ts';
+import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
+import { EMPTY_VIEW, type LogView } from '../../protocol/system-events/log-view.ts';
+import { heldSince, retentionEvent } from '../../protocol/system-events/retention.ts';
+import { DEFAULT_TENANT_ID, TENANT_ID_BYTES } from '../../protocol/tenant.ts';
+import { chainPages } from '../queries/chain.ts';
+import { type HoldStarts, type TenantReference } from '../queries/query.ts';
 import { queryContext, runPages } from './run-query.ts';
-import { mapConcurrently } from './search/merge.ts';
-import { type AcceptedSnapshot, type Session } from './session.ts';
+import { mapConcurrently } from '../../base/map-concurrently.ts';
+import { type AcceptedSnapshot, type VerifierSession } from './session.ts';
 
 const DEFAULT_TENANT: TenantReference = { id: encodeHex(DEFAULT_TENANT_ID), tenant: undefined };
 const TENANTS_CACHED_MAX = 10_000;
@@ -24,7 +24,7 @@ const caches = new WeakMap<AcceptedSnapshot, Lru<string, Promise<readonly Verifi
 
 /** The holds that are in force in `pinned`. */
 export async function readHolds(
-  session: Session,
+  session: VerifierSession,
   tenants: readonly TenantReference[],
   pinned: AcceptedSnapshot,
   signal: AbortSignal | undefined,
@@ -51,7 +51,7 @@ function policyChain({ id, tenant }: TenantReference): ChainQuery {
 }
 
 async function readChain(
-  session: Session,
+  session: VerifierSession,
   chain: ChainQuery,
   signal: AbortSignal | undefined,
 ): Promise<readonly VerifiedEvent[]> {

@@ -6,12 +6,12 @@
 // All snapshots here are mutually consistent (verified-head.ts), so a quorum also covers every
 // older snapshot. It does not prove their freshness: that takes a cosigned snapshot of equal or
 // smaller size.
-import { SKEW_MS } from '../protocol/limits.ts';
-import { parseSignedSnapshot, type SignedSnapshot } from '../protocol/proofs/proof.ts';
-import { checkCosignatures, type Primitives } from '../protocol/proofs/verify.ts';
-import { QedError, unless } from '../base/errors.ts';
-import { openSnapshot } from '../verify/snapshot-head.ts';
-import { type TrustRoot } from '../verify/trust.ts';
+import { SKEW_MS } from '../../protocol/limits.ts';
+import { parseSignedSnapshot, type SignedSnapshot } from '../../protocol/proofs/proof.ts';
+import { checkCosignatures, type Primitives } from '../../protocol/proofs/verify.ts';
+import { QedError, unless } from '../../base/errors.ts';
+import { openSnapshot } from '../snapshot-head.ts';
+import { type TrustRoot } from '../trust.ts';
 
 export interface QuorumTrackerOptions {
   readonly trust: TrustRoot;

@@ -1,17 +1,11 @@
 // Runs a query of src/verify against the log. The first response pins the snapshot.
-import { formatSignedSnapshot, parseSignedSnapshot, readFields } from '../protocol/proofs/proof.ts';
-import { type Query, type QueryContext, type QueryRequest } from '../verify/queries/query.ts';
-import {
-  acceptSnapshot,
-  checkPinned,
-  deadline,
-  get,
-  notRolledBack,
-  postJson,
-  type AcceptedSnapshot,
-  type Session,
-} from './session.ts';
-import { createPrefetcher } from './transport/prefetch.ts';
+import { formatSignedSnapshot, parseSignedSnapshot, readFields } from '../../protocol/proofs/proof.ts';
+import { type Query, type QueryContext, type QueryRequest } from '../queries/query.ts';
+import { acceptSnapshot, checkPinned, notRolledBack } from './accept-snapshot.ts';
+import { deadline, type AcceptedSnapshot, type VerifierSession } from './session.ts';
+import { get, postJson } from './caller.ts';
+import { createPrefetcher } from '../../base/prefetch.ts';
+import { type SavedKind } from '../saved/replay.ts';
 
 /** What a query has consumed, which is what a saved proof must supply. */
 export type Input = { readonly response: object } | { readonly further: AcceptedSnapshot };
@@ -27,12 +21,12 @@ interface RunOptions {
   readonly pinned?: AcceptedSnapshot | undefined;
 }
 
-export function queryContext({ primitives, now, payloadsAsOf }: Session): QueryContext {
+export function queryContext({ primitives, now, payloadsAsOf }: VerifierSession): QueryContext {
   return { hash: primitives.hash, clock: () => ({ now: now(), asOf: payloadsAsOf?.getTime() }) };
 }
 
 export async function* runPages<Result, Page>(
-  session: Session,
+  session: VerifierSession,
   query: Query<Result, Page>,
   { pinned, signal }: RunOptions = {},
 ): AsyncGenerator<Page & Recorded, { readonly result: Result } & Recorded> {
@@ -86,12 +80,12 @@ export async function* runPages<Result, Page>(
 }
 
 /** Runs a query that has no pages. */
-export async function runQuery<Result>(session: Session, query: Query<Result>, options?: RunOptions) {
+export async function runQuery<Result>(session: VerifierSession, query: Query<Result>, options?: RunOptions) {
   return (await runPages(session, query, options).next()).value;
 }
 
 async function call(
-  { caller }: Session,
+  { caller }: VerifierSession,
   { path, body }: QueryRequest,
   signal: AbortSignal | undefined,
   until: number,
@@ -99,4 +93,10 @@ async function call(
   const request = { ...(body ? postJson(path, body) : get(path)), signal };
   const { signedSnapshot, ...response } = readFields(await caller.callJson(request, until), 'the response');
   return { response, signed: parseSignedSnapshot(signedSnapshot) };
+}
+
+/** The header is taken from the first part. */
+export interface SavedPart extends Recorded {
+  readonly kind: SavedKind;
+  readonly request: object;
 }

@@ -1,6 +1,6 @@
-import { NATIVE, signedLog } from '../../testutils/fixtures/signed-log.ts';
-import { parseSignedSnapshot } from '../protocol/proofs/proof.ts';
-import { trustKey } from '../verify/trust.ts';
+import { NATIVE, signedLog } from '../../../testutils/fixtures/signed-log.ts';
+import { parseSignedSnapshot } from '../../protocol/proofs/proof.ts';
+import { trustKey } from '../trust.ts';
 import { createVerifiedHead } from './verified-head.ts';
 
 it('rejects a forged snapshot under a checkpoint that it has just accepted', async () => {

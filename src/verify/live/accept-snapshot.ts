@@ -1,0 +1,199 @@
+// Decides whether the snapshot of a response is accepted: its signature, its consistency with the
+// verified head, its witness quorum and its age.
+import { fieldOf } from '../../base/json.ts';
+import { backoffMs } from '../../base/retry.ts';
+import { SKEW_MS } from '../../protocol/limits.ts';
+import { type SignedSnapshot, parseSignedSnapshot } from '../../protocol/proofs/proof.ts';
+import { hasCode, QedError, reasonOf } from '../../base/errors.ts';
+import { passed, QUORUM_CHECK, signatureCheck, type Check } from '../checks.ts';
+import { rolledBack, type HeadSource, isSameState, type Prefix } from './verified-head.ts';
+import { PUBLISHED_MAX, type Quorum } from './witness-quorum.ts';
+import { get, postJson, type LogCaller } from './caller.ts';
+import { type AcceptedSnapshot, deadline, type VerifierSession } from './session.ts';
+
+/** Attempts before a stale response is reported as a rollback rather than replication lag. */
+const ROLLBACK_TRIES = 5;
+
+const ROLLBACK_BACKOFF = { initialMs: 50, maxMs: 5_000 };
+
+/** The node reports an empty log, and no verified head contradicts it. */
+export class EmptyLogError extends QedError {}
+
+/**
+ * Runs a request for the current state. The response must not be older than the head at the start
+ * of the request, nor exceed the maximum age.
+ *
+ * A stale response may only be replication lag, so retries are linearizable and use other nodes.
+ */
+export async function notRolledBack<S extends VerifierSession, Result>(
+  session: S,
+  send: (session: S, since: number) => Promise<Result>,
+): Promise<Result> {
+  const since = (await session.head?.version()) ?? -1;
+  for (let tries = 1; ; tries++) {
+    try {
+      return await send(tries === 1 ? session : linearizableSession(session), Math.max(since, 0));
+    } catch (caught) {
+      if (since < 0 && hasCode(caught, 'log-empty'))
+        throw new EmptyLogError('log-empty', reasonOf(caught), { hint: 'Add an event first.' });
+      const error = hasCode(caught, 'log-empty') ? rolledBack('no events', since) : caught;
+      if (!mayBeLag(error) || tries === ROLLBACK_TRIES) throw error;
+      session.caller.rotate();
+      await session.sleep(backoffMs(tries - 1, ROLLBACK_BACKOFF));
+    }
+  }
+}
+
+/** Returns a session whose reads are linearizable, even if the client accepts stale ones. */
+export function linearizableSession<S extends VerifierSession>(session: S): S {
+  const { call, callJson } = session.caller;
+  const caller: LogCaller = {
+    ...session.caller,
+    call: (request, until) => call({ ...request, stale: false }, until),
+    callJson: (request, until) => callJson({ ...request, stale: false }, until),
+  };
+  return { ...session, caller };
+}
+
+export function mayBeLag(error: unknown): boolean {
+  return hasCode(error, 'head-rollback', 'head-stale');
+}
+
+/** Parts of a response that can save the request for a consistency proof. */
+interface Shortcuts {
+  readonly prefix?: Prefix | undefined;
+  /** An unverified incremental proof, used only if it has the versions that are needed. */
+  readonly incremental?: unknown;
+}
+
+/**
+ * Verifies a snapshot's signature, consistency with the head, witness quorum and age. Every
+ * response passes through here. Does nothing without trust. `since` is -1 for historical queries.
+ */
+export async function acceptSnapshot(
+  session: VerifierSession,
+  signed: SignedSnapshot,
+  since: number,
+  until: number,
+  { prefix, incremental }: Shortcuts = {},
+): Promise<AcceptedSnapshot> {
+  const { head, quorumTracker, caller, now } = session;
+  if (!head) return { signedSnapshot: signed, cosigned: undefined, checks: [] };
+  const source = headSource(session, until, incremental);
+  const { key, size } = await head.accept(signed, since, source, prefix);
+  const checks = [signatureCheck(key, size)];
+  const quorum = await quorumTracker?.waitForQuorum(signed, {
+    async published(version) {
+      const path = `/snapshots?from=${version}&limit=${PUBLISHED_MAX}`;
+      const list = readPublished(await caller.callJson(get(path), until));
+      // A node without gossip lists only what it has published itself.
+      if (list.length === 0) caller.rotate();
+      return list;
+    },
+    accept: (one) => head.accept(one, -1, source),
+    waitMs: until - now() - QUORUM_MARGIN_MS,
+  });
+  if (quorum) checks.push(QUORUM_CHECK);
+  if (since >= 0) checks.push(...checkAge(session, signed, quorum ?? null));
+  return { signedSnapshot: signed, cosigned: quorum?.cosigned, earlier: quorum?.earlier, checks };
+}
+
+/** Throws unless a further page is from the pinned snapshot. A fork yields evidence. */
+export async function checkPinned(
+  session: VerifierSession,
+  received: SignedSnapshot,
+  pinned: SignedSnapshot,
+): Promise<void> {
+  if (isSameState(received.snapshot, pinned.snapshot)) return;
+  await acceptSnapshot(session, received, -1, deadline(session));
+  throw new QedError(
+    'query-mismatch',
+    `the page is not from the pinned snapshot of version ${pinned.snapshot.version}`,
+  );
+}
+
+/**
+ * Stop waiting for a quorum this long before the deadline, so that the error reports missing
+ * cosignatures rather than a timeout.
+ */
+const QUORUM_MARGIN_MS = 200;
+
+function readPublished(json: unknown): readonly unknown[] {
+  const list = fieldOf(json, 'snapshots');
+  if (Array.isArray(list) && list.length <= PUBLISHED_MAX) return list;
+  throw new QedError('server-failed', 'malformed response: expected a list of snapshots');
+}
+
+/**
+ * With a policy only the quorum's time counts, because the log can date its entries as it likes.
+ * The head of an idle log stays fresh, because it is cosigned again every few seconds.
+ *
+ * On a busy log, the first response often precedes every cosigned snapshot that the client knows.
+ * `notRolledBack` then retries, and the snapshot that covered the first response dates the second.
+ */
+function checkAge(
+  { maxAgeMs, now }: VerifierSession,
+  { snapshot }: SignedSnapshot,
+  quorum: Quorum | null,
+): readonly Check[] {
+  if (maxAgeMs === undefined) return [];
+  const time = quorum === null ? snapshot.time : quorum.time && quorum.time * 1000;
+  if (time === undefined) {
+    throw new QedError(
+      'head-stale',
+      `cannot determine the age of version ${snapshot.version}: the quorum has cosigned only later versions`,
+    );
+  }
+  const age = now() - time;
+  const clock = quorum ? 'the quorum' : 'the log itself';
+  // Such a snapshot could be replayed until its date.
+  if (age < -SKEW_MS) {
+    throw new QedError(
+      'head-stale',
+      `cannot determine the age of version ${snapshot.version}: ${clock} dated it ${-age} ms in the future`,
+    );
+  }
+  if (age <= maxAgeMs)
+    return [passed('freshness', `at most ${maxAgeMs / 1000} s old, according to ${clock}`)];
+  throw new QedError('head-stale', `the latest snapshot is ${age} ms old; the maximum age is ${maxAgeMs} ms`);
+}
+
+export function headSource(session: VerifierSession, until: number, known?: unknown): HeadSource {
+  return {
+    incremental: (start, end) =>
+      fieldOf(known, 'start') === start && fieldOf(known, 'end') === end
+        ? Promise.resolve(known)
+        : fetchIncremental(session, start, end, until),
+    latest: () => session.caller.callJson(get('/snapshots/latest'), until),
+  };
+}
+
+export function fetchIncremental(
+  { caller }: VerifierSession,
+  start: number,
+  end: number,
+  until: number,
+): Promise<unknown> {
+  return caller.callJson(postJson('/proofs/incremental', { start, end }), until);
+}
+
+export function latest(session: VerifierSession): Promise<AcceptedSnapshot> {
+  return fetchSnapshot(session, undefined, deadline(session));
+}
+
+export async function fetchSnapshot(
+  session: VerifierSession,
+  version: number | undefined,
+  until: number,
+): Promise<AcceptedSnapshot> {
+  async function request(attempt: VerifierSession, since: number): Promise<AcceptedSnapshot> {
+    const json = await attempt.caller.callJson(get(`/snapshots/${version ?? 'latest'}`), until);
+    return acceptSnapshot(attempt, parseSignedSnapshot(json), since, until);
+  }
+  if (version === undefined) return notRolledBack(session, request);
+  const accepted = await request(session, -1);
+  const signed = accepted.signedSnapshot;
+  if (signed.snapshot.version >= version) return accepted;
+  const message = `the snapshot ends at version ${signed.snapshot.version} and does not cover ${version}`;
+  throw new QedError('query-mismatch', message);
+}

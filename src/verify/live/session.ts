@@ -1,0 +1,92 @@
+// What the verifier of a live log is given: access to the log, what to trust, and the clock. It has
+// no I/O, timer or clock of its own.
+import { fieldOf } from '../../base/json.ts';
+import { type SignedSnapshot } from '../../protocol/proofs/proof.ts';
+import { type Primitives } from '../../protocol/proofs/verify.ts';
+import { type TrustRoot } from '../trust.ts';
+import { QedError } from '../../base/errors.ts';
+import { type Check } from '../checks.ts';
+import { type HoldStarts, type TenantReference } from '../queries/query.ts';
+import { type VerifiedHead } from './verified-head.ts';
+import { type QuorumTracker } from './witness-quorum.ts';
+import { type Tenant, type TenantKey } from '../../protocol/tenant.ts';
+import { type LogCaller } from './caller.ts';
+
+export interface VerifierSession {
+  readonly caller: LogCaller;
+  /** Tracks the newest verified snapshot. Undefined if verification is disabled. */
+  readonly head: VerifiedHead | undefined;
+  readonly trust: TrustRoot | undefined;
+  /** Tracks what the witnesses have cosigned. Undefined without a policy. */
+  readonly quorumTracker: QuorumTracker | undefined;
+  /** Maximum age of the latest snapshot: by quorum time with a policy, else by the log's clock. */
+  readonly maxAgeMs: number | undefined;
+  readonly primitives: Primitives;
+  readonly now: () => number;
+  readonly sleep: (milliseconds: number, signal?: AbortSignal) => Promise<void>;
+  readonly defer: (task: () => void) => void;
+  readonly deadlineMs: number;
+  readonly allowIncomplete: boolean;
+  /** The credential name that receipts must show. */
+  readonly writer: string | undefined;
+  readonly payloadsAsOf: Date | undefined;
+  /** The scope of the viewer token, if the client has one: a tenant, or one label in it. */
+  readonly token: { readonly label: string | undefined } | undefined;
+  /** True for a viewer token or a tenant's key. They may read chains, but not list versions. */
+  readonly isBound: boolean;
+  /** The tenant of calls that name none. */
+  readonly tenant: TenantOption | undefined;
+  /**
+   * Returns the tenant with its key: the caller's, or one derived from the proven secret. A restore
+   * can replace that secret. This client would notice the conflict with its head, but another would
+   * prove false absences, so a key that is passed on needs `refetch`.
+   */
+  readonly resolveTenant: (
+    tenant?: TenantOption | null,
+    options?: { readonly refetch: boolean },
+  ) => Promise<Tenant | undefined>;
+  /** The legal holds in a snapshot. Undefined for a label token, which may not read policies. */
+  readonly readHolds:
+    | ((
+        tenants: readonly TenantReference[],
+        pinned: AcceptedSnapshot,
+        signal: AbortSignal | undefined,
+      ) => Promise<HoldStarts>)
+    | undefined;
+}
+
+export interface AcceptedSnapshot {
+  readonly signedSnapshot: SignedSnapshot;
+  /** The same state or an extension of it, with the quorum that the policy requires. */
+  readonly cosigned: SignedSnapshot | undefined;
+  /** The same state or a prefix of it, whose quorum supplies the time. */
+  readonly earlier?: SignedSnapshot | undefined;
+  /** The checks that ran. */
+  readonly checks: readonly Check[];
+}
+
+/** A name requires an unbound credential, which can fetch the tenant secret. */
+export type TenantOption = string | TenantKey;
+
+/** JavaScript callers are not type-checked, and any other value would select the default tenant. */
+export function tenantName(tenant: TenantOption | undefined): string | undefined {
+  if (tenant === undefined || typeof tenant === 'string') return tenant;
+  const name = fieldOf(tenant, 'name');
+  if (typeof name === 'string' && ArrayBuffer.isView(fieldOf(tenant, 'key'))) return name;
+  throw new QedError('bad-request', 'a tenant must be one name, as a string, or { name, key }');
+}
+
+/** The tenant of a read; undefined for the default tenant, which a call names with `null`. */
+export function selectTenant(
+  session: Pick<VerifierSession, 'tenant'>,
+  given: TenantOption | null | undefined,
+): TenantOption | undefined {
+  if (given !== null) return given ?? session.tenant;
+  if (session.tenant === undefined) return undefined;
+  throw new QedError('bad-request', 'cannot read the default tenant: the client has a named tenant');
+}
+
+/** The deadline for a call that starts now. */
+export function deadline({ now, deadlineMs }: VerifierSession): number {
+  return now() + deadlineMs;
+}
