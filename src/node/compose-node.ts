@@ -190,7 +190,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
   const { clocks, service: clockService } = createSkewGuard(context);
   const guards = { clocks, disk, forkGuard, rollbackDetector };
   runtime.guards = guards;
-  const backpressure = createBackpressure(context);
+  const backpressure = createBackpressure(context, nodeClock);
   services.push(clock, cutoff, disk ?? {}, backpressure);
   const node: Node = {
     identity,

@@ -94,6 +94,47 @@ it('keeps appending at a minimum rate, and with a bounded wait, if no build ends
     expect(total).toBeLessThan(900 + 5_000 + 9 * 50);
   }));
 
+it("does not lengthen a writer's wait with the number of another writer's requests", () =>
+  withNodes(1, async (node) => {
+    starve(node);
+    await append(node, 400);
+    const add = (writer: string, length: number) =>
+      node.running!.node.writer.add({ ...payloadRequest(new Array<string>(length).fill('event')), writer });
+    const noisy = Array.from({ length: 100 }, () => add('noisy', 17));
+    const start = performance.now();
+    await add('quiet', 100);
+    // Half of the rate allows 100 events in 100 ms. The rest is the time to append them.
+    expect(performance.now() - start).toBeGreaterThanOrEqual(100);
+    expect(performance.now() - start).toBeLessThan(1_000);
+    await Promise.all(noisy);
+  }));
+
+it('never waits while the builder sleeps after a failure', () =>
+  withNodes(1, async (node) => {
+    node.afterJob = (name) => (name.startsWith('build') ? Promise.reject(new Error('no')) : sleep(0));
+    // The sleep must not end together with the retry of sealed segments, which began at the start.
+    await sleep(15_000);
+    await append(node, 200);
+    await sleep(3_000);
+    for (let second = 0; second < 40; second++) {
+      await search(node);
+      expect(isBehind(node)).toBe(false);
+      await sleep(1_000);
+    }
+  }));
+
+it('waits again once builds succeed again', () =>
+  withNodes(1, async (node) => {
+    node.afterJob = (name) => (name.startsWith('build') ? Promise.reject(new Error('no')) : sleep(0));
+    await append(node, 200);
+    await sleep(3_000);
+    node.afterJob = () => sleep(0);
+    await sleep(35_000);
+    starve(node);
+    await append(node, 400);
+    expect(await append(node, 20)).toBe(10);
+  }));
+
 it('builds at normal priority if the background builder is starved', () =>
   withNodes(1, async (node) => {
     starve(node, 'buildSealed');

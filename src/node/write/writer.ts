@@ -1,5 +1,5 @@
 // The entry points of the write path: client events, system events and forwarded records.
-import { decodeLogItem } from '../../state/record.ts';
+import { decodeLogItem, entryCountOf } from '../../state/record.ts';
 import { loadScope, namedVersions } from '../../state/erasure-scope.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
@@ -8,7 +8,7 @@ import { checkConditionalAppends } from '../../base/versions.ts';
 import { type Backpressure } from './backpressure.ts';
 import { type Added } from './proposer.ts';
 import { checkRequest } from './validate-request.ts';
-import { type NodeContext, type Writer } from '../node.ts';
+import { type NodeContext, type Sender, type Writer } from '../node.ts';
 import { type AppendRequest, randomSeed, systemRequest } from '../../state/request.ts';
 import { TENANT_SECRET_BYTES, tenantIdOf } from '../../protocol/tenant.ts';
 import { tenantSecretEvent } from '../../protocol/system-events/tenant-secret.ts';
@@ -35,11 +35,22 @@ export function createWriter(context: NodeContext, backpressure: Pick<Backpressu
     return lacksSecret ? logTenantSecret(request.writer).then(() => add(request)) : add(request);
   }
 
-  /** Retries are refunded, or an OTLP export in several parts would never get past the first. */
-  async function proposeLimited(request: AppendRequest): Promise<Added> {
+  function proposeAfterWait(request: AppendRequest, sender: Sender | undefined): Promise<Added> {
+    const proposeTraced = () => {
+      tracing?.recorder.add(request.gateway ? 'gateway' : 'client', entryCountOf(request));
+      return propose(request);
+    };
+    return backpressure.wait(request, sender)?.then(proposeTraced) ?? proposeTraced();
+  }
+
+  /**
+   * Charges the request before it waits, so that one above the limit is refused at once. Retries
+   * are refunded, or an OTLP export in several parts would never get past the first.
+   */
+  async function proposeLimited(request: AppendRequest, sender: Sender | undefined): Promise<Added> {
     const refund = charge?.(request.eventDigests.length / DIGEST_BYTES, request.tenants);
     try {
-      const added = await propose(request);
+      const added = await proposeAfterWait(request, sender);
       if (added.kind !== 'logged') refund?.();
       return added;
     } catch (error) {
@@ -102,10 +113,7 @@ export function createWriter(context: NodeContext, backpressure: Pick<Backpressu
         const events = isDropped ? sent?.map((payload) => payload && null) : sent;
         const count = eventDigests.length / DIGEST_BYTES;
         const request = { key, seed, writer, eventDigests, tenants, labels, events, gateway, ifAbsent };
-        const delay = backpressure.wait(request, sender);
-        if (delay) await delay;
-        tracing?.recorder.add(gateway ? 'gateway' : 'client', count);
-        const added = await (charge ? proposeLimited : propose)(request);
+        const added = await (charge ? proposeLimited : proposeAfterWait)(request, sender);
         if (added.kind === 'present') throw digestPresent();
         if (added.kind === 'rejected')
           throw new QedError('bad-request', `cannot append: ${reasonFor(added)}`);

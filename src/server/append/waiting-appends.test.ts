@@ -10,8 +10,11 @@ const items = Array.from({ length: 10_000 }, (_, i) => ({ event: String(i) }));
 const logRecords = items.map(({ event }) => ({ body: { stringValue: event } }));
 const gateway = { 'qed-gateway': '1', 'qed-gateway-secret': '1'.repeat(32), 'qed-gateway-offset': '0' };
 
-function withLag(work: (api: TestApi, catchUp: () => void) => Promise<void>): Promise<void> {
-  return withApi({ api: { access: administrators('root') } }, async (api) => {
+function withLag(
+  work: (api: TestApi, catchUp: () => void) => Promise<void>,
+  tenantRateMax?: number,
+): Promise<void> {
+  return withApi({ tenantRateMax, api: { access: administrators('root') } }, async (api) => {
     await untilUpgraded(api.node);
     const pressure = jest.spyOn(api.state.columns.builder, 'pressure');
     pressure.mockReturnValue({ isBehind: true, isUrgent: false });
@@ -69,3 +72,16 @@ it.each([
     catchUp();
   }),
 );
+
+it('refuses a request above the rate limit without a wait, and refunds one that is abandoned', () =>
+  withLag(async ({ node: { writer }, metrics }, catchUp) => {
+    const sender = { socket: { destroyed: false }, reauthorize: () => Promise.resolve() };
+    const request = payloadRequest(items.map(({ event }) => event));
+    const abandoned = writer.add({ ...request, sender });
+    await expect(writer.add(request)).rejects.toMatchObject({ code: 'rate-limited' });
+    expect((await metrics.columnWaitSeconds.get()).values[0]!.value).toBe(0);
+    sender.socket.destroyed = true;
+    await expect(abandoned).rejects.toThrow('disconnected');
+    catchUp();
+    await expect(writer.add(payloadRequest(['event']))).resolves.toMatchObject({ kind: 'logged' });
+  }, 1));

@@ -112,9 +112,9 @@ export class ColumnBuilder {
     this.#expiries += 1;
   }
 
+  /** Concerns only sealed segments. Small builds count as failing until one of them succeeds. */
   retryFailed(): void {
     this.#failed = new WeakSet();
-    this.#isBuildFailing = false;
   }
 
   /** Works off the backlog, and only then throws its first error. Do not call it concurrently. */
