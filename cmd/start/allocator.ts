@@ -4,6 +4,8 @@
 // glibc reads its settings before any JavaScript runs. The image and the systemd unit set them. A
 // node that lacks them executes itself again, in the same process. Node 20 cannot do that, but it
 // needs less memory.
+import { readdirSync, readFileSync } from 'node:fs';
+import type { Logger } from '../../src/base/logger.ts';
 
 export const ALLOCATOR_ENV = {
   MALLOC_ARENA_MAX: '2',
@@ -15,18 +17,63 @@ export interface Process extends Pick<NodeJS.Process, 'platform' | 'execPath' | 
   /** Set if the parent has opened a channel for messages. */
   readonly channel?: unknown;
   /** Since Node 22.15. */
-  readonly execve?: (file: string, args: string[], env: NodeJS.ProcessEnv) => void;
+  readonly execve?: ((file: string, args: string[], env: NodeJS.ProcessEnv) => void) | undefined;
 }
 
-/** `execve` closes all but the standard streams, also the pipe behind `-y <(get-key)`. */
-function needsInheritedDescriptor({ channel, argv, env }: Process): boolean {
-  return channel !== undefined || [...argv, ...Object.values(env)].some((text) => text?.includes('/fd/'));
-}
+/** A value that is the path of a descriptor, as the shell passes for `-y <(get-key)`. */
+const DESCRIPTOR_PATH = /^(?:--?[\w-]+=)?\/(?:dev|proc\/[\w-]+)\/fd\/\d+$/;
+
+/** Linux describes each open descriptor in a file of this directory. */
+const DESCRIPTORS = '/proc/self/fdinfo';
 
 /** Call this before any input is read: it may start the program again. The user's settings win. */
-export function configureAllocator(process: Process): void {
-  const { platform, execPath, execArgv, argv, env } = process;
-  const isConfigured = Object.keys(ALLOCATOR_ENV).every((name) => name in env);
-  if (platform !== 'linux' || isConfigured || needsInheritedDescriptor(process)) return;
+export function configureAllocator(process: Process, descriptors = DESCRIPTORS): void {
+  const { execPath, execArgv, argv, env } = process;
+  if (missingSettings(process).length === 0 || descriptorInUse(process, descriptors) !== undefined) return;
   process.execve?.(execPath, [execPath, ...execArgv, ...argv.slice(1)], { ...ALLOCATOR_ENV, ...env });
+}
+
+/** Logs why `configureAllocator` has left settings missing, if it has. */
+export function reportAllocator(
+  process: Process,
+  logger: Pick<Logger, 'info' | 'warn'>,
+  descriptors = DESCRIPTORS,
+): void {
+  const settings = missingSettings(process).join(' ');
+  const reason = process.execve ? descriptorInUse(process, descriptors) : 'Node.js is older than 22.15';
+  if (settings === '' || reason === undefined) return;
+  // An older Node needs less memory, and its user has done nothing wrong.
+  logger[process.execve ? 'warn' : 'info'](
+    `cannot configure the memory allocator: ${reason}; to keep a busy node within --memory, set ${settings}`,
+  );
+}
+
+function missingSettings({ platform, env }: Process): string[] {
+  return Object.entries(platform === 'linux' ? ALLOCATOR_ENV : {})
+    .filter(([name]) => !(name in env))
+    .map(([name, value]) => `${name}=${value}`);
+}
+
+/** `execve` closes all descriptors but the standard streams. Describes one that must stay open. */
+function descriptorInUse({ channel, argv, env }: Process, descriptors: string): string | undefined {
+  if (channel !== undefined) return 'the process has a channel to its parent';
+  const path = [...argv, ...Object.values(env)].find((text = '') => DESCRIPTOR_PATH.test(text));
+  if (path !== undefined) return `${path} names an inherited descriptor`;
+  return holdsLock(descriptors) ? 'an inherited descriptor holds a file lock' : undefined;
+}
+
+/** True if a descriptor holds a lock, such as that of `flock`. */
+function holdsLock(descriptors: string): boolean {
+  return orElse(() => readdirSync(descriptors), []).some((name) =>
+    /^lock:/m.test(orElse(() => readFileSync(`${descriptors}/${name}`, 'latin1'), '')),
+  );
+}
+
+/** /proc may not be mounted, and the descriptor that lists it is closed before it is read. */
+function orElse<Value>(read: () => Value, fallback: Value): Value {
+  try {
+    return read();
+  } catch {
+    return fallback;
+  }
 }

@@ -23,6 +23,7 @@ import {
   readNodeOptions,
 } from './flags.ts';
 import { readOidc } from './oidc-flags.ts';
+import { reportAllocator } from './allocator.ts';
 import { formatBanner } from './banner.ts';
 import { software } from '../version/version.ts';
 import { type Command } from '../cli/command.ts';
@@ -85,6 +86,7 @@ async function runServer(flags: StartFlags, context: ProcessContext): Promise<vo
   const memory = readMemory(flags.memory);
   checkAvailable(memory);
   context.defer(await limitMemory(memory, (message) => logger.warn(message)));
+  reportAllocator(process, logger);
   let access = readAccess(flags, logger);
   const listeners = readListeners(flags, access);
   const tls = readTls(flags);
