@@ -11,6 +11,7 @@ import { tcp } from '@libp2p/tcp';
 import { yamux } from '@libp2p/yamux';
 import { multiaddr } from '@multiformats/multiaddr';
 import { createLibp2p } from 'libp2p';
+import { affordableConnections } from '../base/file-descriptors.ts';
 import { publicKeyOf } from '../crypto/ed25519-node.ts';
 import { concat } from '../crypto/encoding.ts';
 import { assert, QedError, reasonOf } from '../base/errors.ts';
@@ -59,7 +60,7 @@ export async function openLibp2pGossip(options: Libp2pOptions): Promise<Gossip> 
   const node = await createLibp2p({
     privateKey: libp2pKey(options.privateKey),
     addresses: { listen: [...listenAddresses(options.host, options.port)] },
-    transports: [tcp({ maxConnections: CONNECTIONS_MAX + PENDING_CONNECTIONS_MAX })],
+    transports: [tcp({ maxConnections: affordableConnections(CONNECTIONS_MAX + PENDING_CONNECTIONS_MAX) })],
     connectionEncrypters: [noise()],
     streamMuxers: [yamux()],
     connectionManager: {

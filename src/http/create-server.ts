@@ -18,9 +18,10 @@ import {
 import { createServer as createHttpsServer } from 'node:https';
 import { type Socket } from 'node:net';
 import { errorTable, QedError, type ErrorCode } from '../base/errors.ts';
+import { affordableConnections } from '../base/file-descriptors.ts';
 import { fieldOf, fieldsOf } from '../base/json.ts';
+import { logThrottled } from '../base/logger.ts';
 import { memoryBudget } from '../base/memory/budget.ts';
-import { limitUnauthenticated } from './unauthenticated-connections.ts';
 import {
   ANONYMOUS,
   basicPassword,
@@ -39,9 +40,11 @@ import { AuthFailures } from './auth-failures.ts';
 import { logRequests } from './request-log.ts';
 import { createTenantShare } from './tenant-resource-limit.ts';
 import { bodyBytesOf, createBodyMemoryLimit, type BodyMemoryLimit } from './body-memory-limit.ts';
+import { limitConnections } from './connections.ts';
 import { allowCrossOriginReads, rejectUnknownHost, rejectCrossOrigin } from './cors.ts';
 import { JoinedRequest } from './joined-request.ts';
 import { type Metrics } from './metrics.ts';
+import { trackOpenRequests, type OpenRequests } from './open-requests.ts';
 import { oneAtATime } from './pipelining.ts';
 import {
   consistencyOf,
@@ -58,6 +61,7 @@ declare module 'fastify' {
     policies: Map<string, Permission>;
     /** The failed authentications of this listener. */
     authFailures: AuthFailures;
+    openRequests: Pick<OpenRequests, 'watch'>;
   }
   interface FastifyRequest {
     credential: Credential;
@@ -107,9 +111,10 @@ export interface HttpLimits {
   readonly responsesBytesMax: number;
   /** Maximum total size of unread large responses to reads with a valid key. */
   readonly readsBytesMax: number;
+  /** Each further connection evicts one (connections.ts). Lowered if few files may be open. */
   readonly connectionsMax: number;
-  /** How many of `connectionsMax` unauthenticated clients may use. */
-  readonly unauthenticatedConnectionsMax: number;
+  /** How often the credential of an unfinished request is checked again. */
+  readonly recheckMs: number;
   /**
    * Timeouts for the headers (`headersMs`) and the whole request (`requestMs`). A client
    * that stops reading its response for `requestMs` is disconnected.
@@ -131,7 +136,7 @@ const defaultLimits = (budget = memoryBudget()): HttpLimits => ({
   responsesBytesMax: budget.unauthenticatedResponses,
   readsBytesMax: budget.responses,
   connectionsMax: 4096,
-  unauthenticatedConnectionsMax: 3072,
+  recheckMs: 1_000,
   headersMs: 15_000,
   requestMs: 60_000,
   // Longer than the timeout of an append.
@@ -186,7 +191,15 @@ export async function createApp(options: AppOptions): Promise<App> {
   const isReplica = options.access().barrier !== undefined;
   app.decorate('policies', new Map<string, Permission>());
   app.decorate('authFailures', new AuthFailures(logger, limits.authFailuresMax));
+  const connectionsMax = affordableConnections(limits.connectionsMax);
+  const atLimit = `${connectionsMax} connections are open on one port: closing those of whoever has the most`;
+  const connections = limitConnections(app.server, connectionsMax, () =>
+    logThrottled(logger, 'warn', atLimit),
+  );
+  const openRequests = trackOpenRequests(connections, options.access, limits);
+  app.decorate('openRequests', openRequests);
   app.addHook('onClose', (_app, done) => {
+    openRequests.close();
     app.authFailures.flush();
     done();
   });
@@ -201,11 +214,16 @@ export async function createApp(options: AppOptions): Promise<App> {
     const consistency =
       route.config?.consistency ?? (isReplica ? defaultConsistency(String(route.method), scope) : undefined);
     const check = scope === 'append' && !consistency ? reauthorizeIfSlow : reauthorize;
-    if (scope !== 'anyone') route.preHandler = [check, route.preHandler ?? []].flat();
+    const isWrite = defaultConsistency(String(route.method), scope) === undefined;
+    if (scope !== 'anyone') route.preHandler = [check, isWrite ? pin : [], route.preHandler ?? []].flat();
     const schema = consistency === 'linearizable' ? documentStale(route.schema) : route.schema;
     route.config = { ...route.config, consistency, schema };
     delete route.schema;
   });
+  function pin(_request: FastifyRequest, reply: FastifyReply, done: () => void): void {
+    openRequests.pin(reply);
+    done();
+  }
   app.removeAllContentTypeParsers();
   app.addContentTypeParser([...MEDIA_TYPES], { parseAs: 'buffer' }, (_request, body, done) =>
     done(null, body),
@@ -221,7 +239,6 @@ export async function createApp(options: AppOptions): Promise<App> {
     ...plainHeaders,
     ...(options.tls ? { 'strict-transport-security': 'max-age=31536000' } : {}),
   };
-  const recordActivity = limitUnauthenticated(app.server, limits.unauthenticatedConnectionsMax);
   const memoryLimits = {
     known: createBodyMemoryLimit(limits.bodiesBytesMax),
     unauthenticated: createBodyMemoryLimit(limits.unauthenticatedBytesMax),
@@ -261,6 +278,7 @@ export async function createApp(options: AppOptions): Promise<App> {
       request.headers,
     );
     if (found instanceof Promise) {
+      openRequests.identifying(request);
       found
         .then((credential) => admit(request, reply, options.access(), credential))
         .then(() => done(), done);
@@ -273,6 +291,7 @@ export async function createApp(options: AppOptions): Promise<App> {
     checkConnected(reply);
     const scope = scopeOf(request);
     request.credential = credential;
+    openRequests.begin(reply);
     checkAccess(access, scope, request.credential);
     if (scope === 'append' || revealsDigests(scope)) checkExpectedBinding(credential, request.headers);
     const isOpen = !hasKeys(access);
@@ -282,7 +301,6 @@ export async function createApp(options: AppOptions): Promise<App> {
     // Browsers attach cached basic credentials to cross-origin requests.
     if (isWritePermission(scope) && (isOpen || basicPassword(request.headers) !== undefined))
       rejectCrossOrigin(request.headers, allowedHosts);
-    recordActivity(request.raw.socket, () => isAuthenticated(request));
     const bytes = bodyBytesOf(request.raw) ?? 0;
     if (bytes > SHORT_BODY_BYTES) {
       checkBodySize(bytes, request.routeOptions.bodyLimit);
@@ -316,7 +334,6 @@ export async function createApp(options: AppOptions): Promise<App> {
     if (!isWritePermission(scopeOf(request))) {
       memoryLimits.tenantResponses(request.credential, bytes, raw);
       memoryLimits[isAuthenticated(request) ? 'reads' : 'responses'].reserve(bytes, raw);
-      raw.setTimeout(limits.requestMs, () => raw.destroy());
     }
     done();
   });
@@ -405,11 +422,9 @@ function createListener(listener: RequestListener, tls: Tls | undefined, limits:
     connectionsCheckingInterval: Math.min(1000, limits.headersMs),
     keepAliveTimeout: 72_000,
   };
-  const server = tls
+  return tls
     ? createHttpsServer({ ...settings, handshakeTimeout: limits.headersMs, ...tls }, listener)
     : createServer(settings, listener);
-  server.maxConnections = limits.connectionsMax;
-  return server;
 }
 
 /** Sends JSON that is already serialized. */

@@ -3,6 +3,8 @@
 import { createServer, type RequestListener, type Server } from 'node:http';
 import { createServer as createHttpsServer } from 'node:https';
 import { errorTable, QedError } from '../base/errors.ts';
+import { affordableConnections } from '../base/file-descriptors.ts';
+import { limitConnections } from './connections.ts';
 import { errorBody, plainHeaders, type Tls } from './create-server.ts';
 
 const CONNECTIONS_MAX = 1_024;
@@ -19,7 +21,7 @@ export function createStartingServer(tls: Tls | undefined): Server {
   const server = tls
     ? createHttpsServer({ ...settings, handshakeTimeout: TIMEOUT_MS, ...tls }, respond)
     : createServer(settings, respond);
-  server.maxConnections = CONNECTIONS_MAX;
+  limitConnections(server, affordableConnections(CONNECTIONS_MAX));
   return server;
 }
 

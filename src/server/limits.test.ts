@@ -487,7 +487,7 @@ describe('a visitor', () => {
     }));
 
   it('evicts idle connections at the limit and serves the others', () =>
-    withLimits({ unauthenticatedConnectionsMax: 5, connectionsMax: 10 }, async ({ port, post }) => {
+    withLimits({ connectionsMax: 10 }, async ({ port, post }) => {
       const silent = Array.from({ length: 30 }, () =>
         net
           .connect(port, '127.0.0.1')

@@ -10,8 +10,9 @@ import {
 } from '../protocol/proofs/list-proof.ts';
 import { withTimeout } from '../base/clock.ts';
 import { QedError } from '../base/errors.ts';
-import { hasKeys, hasValidKey, type Access, checkAccess, credentialOf, isPermitted } from '../http/auth.ts';
-import { createTenantShare } from '../http/tenant-resource-limit.ts';
+import { hasValidKey, type Access, checkAccess, credentialOf, isPermitted } from '../http/auth.ts';
+import { ownerOf } from '../http/body-memory-limit.ts';
+import { FairPool, RANK } from '../http/fair-pool.ts';
 import { validate } from '../http/validation.ts';
 import { checkConnected, sendJson, type App } from '../http/create-server.ts';
 import { type Node } from '../node/node.ts';
@@ -22,10 +23,7 @@ import { listJson } from './proof-json.ts';
 import { type ScheduleRead } from './scheduled-reads.ts';
 import { sleep } from '../base/sleep.ts';
 
-/**
- * Maximum concurrent long polls. If the node has API keys, a quarter is reserved for authenticated
- * clients.
- */
+/** Maximum concurrent long polls. At the limit, whoever has the most loses one (fair-pool.ts). */
 const READERS_MAX = 256;
 const WAIT_SECONDS_MAX = 30;
 /**
@@ -33,8 +31,6 @@ const WAIT_SECONDS_MAX = 30;
  * second.
  */
 const COALESCE_MS = 100;
-/** How soon an idle reader ends after its credential is revoked or expires. */
-const REAUTHORIZE_MS = 1_000;
 
 const eventQuery = z.object({
   detail: z
@@ -67,8 +63,7 @@ export function listRoutes(
   readersMax = READERS_MAX,
 ): void {
   const readers = new Set<AbortController>();
-  const unauthenticated = new Set<AbortController>();
-  const holdForTenant = createTenantShare(readersMax / 8, 'waiting readers');
+  const pool = new FairPool<AbortController>(readersMax);
   let isClosing = false;
   app.addHook('preClose', (done) => {
     isClosing = true;
@@ -76,29 +71,30 @@ export function listRoutes(
     done();
   });
 
-  /** Registers a reader. The signal aborts on disconnect, shutdown or loss of access. */
+  /**
+   * Registers a reader. The signal aborts on disconnect or shutdown. If the reader is evicted or
+   * loses access, the reason of the abort is the error to respond with.
+   */
   function registerReader(reply: FastifyReply, detail: ListQuery['detail']): AbortSignal {
     const { raw, request } = reply;
+    const { credential } = request;
     checkConnected(reply);
-    const isUnauthenticated = hasKeys(access()) && !hasValidKey(request.credential);
-    if (readers.size >= readersMax || (isUnauthenticated && unauthenticated.size >= (readersMax * 3) / 4)) {
-      throw new QedError('busy', `too many waiting readers (${readers.size})`, {
-        hint: 'Use another node, or poll without waiting.',
-      });
-    }
-    holdForTenant(request.credential, 1, raw);
     const reader = new AbortController();
     if (isClosing) reader.abort();
     readers.add(reader);
-    if (isUnauthenticated) unauthenticated.add(reader);
-    const timer = setInterval(
-      () => void reauthorize(request, detail).catch(() => reader.abort()),
-      REAUTHORIZE_MS,
+    const rank = credential.isToken ? RANK.activeToken : RANK.activeKey;
+    pool.offer(reader, ownerOf(credential), rank)?.abort(
+      new QedError('busy', `too many waiting readers (${readersMax})`, {
+        hint: 'Use another node, or poll without waiting.',
+      }),
     );
+    app.openRequests.watch(reply, {
+      check: () => reauthorize(request, detail),
+      end: (reason) => reader.abort(reason),
+    });
     raw.once('close', () => {
-      clearInterval(timer);
       readers.delete(reader);
-      unauthenticated.delete(reader);
+      pool.delete(reader);
       reader.abort();
     });
     return reader.signal;
@@ -112,6 +108,7 @@ export function listRoutes(
     await withTimeout(milliseconds, signal, async (timeout) => {
       while (!hasVersion(from) && !timeout.aborted) await node.reader.nextAppend(timeout);
     });
+    if (signal.reason instanceof QedError) throw signal.reason;
     if (hasVersion(from)) await sleep(COALESCE_MS, signal);
   }
 

@@ -46,9 +46,16 @@ const leaveBody = z.strictObject({ nodeId: nodeId.optional() });
 const delayBody = z.strictObject({ nodeId: nodeId.optional(), delayMs: z.number().min(0).max(60_000) });
 const cutBody = z.strictObject({ nodeId: nodeId.optional(), cutTo: z.boolean(), cutFrom: z.boolean() });
 
+/** Operators and probes need fewer connections than the API, and all ports share the descriptors. */
+const CONNECTIONS_MAX = 1_024;
+
+function createOperatorApp(options: AppOptions): Promise<App> {
+  return createApp({ ...options, limits: { connectionsMax: CONNECTIONS_MAX, ...options.limits } });
+}
+
 export async function buildManagement(node: Node, given: ManagementOptions): Promise<App> {
   const options = { ...given, access: createAccess(node, given.access) };
-  const app = await createApp(options);
+  const app = await createOperatorApp(options);
   refuseUnknownParameters(app);
   // Drills have no system event, so only this line names their credential.
   app.addHook('onSend', ({ method, url, credential, log }, { statusCode }, _payload, done) => {
@@ -189,7 +196,7 @@ export async function buildMetrics(
   node: Node,
   options: AppOptions & { readonly metrics: Metrics },
 ): Promise<App> {
-  const app = await createApp(options);
+  const app = await createOperatorApp(options);
   metricsRoute(app, options.metrics.registry);
   healthRoutes(app, node);
   return app;

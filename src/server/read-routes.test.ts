@@ -81,13 +81,14 @@ describe('lists', () => {
     expect((await page('from=1&wait=1')).json()).toMatchObject({ entries: [] });
   });
 
-  it('reserves capacity for authenticated readers', async () => {
+  it('evicts an unauthenticated reader for one with a key', async () => {
     const access = () => ({ keys: [singleKey('key')] });
     const poll = await listen({ api: { access, readersMax: 4 } });
     const polls = [];
-    for (let i = 0; i < 3; i++) polls.push(await startLongPoll(api.node, poll));
+    for (let i = 0; i < 4; i++) polls.push(await startLongPoll(api.node, poll));
     expect((await poll()).status).toBe(503);
     polls.push(await startLongPoll(api.node, () => poll({ headers: { 'api-key': 'key' } })));
+    expect((await polls.shift()!.response).status).toBe(503);
     await add(...names(0, 6));
     for (const { response } of polls) expect((await response).status).toBe(200);
   });

@@ -6,7 +6,7 @@
 //
 // Non-members are disconnected after the TLS handshake, before any HTTP is parsed. Protocol
 // violations also close the connection. Connections, headers, bodies, frames, handshake time and
-// idle time are all limited. Unauthenticated connections have a separate limit, so they cannot
+// idle time are all limited. Unauthenticated connections are evicted first, so they cannot
 // starve members.
 import { once } from 'node:events';
 import { type X509Certificate } from 'node:crypto';
@@ -17,7 +17,7 @@ import { type Duplex } from 'node:stream';
 import { TLSSocket } from 'node:tls';
 import { sleep } from '../../base/sleep.ts';
 import { readLimited } from '../../base/http/read-limited.ts';
-import { decodeDecimal, decodeJson } from '../../crypto/encoding.ts';
+import { decodeDecimal, decodeJson, encodeHex } from '../../crypto/encoding.ts';
 import { errorTable, QedError, reasonOf } from '../../base/errors.ts';
 import {
   createFrameReader,
@@ -31,7 +31,9 @@ import {
 import { createDelayQueue, type Fault } from './fault-injection.ts';
 import { VERSION_MISMATCH, nodeKeyOf, tlsOptions, type Credentials } from './mutual-tls.ts';
 import { formatError, toQedError } from './peer-error.ts';
-import { limitUnauthenticated } from '../../http/unauthenticated-connections.ts';
+import { affordableConnections } from '../../base/file-descriptors.ts';
+import { limitConnections } from '../../http/connections.ts';
+import { RANK } from '../../http/fair-pool.ts';
 import { boundPort, tryParseAddress } from '../../base/address.ts';
 import { type Logger, logThrottled } from '../../base/logger.ts';
 
@@ -60,8 +62,7 @@ export interface PeerServerOptions {
   readonly logger: Logger;
 }
 
-const MEMBER_CONNECTIONS_MAX = 256;
-const UNAUTHENTICATED_MAX = 512;
+const CONNECTIONS_MAX = 768;
 const FETCHES_MAX = 8;
 const COMMAND_BYTES_MAX = 64 * 1024;
 const PONGS_BYTES_MAX = 64 * 1024;
@@ -93,8 +94,7 @@ export async function openPeerServer(options: PeerServerOptions) {
     maxHeaderSize: 4096,
     sessionTimeout: 1,
   });
-  server.maxConnections = MEMBER_CONNECTIONS_MAX + UNAUTHENTICATED_MAX;
-  const markAuthenticated = limitUnauthenticated(server, UNAUTHENTICATED_MAX);
+  const connections = limitConnections(server, affordableConnections(CONNECTIONS_MAX));
   server.on('connection', (socket) => accepted.add(socket.once('close', () => accepted.delete(socket))));
   server.on('secureConnection', admit);
   server.on('tlsClientError', (error, socket) => {
@@ -136,7 +136,7 @@ export async function openPeerServer(options: PeerServerOptions) {
       disconnect(socket, VERSION_MISMATCH);
       return;
     }
-    markAuthenticated(socket, () => true);
+    connections.charge(socket, encodeHex(key), RANK.activeKey);
     keys.set(socket, key);
     sockets.add(socket);
     socket.once('close', () => sockets.delete(socket));

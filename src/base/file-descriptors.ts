@@ -1,0 +1,24 @@
+// Fits the connection limits into the process's limit on open files. Each connection takes a file
+// descriptor, so clients could otherwise leave none for the log's own files.
+import { readFileSync } from 'node:fs';
+
+/** Twice the connections that all listeners of a node accept together. */
+export const OPEN_FILES_NEEDED = 16_384;
+/** Enough for the peers of a cluster, or for probes and operators. */
+const CONNECTIONS_MIN = 64;
+
+/** Scales down a listener's limit, if the process may open fewer than `OPEN_FILES_NEEDED` files. */
+export function affordableConnections(wanted: number, openFiles = openFilesMax()): number {
+  const share = Math.floor((wanted * openFiles) / OPEN_FILES_NEEDED);
+  return Math.min(wanted, Math.max(CONNECTIONS_MIN, share));
+}
+
+/** The soft limit, which Node raises to the hard limit at startup. Known only on Linux. */
+export function openFilesMax(): number {
+  try {
+    const limits = readFileSync('/proc/self/limits', 'utf8');
+    return Number(/^Max open files +(\d+)/m.exec(limits)?.[1] ?? Infinity);
+  } catch {
+    return Infinity;
+  }
+}
