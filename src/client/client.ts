@@ -15,7 +15,7 @@ import { QedError } from '../base/errors.ts';
 import { isObject } from '../base/json.ts';
 import { copyArgument, rejectUnknownOptions, SCOPE, SWITCH, type OptionNames } from '../base/options.ts';
 import { add, addBulk, addDigests, type AddOptions, type BulkOptions } from './append/append.ts';
-import { record, RECORD_HINT, type RecordOptions } from './append/record.ts';
+import { record, RECORD_HINT, type RecordedEvent, type RecordOptions } from './append/record.ts';
 import { type AuditEvent } from './audit-event.ts';
 import { requireComplete, type Checked } from '../verify/checks.ts';
 import { type Added, type AddedBulk } from './append/send.ts';
@@ -126,7 +126,7 @@ export interface ClientOptions {
 
 export interface Client {
   /** Appends a standard audit event. Without an idempotency key, each call logs a new one. */
-  readonly record: (event: AuditEvent, options?: RecordOptions) => Promise<Added>;
+  readonly record: (event: AuditEvent, options?: RecordOptions) => Promise<RecordedEvent>;
   readonly add: (event: Content, options?: AddOptions) => Promise<Added>;
   readonly addBulk: (events: readonly Content[], options?: BulkOptions) => Promise<AddedBulk>;
   readonly addDigests: (eventDigests: readonly Uint8Array[], options?: BulkOptions) => Promise<AddedBulk>;

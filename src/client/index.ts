@@ -30,7 +30,7 @@ export { decodeHex, encodeHex } from '../crypto/encoding.ts';
 export { portableHash, type Hash } from '../crypto/hash.ts';
 export { formatVkey, parseVkey, type Verifier } from '../crypto/vkey.ts';
 export { QedError, type ErrorCode, type ErrorKind } from '../base/errors.ts';
-export { type RecordOptions } from './append/record.ts';
+export { type RecordedEvent, type RecordOptions } from './append/record.ts';
 export { type Added, type AddedBulk } from './append/send.ts';
 export { type AddOptions, type BulkOptions } from './append/append.ts';
 export { type Info } from './responses.ts';

@@ -148,6 +148,13 @@ export const incrementalResponse = z
 
 const incremental = incrementalResponse.optional().describe('from the version in Qed-Verified-Version');
 
+export const unindexed = z
+  .array(z.string())
+  .optional()
+  .describe(
+    'label rules that could not index an event, so that their labels do not find it; omitted if none',
+  );
+
 export const addedResponse = z
   .strictObject({
     eventDigest: digest,
@@ -155,6 +162,7 @@ export const addedResponse = z
     receipt,
     signedSnapshot: signedSnapshotResponse,
     incremental,
+    unindexed,
   })
   .meta({ id: 'Added' });
 
@@ -164,6 +172,7 @@ export const addedBulkResponse = z
     receipt,
     signedSnapshot: signedSnapshotResponse,
     incremental,
+    unindexed,
   })
   .meta({ id: 'AddedBulk' });
 

@@ -70,7 +70,7 @@ function normalDelivery(): void {
     if (state !== 'is empty') await admin().add('first');
     outbox.commit('acme', 'a', 'a');
     outbox.commit('globex', 'b');
-    expect(await deliver()).toEqual({ claimed: 3, appended: 3, throttled: [] });
+    expect(await deliver()).toEqual({ claimed: 3, appended: 3, throttled: [], unindexed: [] });
     expect([await actionsIn(admin()), await actionsIn(admin(), 'globex')]).toEqual([['a', 'a'], ['b']]);
     expect(await outbox.backlog()).toEqual(EMPTY);
   });
@@ -81,9 +81,9 @@ function normalDelivery(): void {
     outbox.commit('acme', 'a');
     outbox.commit('globex', 'b');
     const restore = outbox.backUp();
-    expect(await deliver(log)).toEqual({ claimed: 1, appended: 1, throttled: [] });
+    expect(await deliver(log)).toEqual({ claimed: 1, appended: 1, throttled: [], unindexed: [] });
     restore();
-    expect(await deliver(log)).toEqual({ claimed: 1, appended: 0, throttled: [] });
+    expect(await deliver(log)).toEqual({ claimed: 1, appended: 0, throttled: [], unindexed: [] });
     expect(await deliver()).toMatchObject({ claimed: 1, appended: 1 });
   });
 
@@ -178,9 +178,14 @@ function duplicates(): void {
       await admin().addBulk(['{}', '{}', '{}'], { tenant: 'acme' });
       outbox.makeDue();
       const restore = outbox.backUp();
-      expect(await deliver()).toEqual({ claimed: 1, appended: 1, throttled: [] });
+      expect(await deliver()).toEqual({ claimed: 1, appended: 1, throttled: [], unindexed: [] });
       restore();
-      expect(await deliver(logClient('other'))).toEqual({ claimed: 1, appended: 0, throttled: [] });
+      expect(await deliver(logClient('other'))).toEqual({
+        claimed: 1,
+        appended: 0,
+        throttled: [],
+        unindexed: [],
+      });
     },
   );
 }
@@ -227,10 +232,15 @@ function conditionalAppends(): void {
       await logBareDigests(rows);
       return found;
     }
-    expect(await deliver({ ...log, lookUp })).toEqual({ claimed: 1, appended: 0, throttled: [] });
+    expect(await deliver({ ...log, lookUp })).toEqual({
+      claimed: 1,
+      appended: 0,
+      throttled: [],
+      unindexed: [],
+    });
     expect(outbox.errors()).toEqual([expect.stringContaining('(digest-present)')]);
     outbox.makeDue();
-    expect(await deliver()).toEqual({ claimed: 1, appended: 1, throttled: [] });
+    expect(await deliver()).toEqual({ claimed: 1, appended: 1, throttled: [], unindexed: [] });
     expect(await actionsIn(admin())).toContain('a');
   });
 
@@ -243,7 +253,12 @@ function conditionalAppends(): void {
     expect(await claim()).toEqual([]);
     await arrive();
     outbox.makeDue();
-    expect(await deliver(logClient('other'))).toEqual({ claimed: 1, appended: 0, throttled: [] });
+    expect(await deliver(logClient('other'))).toEqual({
+      claimed: 1,
+      appended: 0,
+      throttled: [],
+      unindexed: [],
+    });
   });
 }
 
@@ -253,7 +268,7 @@ function errors(): void {
     await openLog({ tenantRateMax: 2, now: () => frozen });
     outbox.commit('acme', 'a', 'b', 'c');
     outbox.commit('globex', 'd');
-    expect(await deliver()).toEqual({ claimed: 4, appended: 3, throttled: ['acme'] });
+    expect(await deliver()).toEqual({ claimed: 4, appended: 3, throttled: ['acme'], unindexed: [] });
     expect(outbox.errors()).toEqual([expect.stringContaining('(rate-limited)')]);
     outbox.makeDue();
     expect(await deliver(logClient(), ['acme'])).toMatchObject({ claimed: 0 });
@@ -265,7 +280,13 @@ function errors(): void {
     const [log, rejection] = [logClient(), new QedError('body-too-large', 'too large')];
     const append: LogClient['append'] = (row, condition) =>
       row.payload.includes('huge') ? Promise.reject(rejection) : log.append(row, condition);
-    expect(await deliver({ ...log, append })).toEqual({ claimed: 3, appended: 2, throttled: [], rejection });
+    expect(await deliver({ ...log, append })).toEqual({
+      claimed: 3,
+      appended: 2,
+      throttled: [],
+      unindexed: [],
+      rejection,
+    });
     expect(outbox.errors()).toEqual(['too large (body-too-large)']);
     expect(await claim()).toEqual([]);
   });

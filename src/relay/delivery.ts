@@ -35,11 +35,19 @@ interface Attempt {
   error?: QedError | undefined;
 }
 
+/** An appended event, and the label rules that could not index it. */
+export interface UnindexedEvent {
+  readonly version: number;
+  readonly tenant: string;
+  readonly rules: readonly string[];
+}
+
 export interface BatchResult {
   readonly claimed: number;
   readonly appended: number;
   /** The tenants that have reached their rate limit. */
   readonly throttled: readonly string[];
+  readonly unindexed: readonly UnindexedEvent[];
   /** An error that concerns only one row. */
   readonly rejection?: QedError | undefined;
   /** An error that concerns all rows, and has ended the batch. */
@@ -53,7 +61,7 @@ export async function deliverBatch(
   excludedTenants: readonly string[] = [],
 ): Promise<BatchResult> {
   const rows = await outbox.claim({ leaseMs: LEASE_MS, tenant: log.tenant, excludedTenants });
-  const nothing = { claimed: rows.length, appended: 0, throttled: [] };
+  const nothing = { claimed: rows.length, appended: 0, throttled: [], unindexed: [] };
   if (rows.length === 0) return nothing;
 
   let archivedSize: number;
@@ -87,6 +95,7 @@ async function appendAll(log: LogClient, attempts: readonly Attempt[]) {
   const rateLimits = new Map<string, QedError>();
   let rejection: QedError | undefined;
   const failures: QedError[] = [];
+  const unindexed: UnindexedEvent[] = [];
 
   async function work(): Promise<void> {
     for (const attempt of queue) {
@@ -94,7 +103,10 @@ async function appendAll(log: LogClient, attempts: readonly Attempt[]) {
       attempt.error = rateLimits.get(attempt.row.tenant);
       if (attempt.error) continue;
       try {
-        attempt.position = await log.append(attempt.row, { ifAbsent: attempt.isDigestAbsent });
+        const { row, isDigestAbsent } = attempt;
+        const { version, time, unindexed: rules } = await log.append(row, { ifAbsent: isDigestAbsent });
+        attempt.position = { version, time };
+        if (rules.length > 0) unindexed.push({ version, tenant: row.tenant, rules });
       } catch (caught) {
         const error = (attempt.error = toQedError(caught));
         if (error.code === 'rate-limited') rateLimits.set(attempt.row.tenant, error);
@@ -105,7 +117,12 @@ async function appendAll(log: LogClient, attempts: readonly Attempt[]) {
   }
 
   await Promise.all(attempts.slice(0, APPENDS_MAX).map(work));
-  return { throttled: [...rateLimits.keys()], rejection, failure: failures.find(isViolation) ?? failures[0] };
+  return {
+    throttled: [...rateLimits.keys()],
+    unindexed,
+    rejection,
+    failure: failures.find(isViolation) ?? failures[0],
+  };
 }
 
 function postponementOf(attempt: Attempt): Postponement {

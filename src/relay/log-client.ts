@@ -2,8 +2,9 @@
 import { z } from 'zod';
 import { QedError } from '../base/errors.ts';
 import { checkConditionalAppends, PEER_VERSION_MIN } from '../base/versions.ts';
-import { add } from '../client/append/append.ts';
+import { addWithReport } from '../client/append/append.ts';
 import { createCoalescer } from '../client/append/coalesce.ts';
+import { type IndexReport } from '../client/append/send.ts';
 import { openSession } from '../client/client.ts';
 import { withOrigin, type Session } from '../client/session.ts';
 import { deadline, tenantName } from '../verify/live/session.ts';
@@ -33,7 +34,10 @@ export interface LogClient {
   readonly archivedSize: () => Promise<number>;
   readonly lookUp: (rows: readonly OutboxRow[]) => Promise<readonly Lookup[]>;
   /** With `ifAbsent`, rejects with `digest-present` if the log has the event's digest by then. */
-  readonly append: (row: OutboxRow, condition: { readonly ifAbsent: boolean }) => Promise<LogPosition>;
+  readonly append: (
+    row: OutboxRow,
+    condition: { readonly ifAbsent: boolean },
+  ) => Promise<LogPosition & IndexReport>;
 }
 
 const REQUEST_MS = 10_000;
@@ -96,10 +100,15 @@ export function createLogClient(connection: Connection, trust: string): LogClien
     lookUp: (rows) => lookUp(session, rows),
     async append({ tenant, salt, payload }, { ifAbsent }) {
       const options = { tenant, idempotencyKey: Buffer.from(salt, 'hex'), ifAbsent };
-      const { version, time, verdict } = await add(session, coalesce, Buffer.from(payload), options);
+      const { version, time, verdict, unindexed } = await addWithReport(
+        session,
+        coalesce,
+        Buffer.from(payload),
+        options,
+      );
       // A wrong log time also makes a receipt incomplete, but appending again would not correct it.
       if (verdict.checks.some(({ code }) => code === 'payload-not-stored')) throw payloadsNotStored();
-      return { version, time };
+      return { version, time, unindexed };
     },
   };
 }

@@ -1,7 +1,7 @@
 // The relay's loop, as its health check and metrics show it.
 import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
 import { memoryOutbox } from '../../testutils/fakes/memory-outbox.ts';
-import { administrators } from '../../testutils/fixtures/api-client.ts';
+import { administrators, postAs } from '../../testutils/fixtures/api-client.ts';
 import { silent } from '../../testutils/fixtures/silent-logger.ts';
 import { openTestApi, untilUpgraded } from '../../testutils/fixtures/test-node.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
@@ -48,6 +48,7 @@ async function start({
       ? outage()
       : injectTransport(api.app)(method, url, headers, sent, ...rest);
   };
+  const warn = jest.fn();
   const relay = new Relay({
     outbox: { ...outbox, claim },
     connection: {
@@ -61,7 +62,7 @@ async function start({
       world.trustReads++;
       return world.trust;
     },
-    logger: silent,
+    logger: { ...silent, warn },
   });
   cleanup.defer(() => relay.stop());
   const app = await buildRelayApi(() => relay.status(), silent);
@@ -71,11 +72,26 @@ async function start({
     world,
     outbox,
     relay,
+    warn,
     get: (url: string) => app.inject({ url, headers: { host: 'relay.example.org' } }),
     failed: () => until('delivery fails', () => relay.status().failure !== undefined),
     appended: (count: number) => until(`${count} are appended`, () => relay.status().appended === count),
   };
 }
+
+it('logs an event that a label rule could not index', async () => {
+  const { api, outbox, warn, appended } = await start();
+  await appended(1);
+  await postAs(api, 'admin', '/rules', { rules: [{ name: 'day', pointer: '/action', type: 'date' }] });
+  outbox.commit('acme', '2026-03-01T12:00:00Z', 'no date');
+  await appended(3);
+  expect(warn.mock.calls).toEqual([
+    [
+      { version: api.node.reader.version, tenant: 'acme', rules: ['day'] },
+      expect.stringContaining('could not index'),
+    ],
+  ]);
+});
 
 it.each(['the log', 'the database'])('reports a long outage of %s, and resumes', async (side) => {
   const { world, outbox, get, failed, appended } = await start();

@@ -4,6 +4,7 @@ import { type QedError } from '../base/errors.ts';
 import { logThrottled, withHint, type Logger } from '../base/logger.ts';
 import { backoffMs } from '../base/retry.ts';
 import { repeat, stopAll, sleep } from '../base/sleep.ts';
+import { RULE_LABELS_MAX } from '../protocol/label-rules/derive.ts';
 import { deliverBatch, isViolation, THROTTLE_MS, toQedError } from './delivery.ts';
 import { createLogClient, createNodeCheck, type Connection, type LogClient } from './log-client.ts';
 import { type Backlog, type Outbox } from './outbox.ts';
@@ -13,6 +14,9 @@ const POLL_MS = 200;
 /** How often the trust file, the log and the backlog are read, even without events. */
 const CHECK_MS = 5_000;
 const BACKOFF = { initialMs: 100, maxMs: 5_000 };
+const UNINDEXED_WARNING =
+  'an event is logged, but label rules could not index it, so the histories of its objects lack it. ' +
+  `Record a bulk action as several events, each with at most ${RULE_LABELS_MAX} targets`;
 
 export interface RelayOptions {
   readonly outbox: Outbox;
@@ -118,6 +122,7 @@ export class Relay {
     const batch = await deliverBatch(outbox, log, [...this.#throttledUntil.keys()]);
     this.#appended += batch.appended;
     for (const tenant of batch.throttled) this.#throttledUntil.set(tenant, now() + THROTTLE_MS);
+    for (const event of batch.unindexed) logger.warn(event, UNINDEXED_WARNING);
     if (batch.rejection)
       logThrottled(logger, 'error', 'the log rejected an event; it stays in qed.outbox', batch.rejection);
     if (batch.failure) throw batch.failure;

@@ -18,7 +18,15 @@ import { formatPayload } from '../../protocol/proofs/listed-entry.ts';
 import { idempotencyKeyFromText } from '../../protocol/salt.ts';
 import { checkDigest } from '../../protocol/arguments.ts';
 import { type Coalesce } from './coalesce.ts';
-import { addedJson, sendAlone, type Added, type AddedBulk, type Call, type Item } from './send.ts';
+import {
+  addedJson,
+  sendAlone,
+  type Added,
+  type AddedBulk,
+  type Call,
+  type IndexReport,
+  type Item,
+} from './send.ts';
 
 /** Larger events are sent alone, which bounds the size of a coalesced request. */
 export const COALESCED_BYTES_MAX = 16 * 1024;
@@ -50,20 +58,52 @@ interface Condition {
   readonly ifAbsent?: boolean | undefined;
 }
 
-type CallOptions = Omit<BulkOptions, 'tenant'> & Condition & { readonly tenant?: TenantOption | undefined };
+type CallOptions = Omit<BulkOptions, 'tenant'> &
+  Condition & { readonly tenant?: TenantOption | undefined; readonly reportsUnindexed?: boolean };
 
 export async function add(
   session: Session,
   coalesce: Coalesce,
   event: Content,
-  { idempotencyKey, labels, tenant, keyCreatedAt, ifAbsent }: AddOptions & Condition = {},
+  options: AddOptions & Condition = {},
 ): Promise<Added> {
+  return addedOf(await sendOne(session, coalesce, event, options, false));
+}
+
+/** Like `add`, but also asks the node which label rules could not index the event. */
+export async function addWithReport(
+  session: Session,
+  coalesce: Coalesce,
+  event: Content,
+  options: AddOptions & Condition,
+): Promise<Added & IndexReport> {
+  const result = await sendOne(session, coalesce, event, options, true);
+  return { ...addedOf(result), unindexed: result.unindexed! };
+}
+
+function sendOne(
+  session: Session,
+  coalesce: Coalesce,
+  event: Content,
+  { idempotencyKey, labels, tenant, keyCreatedAt, ifAbsent }: AddOptions & Condition,
+  reportsUnindexed: boolean,
+) {
   // Rest and spread syntax would take a twentieth of the call.
-  const options = { idempotencyKey, labels: labels && [labels], tenant, keyCreatedAt, ifAbsent };
+  const options = {
+    idempotencyKey,
+    labels: labels && [labels],
+    tenant,
+    keyCreatedAt,
+    ifAbsent,
+    reportsUnindexed,
+  };
   const call = callOf(session, eventItems(session, [event], options), options);
-  const added = await (call.item !== undefined ? coalesce(call) : sendAlone(session, call));
-  const { included, writer, time, signedSnapshot, save, verified, verdict } = added;
-  const [eventDigest, version] = [added.eventDigests[0]!, added.versionFirst];
+  return call.item !== undefined ? coalesce(call) : sendAlone(session, call);
+}
+
+function addedOf(result: AddedBulk): Added {
+  const { included, writer, time, signedSnapshot, save, verified, verdict } = result;
+  const [eventDigest, version] = [result.eventDigests[0]!, result.versionFirst];
   const toJSON = addedJson;
   return { version, time, eventDigest, writer, included, verified, verdict, signedSnapshot, save, toJSON };
 }
@@ -164,5 +204,6 @@ function callOf(session: Session, items: readonly Item[], options: CallOptions):
     items.length === 1 && request.body!.length <= COALESCED_BYTES_MAX
       ? `{"idempotencyKey":"${encodeHex(idempotencyKey)}","event":${itemsJson().slice(1, -1)}}`
       : undefined;
-  return { items, idempotencyKey, createdAt, until, request, item };
+  const { reportsUnindexed = false } = options;
+  return { items, idempotencyKey, createdAt, until, request, item, reportsUnindexed };
 }

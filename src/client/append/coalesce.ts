@@ -13,8 +13,8 @@ import {
   resultOf,
   sendAlone,
   withAppendedHint,
-  withHead,
-  type AddedBulk,
+  withHeaders,
+  type CallResult,
   type Call,
   type Progress,
 } from './send.ts';
@@ -24,11 +24,11 @@ const PATH = '/events/multi';
 /** Small enough that the client verifies one response while the node works on the next request. */
 const CALLS_MAX = 32;
 
-export type Coalesce = (call: Call) => Promise<AddedBulk>;
+export type Coalesce = (call: Call) => Promise<CallResult>;
 
 interface Waiting {
   readonly call: Call;
-  readonly resolve: (result: AddedBulk | Promise<AddedBulk>) => void;
+  readonly resolve: (result: CallResult | Promise<CallResult>) => void;
   readonly reject: (error: unknown) => void;
 }
 
@@ -56,7 +56,15 @@ export function createCoalescer(session: Session): Coalesce {
     const request = { ...post(PATH, 'application/json', body), isWrite: true, isSmall: true };
     const head = (await session.head?.version()) ?? -1;
     const { nodes, result } = await withOrigin(session, until, (origin) =>
-      session.caller.begin(withHead(request, origin, head), until),
+      session.caller.begin(
+        withHeaders(
+          request,
+          group.map(({ call }) => call),
+          origin,
+          head,
+        ),
+        until,
+      ),
     );
     if (result.kind === 'success') {
       for (const { part, json, failure } of split(result.json, group, nodes[0]!.url + PATH))

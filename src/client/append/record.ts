@@ -7,9 +7,9 @@ import { QedError } from '../../base/errors.ts';
 import { checkDefaultTime } from '../../protocol/audit-event.ts';
 import { auditPayload, isTimestamp, type AuditEvent } from '../audit-event.ts';
 import { type Session } from '../session.ts';
-import { add, type AddOptions } from './append.ts';
+import { addWithReport, type AddOptions } from './append.ts';
 import { type Coalesce } from './coalesce.ts';
-import { type Added } from './send.ts';
+import { type Added, type IndexReport } from './send.ts';
 
 export interface RecordOptions {
   /**
@@ -19,6 +19,8 @@ export interface RecordOptions {
   readonly idempotencyKey?: AddOptions['idempotencyKey'];
 }
 
+export interface RecordedEvent extends Added, IndexReport {}
+
 export const RECORD_HINT = 'The event may be logged. Search for it before you record it again.';
 
 export async function record(
@@ -26,7 +28,7 @@ export async function record(
   coalesce: Coalesce,
   event: AuditEvent,
   options: RecordOptions & Pick<AddOptions, 'tenant'>,
-): Promise<Added> {
+): Promise<RecordedEvent> {
   const payload = auditPayload(event, session.now());
   const hasOwnTime = (event.occurredAt ?? undefined) !== undefined;
   const hasKey = options.idempotencyKey !== undefined;
@@ -36,7 +38,7 @@ export async function record(
       hint: 'Keep the result of salted(event), and pass it to add with the key.',
     });
   try {
-    return await add(session, coalesce, payload, options);
+    return await addWithReport(session, coalesce, payload, options);
   } catch (error) {
     if (!(error instanceof QedError)) throw error;
     if (!hasKey) throw withRecordHint(error);
@@ -44,8 +46,8 @@ export async function record(
     const conflict = error.cause instanceof QedError ? error.cause : error;
     const { salt = '', occurredAt = '' } = conflict.original ?? {};
     if (!/^[0-9a-f]{32}$/.test(salt) || !isTimestamp(occurredAt)) throw error;
-    if (hasOwnTime) return add(session, coalesce, { ...payload, salt }, options);
-    const added = await add(session, coalesce, { ...payload, salt, occurredAt }, options);
+    if (hasOwnTime) return addWithReport(session, coalesce, { ...payload, salt }, options);
+    const added = await addWithReport(session, coalesce, { ...payload, salt, occurredAt }, options);
     checkDefaultTime(occurredAt, added);
     return added;
   }

@@ -2,6 +2,7 @@
 // the response proves the events, their labels and tenants.
 import { QedError } from '../../base/errors.ts';
 import { encodeHex } from '../../crypto/encoding.ts';
+import { REPORT_UNINDEXED_HEADER, unindexedAmong } from '../../protocol/label-rules/unindexed.ts';
 import { formatSignedSnapshot, type SignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { type Checked } from '../../verify/checks.ts';
 import { formatSavedReceipt } from '../../verify/queries/receipt.ts';
@@ -46,6 +47,18 @@ export interface AddedBulk extends Appended {
   readonly versionLast: number;
 }
 
+export interface IndexReport {
+  /**
+   * Names of the label rules that could not index the event, such as `targets.id` for more than 16
+   * targets. The event is logged, but the history of each target lacks it. The receipt proves each
+   * name, but not that the list is complete.
+   */
+  readonly unindexed: readonly string[];
+}
+
+/** The result of a call. It has `unindexed` if the call asked for that. */
+export type CallResult = AddedBulk & Partial<IndexReport>;
+
 export interface Item extends SentItem {
   /** Only for the single event of a call. */
   readonly ifAbsent: true | undefined;
@@ -56,6 +69,8 @@ export interface Call extends SentAppend {
   readonly request: ApiRequest;
   /** For one small event: its JSON in a coalesced request. */
   readonly item: string | undefined;
+  /** Asks which label rules could not index the event. Only for a call with one event. */
+  readonly reportsUnindexed: boolean;
 }
 
 /** What an earlier attempt of the call has found. */
@@ -69,10 +84,10 @@ export function sendAlone(
   session: Session,
   call: Call,
   { first, logged }: Progress = {},
-): Promise<AddedBulk> {
+): Promise<CallResult> {
   return notRolledBack(session, async (attempt, since) => {
     const reply = await withOrigin(attempt, call.until, async (origin) => {
-      const named = withHead(call.request, origin, (await session.head?.version()) ?? -1);
+      const named = withHeaders(call.request, [call], origin, (await session.head?.version()) ?? -1);
       const request = { ...named, isSmall: call.item !== undefined, first };
       first = undefined;
       return attempt.caller.callJson(request, call.until);
@@ -86,13 +101,19 @@ export function sendAlone(
 }
 
 /** Names the verified head, so that the response can prove consistency with it. */
-export function withHead(request: ApiRequest, origin: ApiRequest['headers'], version: number): ApiRequest {
+export function withHeaders(
+  request: ApiRequest,
+  calls: readonly Call[],
+  origin: ApiRequest['headers'],
+  version: number,
+): ApiRequest {
   const head = version < 0 ? {} : { 'qed-verified-version': String(version) };
-  return { ...request, headers: { ...request.headers, ...origin, ...head } };
+  const report = calls.some((call) => call.reportsUnindexed) && { [REPORT_UNINDEXED_HEADER]: 'true' };
+  return { ...request, headers: { ...request.headers, ...origin, ...head, ...report } };
 }
 
 /** The result of the call whose events begin at `start`. It reveals nothing of the other calls. */
-export function resultOf(session: Session, accepted: AcceptedReceipt, call: Call, start: number): AddedBulk {
+export function resultOf(session: Session, accepted: AcceptedReceipt, call: Call, start: number): CallResult {
   const { response, sent, events, pinned } = accepted;
   const { writer, time } = response.receipt;
   const own = events.slice(start, start + call.items.length);
@@ -119,6 +140,15 @@ export function resultOf(session: Session, accepted: AcceptedReceipt, call: Call
     toJSON: addedBulkJson,
     verified,
     verdict,
+    // The response names the rules for all events of the receipt, so each header selects its own.
+    ...(call.reportsUnindexed && {
+      unindexed: unindexedAmong(
+        session.primitives.hash,
+        response.unindexed,
+        own[0]!.header,
+        sent[start]!.tenant,
+      ),
+    }),
   };
 }
 

@@ -21,17 +21,23 @@ import {
 } from '../../node/read/receipt-json.ts';
 import { conditionalEventBody, readConditionalEvent } from './conditional-event.ts';
 import { explainConflict, keyReused } from './key-conflict.ts';
+import { withUnindexed } from './unindexed.ts';
+import { REPORT_UNINDEXED_HEADER } from '../../protocol/label-rules/unindexed.ts';
 
 const VERIFIED_HEADER = 'qed-verified-version';
 
 const config = { scope: 'append' } as const;
-export const verifiedHeader = z.object({
+export const receiptHeaders = z.object({
   [VERIFIED_HEADER]: z
     .string()
     .optional()
     .describe(
       'the last version that the client has verified; adds `incremental` unless the receipt proves consistency',
     ),
+  [REPORT_UNINDEXED_HEADER]: z
+    .string()
+    .optional()
+    .describe('`true` adds `unindexed` if a label rule could not index an event'),
 });
 export const keyHeader = z.object({
   [KEY_HEADER]: z
@@ -41,7 +47,7 @@ export const keyHeader = z.object({
       '1 to 200 bytes, such as a business id or 32 random hex digits; retries with the same key are logged once',
     ),
 });
-const headers = verifiedHeader.extend(keyHeader.shape);
+const headers = receiptHeaders.extend(keyHeader.shape);
 
 export function appendRoutes(app: App, node: Node, access: () => Access): void {
   const { reader } = node;
@@ -74,7 +80,14 @@ export function appendRoutes(app: App, node: Node, access: () => Access): void {
     const added = await add(request, events, event.ifAbsent);
     return loadReceipt(reader, added, () => {
       const eventDigest = events.tenants ? reader.entry(added.versionFirst).eventDigest : events.eventDigests;
-      return withIncremental(singleReceiptJson(reader, added, eventDigest), reader, added, verified);
+      const json = withUnindexed(
+        singleReceiptJson(reader, added, eventDigest),
+        request,
+        reader,
+        added,
+        events.tenants,
+      );
+      return withIncremental(json, reader, added, verified);
     });
   }
 
@@ -84,7 +97,9 @@ export function appendRoutes(app: App, node: Node, access: () => Access): void {
       return created(reply, await appendAsGateway(request, events, node));
     const verified = verifiedVersion(request);
     const added = await add(request, events);
-    const json = await loadReceipt(reader, added, () => bulkReceiptJson(reader, added));
+    const json = await loadReceipt(reader, added, () =>
+      withUnindexed(bulkReceiptJson(reader, added), request, reader, added, events.tenants),
+    );
     return created(reply, withIncremental(json, reader, added, verified));
   }
 

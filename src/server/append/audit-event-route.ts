@@ -8,7 +8,7 @@ import { fieldOf } from '../../base/json.ts';
 import { canonicalJson } from '../../crypto/canonical.ts';
 import { type App } from '../../http/create-server.ts';
 import { jsonBody } from '../../http/request-body.ts';
-import { tenant, version as versionSchema } from '../../http/schemas.ts';
+import { tenant, unindexed, version as versionSchema } from '../../http/schemas.ts';
 import { bindEvents } from '../../http/tenant-access.ts';
 import { validate } from '../../http/validation.ts';
 import { EVENT_LIMITS, readAll } from '../../ingest/http/append-bodies.ts';
@@ -18,6 +18,7 @@ import { auditFields, checkDefaultTime, PAYLOAD_SALT_BYTES } from '../../protoco
 import { toJsonValue } from '../../protocol/json-value.ts';
 import { keyHeader } from './append-routes.ts';
 import { explainConflict, keyReused } from './key-conflict.ts';
+import { unindexedRules } from './unindexed.ts';
 
 const anyJson = z.unknown();
 const attributes = z.record(z.string(), anyJson).optional();
@@ -58,7 +59,11 @@ const auditEventBody = z
   });
 
 const recordedResponse = z
-  .strictObject({ version: versionSchema, occurredAt: z.string().describe('the time in the event, in UTC') })
+  .strictObject({
+    version: versionSchema,
+    occurredAt: z.string().describe('the time in the event, in UTC'),
+    unindexed,
+  })
   .meta({ id: 'Recorded', examples: [{ version: 7, occurredAt: '2026-03-01T12:00:00.000Z' }] });
 
 type Recorder = Pick<Node, 'reader' | 'writer' | 'clock'>;
@@ -100,7 +105,11 @@ async function record(request: FastifyRequest, node: Recorder): Promise<z.output
     ...events,
   });
   const version = added.versionFirst;
-  if (added.kind !== 'conflict') return { version, occurredAt };
+  async function recordedAt(time: string) {
+    const names = await reader.load([version], () => unindexedRules(reader, added, events.tenants));
+    return { version, occurredAt: time, unindexed: names.length > 0 ? names : undefined };
+  }
+  if (added.kind !== 'conflict') return recordedAt(occurredAt);
 
   // Every attempt has a new salt, so a retry conflicts, and is compared with the stored payload.
   const conflict = await request.server.turns.exclusive(request, () =>
@@ -112,7 +121,7 @@ async function record(request: FastifyRequest, node: Recorder): Promise<z.output
     const { time } = await reader.load([version], () => reader.entry(version));
     checkDefaultTime(original.occurredAt, { version, time });
   } else if (original.occurredAt !== occurredAt) throw keyReused();
-  return { version, occurredAt: original.occurredAt };
+  return recordedAt(original.occurredAt);
 }
 
 /** Returns none of the parsed JSON, which would stay in memory for as long as the append waits. */

@@ -16,9 +16,10 @@ import { randomSeed } from '../../state/request.ts';
 import { BULK_LIMITS, readAll } from '../../ingest/http/append-bodies.ts';
 import { keyOf, rejectRequestTenant } from '../../ingest/http/append-request.ts';
 import { RequestBudget } from '../../ingest/request-budget.ts';
-import { verifiedHeader, verifiedVersion } from './append-routes.ts';
+import { receiptHeaders, verifiedVersion } from './append-routes.ts';
 import { conditionalEventBody, readConditionalEvent } from './conditional-event.ts';
 import { explainConflict } from './key-conflict.ts';
+import { withUnindexed } from './unindexed.ts';
 
 const REQUESTS_MAX = 256;
 
@@ -55,7 +56,7 @@ export function multiAppendRoute(app: App, { reader, writer }: Node, access: () 
     });
     if (added.kind === 'conflict')
       throw await app.turns.exclusive(request, () => explainConflict(request, reader, added, events, budget));
-    return added;
+    return { added, tenants: [events.tenants?.[0]] };
   }
 
   function errorJson(request: FastifyRequest, caught: unknown): string {
@@ -76,7 +77,7 @@ export function multiAppendRoute(app: App, { reader, writer }: Node, access: () 
         summary: `Add up to ${REQUESTS_MAX} independent events`,
         description:
           'Each request succeeds or fails alone, and has its own idempotency key. The results are in the order of the requests: an error covers one, and a receipt one per version.',
-        headers: verifiedHeader,
+        headers: receiptHeaders,
         body: { content: { [JSON_TYPE]: { schema: multiBody } } },
         response: { 200: addedMultiResponse },
       },
@@ -91,12 +92,13 @@ export function multiAppendRoute(app: App, { reader, writer }: Node, access: () 
       );
       const results = joinAdjacent(outcomes).map(async (outcome) => {
         if (outcome.status === 'rejected') return [errorJson(request, outcome.reason)];
-        const added = outcome.value;
+        const { added, tenants } = outcome.value;
         try {
           const receipt = () =>
-            loadReceipt(reader, added, () =>
-              withIncremental(bulkReceiptJson(reader, added), reader, added, verified),
-            );
+            loadReceipt(reader, added, () => {
+              const json = withUnindexed(bulkReceiptJson(reader, added), request, reader, added, tenants);
+              return withIncremental(json, reader, added, verified);
+            });
           // Retries share no receipt, so a request can need one for each event.
           return [
             await (outcomes.length > 1 && added.count === 1 ? app.turns.step(request, receipt) : receipt()),
@@ -110,15 +112,22 @@ export function multiAppendRoute(app: App, { reader, writer }: Node, access: () 
   );
 }
 
-type Outcome = PromiseSettledResult<Added>;
+/** `tenants` has the tenant of each added event. */
+type Outcome = PromiseSettledResult<{ added: Added; readonly tenants: (string | undefined)[] }>;
 
 function joinAdjacent(outcomes: readonly Outcome[]): readonly Outcome[] {
   const joined: Outcome[] = [];
   for (const next of outcomes) {
     const last = joined.at(-1);
-    if (last?.status === 'fulfilled' && next.status === 'fulfilled' && isAdjacent(last.value, next.value))
-      last.value = { ...last.value, count: last.value.count + 1 };
-    else joined.push(next);
+    if (
+      last?.status === 'fulfilled' &&
+      next.status === 'fulfilled' &&
+      isAdjacent(last.value.added, next.value.added)
+    ) {
+      const { added, tenants } = last.value;
+      last.value.added = { ...added, count: added.count + 1 };
+      tenants.push(...next.value.tenants);
+    } else joined.push(next);
   }
   return joined;
 }

@@ -1,5 +1,6 @@
 // Verifies the response to an append: its receipt proves the events, their labels and tenants.
-import { isObject } from '../../base/json.ts';
+import { isObject, itemsOf } from '../../base/json.ts';
+import { isRuleName } from '../../protocol/label-rules/rule.ts';
 import {
   checkAppendResponse,
   incompleteChecks,
@@ -30,9 +31,9 @@ export interface SentAppend {
 export type AcceptedReceipt = Awaited<ReturnType<typeof acceptReceipt>>;
 
 export function readResponse(json: unknown) {
-  if (!isObject(json)) return { ...parseAppendResponse(json), incremental: undefined };
-  const { incremental, ...appended } = json;
-  return { ...parseAppendResponse(appended), incremental };
+  if (!isObject(json)) return { ...parseAppendResponse(json), incremental: undefined, unindexed: [] };
+  const { incremental, unindexed, ...appended } = json;
+  return { ...parseAppendResponse(appended), incremental, unindexed: itemsOf(unindexed).filter(isRuleName) };
 }
 
 /** Verifies the receipt of one call, or of several calls with one event each. */
