@@ -4,7 +4,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { fieldOf, onSubmit } from '../console/components.tsx';
 import { useQuery } from '../console/hooks.tsx';
 import { type Scope } from './query.ts';
-import { describeRange, formatTimestamp, parseTimestamp, zoneName } from './time.ts';
+import { describeRange, formatTimestamp, parseRangeEnd, parseTimestamp, zoneName } from './time.ts';
 import { useExplorer } from './context.tsx';
 
 const ARROW_STEPS: Partial<Record<string, number>> = { ArrowDown: 1, ArrowUp: -1 };
@@ -149,9 +149,7 @@ function TimeForm({ close }: FormProps) {
     search({ since, until });
   }
   function apply(form: HTMLFormElement): void {
-    const [since, until] = ['since', 'until'].map((name) => parseTimestamp(fieldOf(form, name), utc));
-    // The last second is included in full.
-    choose(since, until === undefined ? undefined : until + 999);
+    choose(parseTimestamp(fieldOf(form, 'since'), utc), parseRangeEnd(fieldOf(form, 'until'), utc));
   }
   return (
     <form onSubmit={onSubmit(apply)}>

@@ -1,6 +1,8 @@
 // Absolute times, in UTC or in the browser's time zone.
 import { formatNumber } from '../console/format.ts';
 
+export const DAY_MS = 86_400_000;
+
 /** For example "2026-03-01 14:05:09 UTC", or in local time "2026-03-01 15:05:09 UTC+01:00". */
 export function formatInstant(time: number, utc = true, hasMilliseconds = false): string {
   const minutes = utc ? 0 : -new Date(time).getTimezoneOffset();
@@ -19,10 +21,22 @@ export const zoneName = (utc: boolean): string =>
 export const formatTimestamp = (time: number, utc: boolean): string =>
   formatInstant(time, utc).replace(/ UTC.*/, '');
 
-/** Parses the value of a datetime-local input. Undefined if it is empty or before 1970. */
+/**
+ * Parses the value of a datetime-local input. Undefined if it is empty or before 1970. A local time
+ * that occurs twice, because clocks were set back, means its first occurrence.
+ */
 export function parseTimestamp(text: string, utc: boolean): number | undefined {
   const time = text === '' ? NaN : Date.parse(utc ? `${text}Z` : text);
   return time >= 0 ? time : undefined;
+}
+
+/** Parses the inclusive end of a range: the last millisecond at which clocks show this second. */
+export function parseRangeEnd(text: string, utc: boolean): number | undefined {
+  const first = parseTimestamp(text, utc);
+  if (first === undefined) return undefined;
+  const offsetMsAt = (time: number) => new Date(time).getTimezoneOffset() * 60_000;
+  const second = first + Math.max(0, offsetMsAt(first + DAY_MS) - offsetMsAt(first));
+  return (formatTimestamp(second, utc) === formatTimestamp(first, utc) ? second : first) + 999;
 }
 
 export function describeRange(since: number | undefined, until: number | undefined, utc: boolean): string {

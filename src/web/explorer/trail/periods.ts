@@ -1,6 +1,6 @@
 // Dates as the viewer's reader writes them, and periods of whole days in their time zone.
 import { type ExplorerQuery } from '../query.ts';
-import { formatInstant, formatTimestamp, parseTimestamp } from '../time.ts';
+import { DAY_MS, formatInstant, formatTimestamp, parseTimestamp } from '../time.ts';
 
 export type Period = Pick<ExplorerQuery, 'since' | 'until'>;
 
@@ -30,10 +30,15 @@ export const dayOf = (time: number, utc: boolean): string => formatTimestamp(tim
 /** Includes both days, in either order. An empty one leaves its end open. */
 export function periodOfDays(first: string, last: string, utc: boolean): Period {
   if (last !== '' && last < first) return periodOfDays(last, first, utc);
-  return {
-    since: parseTimestamp(first && `${first}T00:00`, utc),
-    until: parseTimestamp(last && `${last}T23:59:59.999`, utc),
-  };
+  return { since: parseTimestamp(first && `${first}T00:00`, utc), until: endOfDay(last, utc) };
+}
+
+/** A day ends when the next one begins. Its last hour can occur twice, or not at all. */
+function endOfDay(day: string, utc: boolean): number | undefined {
+  if (day === '') return undefined;
+  const nextMidnight = new Date(Date.parse(day) + DAY_MS).toISOString().replace('Z', '');
+  const next = parseTimestamp(nextMidnight, utc);
+  return next === undefined ? undefined : next - 1;
 }
 
 /** The choices of the period menu. Weeks start on Monday. */
