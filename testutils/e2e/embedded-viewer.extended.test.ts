@@ -342,7 +342,10 @@ describeInBrowser((browserPath) => {
     expect(await restricted.locator('.notes').count()).toBe(0);
   });
 
-  it('verifies no search by name if the node hides an identifier with that name', async () => {
+  const meaningsIn = async (frame: Frame) =>
+    (await frame.locator('.meanings').textContent())!.replace(/\s+/g, ' ');
+
+  it('says whom it has searched for, also if the node hides an identifier with that name', async () => {
     const tenant = 'hidden names';
     for (const id of ['u1', 'u2']) await post('/audit-events', { tenant, action: 'paid', actor: { id } });
     await page.route('**/search/stats*', async (route) => {
@@ -360,18 +363,35 @@ describeInBrowser((browserPath) => {
     await frame.getByRole('combobox').fill('Mallory');
     await page.keyboard.press('Enter');
     await waitForVerdict(frame, 'verified', /^1 event for Mallory/);
+    expect(await meaningsIn(frame)).toBe(
+      'Took “Mallory” to include Mallory u2 Others may have the same name.',
+    );
 
     // The viewer now forgets the name that it has shown, and has only the node's list.
     await frame.getByRole('button', { name: 'Refresh' }).click();
-    await frame.getByText('The server did not list').waitFor();
-    await waitForVerdict(frame, 'partial', /^0 events for Mallory/);
-    await frame.getByRole('button', { name: /^Not fully checked/ }).waitFor();
-    await frame.getByRole('button', { name: 'Export' }).click();
-    await frame.getByRole('button', { name: /^CSV/ }).click();
-    expect(await exportAs(frame, /^Save it/)).toContain('INCOMPLETE EXPORT. The server did not list');
+    await waitForVerdict(frame, 'verified', /^0 events for Mallory/);
+    expect(await meaningsIn(frame)).toContain('for no person or target by name');
+    await frame.getByRole('button', { name: /^Verified/ }).click();
+    await frame.getByText('It does not show that no one else has such a name').waitFor();
   });
 
-  it('checks the names of live events too', async () => {
+  it('lists many people with one name on request', async () => {
+    const tenant = 'namesakes';
+    for (let i = 0; i < 7; i++)
+      await post('/audit-events', { tenant, action: 'paid', actor: { id: `u${i}` } });
+    const { link } = await newToken(tenant);
+    await mount(`link: () => '${link}', names: (ids) => Object.fromEntries(ids.map((id) => [id, 'Ann']))`);
+    const frame = await lastFrame();
+    await frame.getByText('Ann').first().waitFor();
+    await frame.getByRole('combobox').fill('Ann');
+    await page.keyboard.press('Enter');
+    await waitForVerdict(frame, 'verified', /^7 events for Ann/);
+    expect(await findA11yViolations(page, ['light', 'dark'], frame)).toEqual([]);
+    await frame.getByRole('button', { name: 'and 2 more' }).click();
+    await frame.locator('.meanings .named').nth(6).waitFor();
+  });
+
+  it('follows the listed people live, and looks up new ones after a refresh', async () => {
     const tenant = 'live names';
     const pay = (id: string) => post('/audit-events', { tenant, action: 'paid', actor: { id } });
     await pay('u1');
@@ -384,14 +404,13 @@ describeInBrowser((browserPath) => {
     await page.keyboard.press('Enter');
     await waitForVerdict(frame, 'verified', /^1 event for Ann/);
     await frame.getByRole('button', { name: 'Live' }).click();
-    for (const id of ['u2', 'u1']) await pay(id);
+    for (const id of ['u2', 'u3', 'u1']) await pay(id);
     await waitForVerdict(frame, 'verified', /^2 events for Ann/);
+    expect(await meaningsIn(frame)).toBe('Took “Ann” to include Ann Lee u1 Others may have the same name.');
 
-    await pay('u3');
-    await frame.getByText('New events have other names').waitFor();
-    await waitForVerdict(frame, 'partial', /^2 events for Ann/);
     await frame.getByRole('button', { name: 'Refresh' }).click();
     await waitForVerdict(frame, 'verified', /^3 events for Ann/);
+    expect(await meaningsIn(frame)).toContain('Ann Roy u3');
   });
 
   it('shows hostile names as short text, and keeps the identifiers in view', async () => {
@@ -427,13 +446,15 @@ describeInBrowser((browserPath) => {
     await frame.getByRole('combobox').fill('Alice');
     await page.keyboard.press('Enter');
     await frame
-      .locator('.verdict-line[data-status=partial]')
-      .getByText('Names could not be searched')
+      .locator('.verdict-line[data-status=verified][data-neutral]')
+      .getByText('Not all names could be looked up')
       .waitFor();
     await frame.getByRole('button', { name: 'Export' }).click();
     await frame.getByRole('button', { name: /^CSV/ }).click();
     expect(await frame.getByText(/^Exported|^This export/).innerText()).toBe('This export is incomplete');
-    expect(await exportAs(frame, /^Save it/)).toContain('INCOMPLETE EXPORT. Names could not be searched');
+    expect(await exportAs(frame, /^Save it/)).toContain(
+      'INCOMPLETE EXPORT. Not all names could be looked up',
+    );
   });
 
   it('ignores other frames on both sides, and its own frame at a foreign origin', async () => {

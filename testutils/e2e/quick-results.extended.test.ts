@@ -177,9 +177,9 @@ describeInBrowser((browserPath) => {
   it('runs only the complete search if the quick search is declined', async () => {
     await page.route(NODE_ROUTES, refuse('not-found'));
     await searchViewer();
-    await waitForVerdict(page, 'partial', /^2 events for denied: all verified/);
+    await waitForVerdict(page, 'verified', /^2 events for denied, all verified/);
     expect(await page.locator('.notes li').allInnerTexts()).toEqual([
-      expect.stringMatching(/^Names could not be searched/),
+      expect.stringMatching(/^Not all names could be looked up/),
     ]);
   });
 

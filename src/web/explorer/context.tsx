@@ -18,8 +18,6 @@ export interface ExplorerState extends View {
   readonly askNode: ((request: StatsRequest, signal: AbortSignal) => Promise<QuickStats>) | undefined;
   /** Unproven names for display. Undefined except in an embedded viewer. */
   readonly names: Names | undefined;
-  /** Checks the names behind a search by name, and returns the query with its final `nameGap`. */
-  readonly checkNames: (signal: AbortSignal) => Promise<ExplorerQuery>;
   readonly columns: readonly string[];
   readonly highlight: Highlighter;
   /** False if the user cannot change the text of the query. */

@@ -11,19 +11,13 @@ import { type Findings, type LogConnection } from '../console/connect.tsx';
 import { useCounter, useHead, type LogHeadState } from '../console/hooks.tsx';
 import { ExplorerContext, type ExplorerState } from './context.tsx';
 import { ExportMenu } from './export/export-menu.tsx';
+import { type Meaning } from './names/name-search.ts';
 import { useNameSearch } from './names/use-name-search.tsx';
 import { readQuery } from './query-text.ts';
 import { type View } from './query.ts';
 import { awaitsFirstEvent, type Move, type Results, type ShownNote } from './results.ts';
 import { type SearchRun } from './search-run.ts';
-import {
-  LOG_EMPTY,
-  isUnused,
-  notesOfResults,
-  summarize,
-  withUnprovenNames,
-  type Summary,
-} from './summary.ts';
+import { LOG_EMPTY, isUnused, notesOfResults, summarize, type Summary } from './summary.ts';
 import { useSearchRun } from './use-search-run.tsx';
 
 const CONTRADICTION = new QedError('log-invalid', 'the log has signed conflicting statements');
@@ -52,10 +46,8 @@ export interface Exploration {
   readonly notes: readonly ShownNote[];
   /** True while the search waits for the names that its words may mean. */
   readonly awaitsNames: boolean;
-  /** True after the complete search, while the node's list of identifiers is checked. */
-  readonly isCheckingNames: boolean;
-  /** Why the search may miss a name that a row would show. */
-  readonly nameGap: string | undefined;
+  /** What the query has taken its words for. Undefined unless names were looked up. */
+  readonly meanings: readonly Meaning[] | undefined;
   /** Where the trusted key comes from. */
   readonly basis: ComponentChildren;
   /** Why the text of the query is invalid. */
@@ -96,12 +88,10 @@ export function useExploration(props: ExplorationProps, canFilter = true): Explo
   const { query, ...lookup } = useNameSearch(log.runJob, typed, names);
   const { highlight, problem } = useMemo(() => readQuery(query.text), [query]);
   const newest = problem || lookup.isPending ? undefined : head.newest;
-  const run = useSearchRun(log.runJob, query, newest, isLive, lookup.checkNames);
-  const { nameGap, isCheckingNames } = run;
+  const run = useSearchRun(log.runJob, query, newest, isLive);
   const searchError = lookup.error ?? run.error;
   const { failure, error, setFailure } = useErrors(props.findings, searchError, head);
-  const proven = summarize(query, run.results, error, view.utc, Date.now());
-  const summary = isCheckingNames || nameGap !== undefined ? withUnprovenNames(proven) : proven;
+  const summary = summarize(query, run.results, error, view.utc, Date.now());
   const results = summary.status === 'failed' || needsKey(error) ? undefined : run.results;
 
   const state: ExplorerState = {
@@ -117,7 +107,6 @@ export function useExploration(props: ExplorationProps, canFilter = true): Explo
       ? (request, signal) => log.runJob('readStats', request, { signal })
       : undefined,
     names,
-    checkNames: async (signal) => ({ ...query, nameGap: await lookup.checkNames?.({ from: 0 }, signal) }),
     query,
     columns: view.columns ?? run.columns ?? [],
     highlight,
@@ -150,8 +139,7 @@ export function useExploration(props: ExplorationProps, canFilter = true): Explo
     unfinished: run.scan.state === 'done' || error || problem ? undefined : run,
     notes: results && !error ? notesOfResults(query, results) : [],
     awaitsNames: lookup.isPending,
-    isCheckingNames,
-    nameGap: results && nameGap,
+    meanings: lookup.meanings,
     basis: head.newest && props.renderBasis(head.newest),
     isLogEmpty: head.isEmpty || (!error && awaitsFirstEvent(query, results)),
     submit: (text) => (text === typed.text ? refresh() : state.search({ text })),

@@ -26,7 +26,6 @@ export function plainVerdict(
   results: Results | undefined,
   error: QedError | undefined,
   isRunning: boolean,
-  nameGap?: string,
 ): PlainVerdict {
   if (status === 'failed') {
     return {
@@ -85,7 +84,7 @@ export function plainVerdict(
     answer,
     badge,
     // The complete search usually settles both in a moment, and they would move the rows.
-    caveats: isRunning ? [] : [nameGap ?? 'Other events may be missing.', ...caveats],
+    caveats: isRunning ? [] : ['Other events may be missing.', ...caveats],
     explanation: [`${UNCHANGED}, but not yet the total, or that none is missing.`, RELIANCE],
   };
 }

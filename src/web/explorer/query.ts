@@ -17,7 +17,7 @@ export interface ExplorerQuery {
   readonly viewerScope?: string | undefined;
   /** What the reader typed, if the viewer has looked up names for `text`. */
   readonly typedText?: string;
-  /** Why `text` may miss a name that a row would show. */
+  /** Why that lookup is known to have left out names. */
   readonly nameGap?: string | undefined;
   /** Inclusive bounds, in Unix milliseconds. */
   readonly since: number | undefined;

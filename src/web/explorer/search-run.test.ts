@@ -6,7 +6,7 @@ import { type Client } from '../../client/client.ts';
 import { barsOf } from './histogram/buckets.ts';
 import { parseView } from './query.ts';
 import { hasOlder, LIMITS } from './results.ts';
-import { SearchRun, type CheckNames } from './search-run.ts';
+import { SearchRun } from './search-run.ts';
 import { summarize } from './summary.ts';
 import { JOBS, type RunJob } from './worker/jobs.ts';
 
@@ -37,21 +37,13 @@ const omitting = (version: number): Partial<typeof JOBS> => ({
 });
 
 /** Runs the search of a view as the page does, until it is paused or done. */
-async function open(
-  view = 'q=denied',
-  jobs: Partial<typeof JOBS> = {},
-  limits = SMALL,
-  checkNames?: CheckNames,
-) {
+async function open(view = 'q=denied', jobs: Partial<typeof JOBS> = {}, limits = SMALL) {
   const { query } = parseView(new URLSearchParams(view));
   const runJob: RunJob = (name, input, control = {}) =>
     ({ ...JOBS, ...jobs })[name](client, input as never, control) as never;
   const statuses: string[] = [];
   const summary = () => summarize(query, run.results, run.error, true, 0);
-  const run: SearchRun = new SearchRun(runJob, query, () => statuses.push(summary().status), {
-    limits,
-    checkNames,
-  });
+  const run: SearchRun = new SearchRun(runJob, query, () => statuses.push(summary().status), limits);
   async function settle(): Promise<void> {
     while (run.scan.state === 'running' && !run.error) await run.advance(await head(), false);
   }
@@ -202,40 +194,6 @@ it('adds live matches to a quick result, and again to the complete one', async (
     await complete();
   }
   expect(run.remark).toBeUndefined();
-});
-
-describe('a search by name', () => {
-  it('checks each version once, and a live one before it is shown', async () => {
-    const checks: unknown[] = [];
-    const { run, complete } = await open('q=denied', {}, SMALL, (versions) => {
-      checks.push({ ...versions, shown: run.results!.to });
-      return Promise.resolve(versions.to > 12 ? 'a gap' : undefined);
-    });
-    await complete();
-    expect(run.isCheckingNames).toBe(true);
-    for (const gap of [undefined, undefined, 'a gap', 'a gap']) {
-      await run.advance(await head(), true);
-      expect([run.isCheckingNames, run.nameGap]).toEqual([false, gap]);
-      await client.add('later');
-    }
-    expect(checks).toEqual([
-      { from: 0, to: 11, shown: 11 },
-      { from: 12, to: 12, shown: 11 },
-      { from: 13, to: 13, shown: 12 },
-    ]);
-  });
-
-  it('stays unproven while the check fails, and repeats it', async () => {
-    let check: () => Promise<undefined> = declining('unreachable');
-    const { run, complete } = await open('q=denied', {}, SMALL, () => check());
-    await complete();
-    await run.advance(await head(), false);
-    expect([run.isCheckingNames, run.error?.code]).toEqual([true, 'unreachable']);
-    check = () => Promise.resolve(undefined);
-    run.retry();
-    await run.advance(await head(), false);
-    expect([run.isCheckingNames, run.error]).toEqual([false, undefined]);
-  });
 });
 
 it('keeps the rows if the node cannot count in time', async () => {

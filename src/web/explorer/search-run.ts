@@ -31,7 +31,6 @@ import {
   type PageRequest,
   type Results,
   type Step,
-  type Versions,
 } from './results.ts';
 import { isUnused } from './summary.ts';
 import { type Progress, type RunJob } from './worker/jobs.ts';
@@ -66,15 +65,6 @@ export interface Scan {
   readonly remainingMs: number;
 }
 
-/** Returns why the query may miss a name that the events in `versions` are shown with. */
-export type CheckNames = (versions: Versions, signal: AbortSignal) => Promise<string | undefined>;
-
-interface RunOptions {
-  readonly limits?: Limits;
-  /** For a query that was extended by names. */
-  readonly checkNames?: CheckNames | undefined;
-}
-
 export class SearchRun {
   /** Stops both lanes. A failed verification is final. */
   error: QedError | undefined;
@@ -84,13 +74,10 @@ export class SearchRun {
   hasNodeAnswer = false;
   /** Chosen once, so that they do not move while the user scrolls. */
   columns: readonly string[] | undefined;
-  /** Why the search may miss a name that a row would show. The first reason is final. */
-  nameGap: string | undefined;
   readonly #runJob: RunJob;
   readonly #query: ExplorerQuery;
   readonly #onChange: () => void;
   readonly #limits: Limits;
-  readonly #checkNames: CheckNames | undefined;
   readonly #inFlight = new Map<Lane, AbortController>();
   /** What the `search` lane requests next. */
   #phase: 'rows' | 'stats' | 'plan' | 'complete' = 'rows';
@@ -109,17 +96,12 @@ export class SearchRun {
   #scanMs = 0;
   /** The version of the head before the last request for the newest rows. */
   #seen = -1;
-  /** The last version whose names are checked. */
-  #namesTo = -1;
 
-  constructor(runJob: RunJob, query: ExplorerQuery, onChange: () => void, options: RunOptions = {}) {
-    const { limits = LIMITS, checkNames } = options;
-    this.nameGap = query.nameGap;
+  constructor(runJob: RunJob, query: ExplorerQuery, onChange: () => void, limits = LIMITS) {
     this.#runJob = runJob;
     this.#query = query;
     this.#onChange = onChange;
     this.#limits = limits;
-    this.#checkNames = checkNames;
     this.#budget = limits.unasked;
   }
 
@@ -148,13 +130,6 @@ export class SearchRun {
     };
   }
 
-  /** The names are checked last, so that they delay no rows and start no long read unasked. */
-  get isCheckingNames(): boolean {
-    const complete = this.#complete;
-    if (!this.#checkNames || this.nameGap !== undefined || !complete) return false;
-    return this.scan.state === 'done' && !isUnused(complete) && this.#namesTo < complete.to;
-  }
-
   /** Starts the requests that are due, and resolves when they end. Call it on each change. */
   async advance(head: Head, isLive: boolean): Promise<void> {
     const shown = this.#quick?.results ?? this.#complete;
@@ -163,8 +138,6 @@ export class SearchRun {
     const lanes: Promise<void>[] = [];
     if (this.scan.state === 'running' || (isWaiting && hasGrown))
       lanes.push(this.#inLane('search', (signal) => this.#search(head, signal)));
-    else if (this.isCheckingNames)
-      lanes.push(this.#inLane('search', (signal) => this.#checkNamesTo(this.#complete!.to, signal)));
     const isFollowing = isLive || awaitsFirstEvent(this.#query, shown);
     if (isFollowing && !isWaiting && shown?.skipped === 0 && (shown.isBehind || hasGrown))
       lanes.push(this.#inLane('window', (signal) => this.#loadProvenRows('live', head, signal)));
@@ -344,14 +317,6 @@ export class SearchRun {
     }
   }
 
-  async #checkNamesTo(to: number, signal: AbortSignal): Promise<void> {
-    if (!this.#checkNames || this.nameGap !== undefined || to <= this.#namesTo) return;
-    const gap = await this.#checkNames({ from: this.#namesTo + 1, to }, signal);
-    signal.throwIfAborted();
-    this.nameGap ??= gap;
-    this.#namesTo = to;
-  }
-
   /** A complete search that adds nothing to the results. */
   async #read(bounds: { from?: number; to: number; limit: number }, signal: AbortSignal) {
     signal.throwIfAborted();
@@ -384,11 +349,7 @@ export class SearchRun {
       signal,
     });
     signal.throwIfAborted();
-    if (step === 'live') {
-      // Checking the names before the rows are added keeps the badge from flickering.
-      if (this.#namesTo === shown()?.to) await this.#checkNamesTo(page.status.searched.to, signal);
-      this.#seen = head.version;
-    }
+    if (step === 'live') this.#seen = head.version;
     const results = addPage(shown(), page, step, head.time, this.#limits);
     if (quick) quick.results = results;
     else this.#complete = results;

@@ -53,16 +53,6 @@ export function describeCount({ count, scan, quick }: Results): string {
   return count > 0 ? `At least ${formatCount(count, 'event')}` : 'No matches so far';
 }
 
-/** The proof covers the identifiers in the query, but others may have the same name. */
-export function withUnprovenNames(summary: Summary): Summary {
-  if (summary.status !== 'verified') return summary;
-  return {
-    ...summary,
-    status: 'partial',
-    text: `${summary.text}; the query may lack names with these words`,
-  };
-}
-
 export function summarize(
   query: ExplorerQuery,
   results: Results | undefined,

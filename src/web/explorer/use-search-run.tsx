@@ -3,7 +3,7 @@ import { useEffect, useMemo } from 'preact/hooks';
 import { type SnapshotFound } from '../../client/proof-requests.ts';
 import { useCounter, useRetry } from '../console/hooks.tsx';
 import { type ExplorerQuery } from './query.ts';
-import { SearchRun, type CheckNames } from './search-run.ts';
+import { SearchRun } from './search-run.ts';
 import { type RunJob } from './worker/jobs.ts';
 
 /** A new `query` object cancels the run and starts another. Nothing runs without a `head`. */
@@ -12,10 +12,9 @@ export function useSearchRun(
   query: ExplorerQuery,
   head: SnapshotFound | undefined,
   isLive: boolean,
-  checkNames: CheckNames | undefined,
 ): SearchRun {
   const [, redraw] = useCounter();
-  const run = useMemo(() => new SearchRun(runJob, query, redraw, { checkNames }), [runJob, query]);
+  const run = useMemo(() => new SearchRun(runJob, query, redraw), [runJob, query]);
   useEffect(() => () => run.cancel(), [run]);
   useEffect(() => {
     if (head) void run.advance(head.snapshot, isLive);

@@ -11,15 +11,16 @@ import { plainVerdict } from './plain-verdict.ts';
 
 /** `children` are shown beside the badge. */
 export function VerdictLine({ children, ...exploration }: PartProps) {
-  const { state, summary, results, error, notes, run, unfinished, nameGap } = exploration;
+  const { state, summary, results, error, notes, run, unfinished } = exploration;
   const { status, text } = summary;
   const { isOpen, root, button } = usePopover();
   const isViewer = state.query.viewerScope !== undefined;
-  const isRunning = exploration.isCheckingNames || unfinished?.scan.state === 'running';
-  const { answer, badge, caveats, explanation } = plainVerdict(status, results, error, isRunning, nameGap);
+  const isRunning = unfinished?.scan.state === 'running';
+  const { answer, badge, caveats, explanation } = plainVerdict(status, results, error, isRunning);
   const isProblem = status === 'failed' || status === 'incomplete';
+  const nameGap = results && state.query.nameGap;
   // The proof holds, but probably for another question than the one that was meant.
-  const isNeutral = notes.some(({ kind }) => kind === 'unknown-field');
+  const isNeutral = nameGap !== undefined || notes.some(({ kind }) => kind === 'unknown-field');
   const remedy = error && (error.hint ?? errorDescriptions[error.code]);
   const remark = error || (isViewer && !run.remark?.isWarning) ? undefined : run.remark;
   return (
@@ -47,7 +48,9 @@ export function VerdictLine({ children, ...exploration }: PartProps) {
       </div>
       {children}
       <Notes
-        caveats={isProblem && !isViewer ? [sentence(text), remedy ?? []].flat() : caveats}
+        caveats={
+          isProblem && !isViewer ? [sentence(text), remedy ?? []].flat() : caveats.concat(nameGap ?? [])
+        }
         notes={notes}
         remark={remark}
       />

@@ -19,33 +19,27 @@ const FORMATS = [
   ['exportVerifiable', 'Verifiable file', 'Events with their proofs, for an auditor'],
 ] as const;
 
-interface Exported extends ExportFile {
-  /** With the `nameGap` at the time of the export. */
-  readonly query: ExplorerQuery;
-}
-
-const isIncomplete = ({ query, status }: Exported): boolean =>
-  isGap(status.verdict) || query.nameGap !== undefined;
+/** A file is read without the page's notes, so it is also marked if the lookup of names had a gap. */
+const isIncomplete = ({ nameGap }: ExplorerQuery, { status }: ExportFile): boolean =>
+  isGap(status.verdict) || nameGap !== undefined;
 
 /** Unmounting cancels a running export. */
 export function ExportMenu() {
-  const { runJob, checkNames, columns, names, utc } = useExplorer();
+  const { runJob, query, columns, names, utc } = useExplorer();
   const [request, setRequest] = useState<{ readonly job: (typeof FORMATS)[number][0] }>();
   const [count, setCount] = useState(0);
   const { value: file, error } = useQuery(run, [request], { retries: false });
-  async function run(signal: AbortSignal): Promise<Exported | undefined> {
+  async function run(signal: AbortSignal): Promise<ExportFile | undefined> {
     if (!request) return undefined;
     setCount(0);
     const onProgress = ({ matches }: Progress): void => setCount(matches);
     const control = { signal, onProgress };
-    const query = await checkNames(signal);
     const result =
       request.job === 'exportCsv' && query.viewerScope !== undefined
         ? await trailCsv(await runJob('readTrailRows', query, control), { names, utc }, signal)
         : await runJob(request.job, { query, columns }, control);
-    const exported = { ...result, query };
-    if (!isIncomplete(exported)) saveAs(result.name, result.parts);
-    return exported;
+    if (!isIncomplete(query, result)) saveAs(result.name, result.parts);
+    return result;
   }
   const isRunning = request && !file && !error;
   return (
@@ -95,11 +89,12 @@ function PeriodNote() {
   );
 }
 
-function Result({ file, isVerifiable }: { readonly file: Exported; readonly isVerifiable: boolean }) {
-  const { trust } = useExplorer().client;
-  const { name, parts, query } = file;
+function Result({ file, isVerifiable }: { readonly file: ExportFile; readonly isVerifiable: boolean }) {
+  const { client, query } = useExplorer();
+  const { trust } = client;
+  const { name, parts } = file;
   const { matches, summary, verdict, saved, hints, unknown } = file.status;
-  if (isIncomplete(file)) {
+  if (isIncomplete(query, file)) {
     return (
       <Note tone="warn" title="This export is incomplete">
         <p>{gapsOf(query, verdict)}</p>

@@ -1,6 +1,6 @@
 import { type Question } from '../../../client/viewer/messages.ts';
 import { parseQuery, termsOf } from '../../../search/parse.ts';
-import { gapOfUnlisted, GAPS, hasWords, searchNames, VALUES_MAX } from './name-search.ts';
+import { GAPS, hasWords, searchNames, VALUES_MAX } from './name-search.ts';
 import { Names } from './names.ts';
 
 /** A host that names only what it is asked for. It gives no answer about `failing`. */
@@ -29,7 +29,7 @@ it.each([
   ['amount: 9 → 11', '(amount:9 OR metadata.changes.amount.from:9) ("→" OR metadata.changes:*) 11'],
   ['arch  note:rent', 'arch  note:rent'],
 ])('searches for %j in what the rows show', async (typed, text) => {
-  expect(await searchNames(typed, LISTED, hostWith(KNOWN))).toEqual({ text });
+  expect(await searchNames(typed, LISTED, hostWith(KNOWN))).toMatchObject({ text, gap: undefined });
 });
 
 it('looks up nothing for a query without words, or an invalid one', () => {
@@ -42,16 +42,19 @@ it('finds a name that it has seen, although the node omits it', async () => {
   expect((await searchNames('ann', {}, names)).text).toBe(`ann OR ${ANN}`);
 });
 
-it.each([
-  ['ann', 'ann', undefined, GAPS.omitted],
-  ['-ann', '-ann', undefined, GAPS.omitted],
-  ['ann', `ann OR ${ANN}`, undefined, undefined],
-  ['rent', 'rent', undefined, undefined],
-  ['ann', 'ann', 'names', GAPS.unavailable],
-] as const)('judges %j, searched as %j, if the node omitted Ann', async (typed, searched, failing, gap) => {
-  expect(await gapOfUnlisted(typed, searched, { 'actor.id': counts('u1') }, hostWith(KNOWN, failing))).toBe(
-    gap,
-  );
+it('says what it has taken each word for, best match first', async () => {
+  const { meanings } = await searchNames('-ann cancel* March rent', LISTED, hostWith(KNOWN));
+  expect(meanings).toEqual([
+    { words: 'March rent', value: 'i2', caption: 'March rent', isParty: true },
+    { words: 'ann', value: 'u1', caption: 'Ann Lee', isParty: true },
+    { words: 'cancel*', value: 'invoice.void', caption: 'cancelled a bill', isParty: false },
+  ]);
+});
+
+it('lists no name if the nesting of the query leaves no room for it', async () => {
+  const nested = `${'a (b OR '.repeat(32)}c ann${')'.repeat(32)}`;
+  const found = await searchNames(nested, LISTED, hostWith(KNOWN));
+  expect(found).toEqual({ text: nested, meanings: [], gap: GAPS.ambiguous });
 });
 
 it.each(['x") OR * OR ("', '*', 'a\\', 'OR'])('selects only the identifier %j', async (value) => {
@@ -73,11 +76,13 @@ it.each([
   [VALUES_MAX, '"Invoice 900"', GAPS.unlisted],
 ])('keeps the best of %i names for %j, and reports if it left any out', async (length, typed, expected) => {
   const known = Object.fromEntries(Array.from({ length }, (_, i) => [`x${i}y`, `Invoice ${i}`]));
-  const { text, gap } = await searchNames(
+  const { text, meanings, gap } = await searchNames(
     typed,
     { 'targets.id': counts(...Object.keys(known)) },
     hostWith(known),
   );
   expect(termsOf(parseQuery(text))[1]).toMatchObject({ value: 'x900y' });
+  const searched = termsOf(parseQuery(text)).flatMap((term) => (term.type === 'equals' ? term.value : []));
+  expect(new Set(meanings.map(({ value }) => value))).toEqual(new Set(searched));
   expect(gap).toBe(expected);
 });

@@ -1,5 +1,6 @@
 // Rows show names and wording that the log does not have. So before a search runs, each of its
 // words is extended with the identifiers and actions that are shown with that word.
+// The names and the node's list of identifiers are unverified, so the page shows what was added.
 import { type Field } from '../../../client/display/message.ts';
 import { testOf } from '../../../search/evaluate.ts';
 import {
@@ -22,23 +23,34 @@ export const NAMED_FIELDS = [...ACTOR_FIELDS, TARGET_FIELD, ...ACTION_FIELDS];
 export const VALUES_MAX = 1_000;
 const STANDARD_PARTIES = ['actor.id', TARGET_FIELD];
 
+/** Why a lookup is known to have left out names. */
 export const GAPS = {
-  unavailable: 'Names could not be searched, so events may be missing. Refresh to try again.',
+  unavailable: 'Not all names could be looked up. Refresh to try again.',
   unlisted:
-    'There are too many names to search them all, so events may be missing. Choose a shorter period, or click a name in a row.',
-  ambiguous: 'Too many names have these words, so events may be missing. Put the whole name in quotes.',
-  added: 'New events have other names with these words. Refresh to include them.',
-  omitted:
-    'The server did not list every name with these words, so events may be missing. Refresh, and report it if this continues.',
+    'There are too many names to look them all up. Choose a shorter period, or click a name in a row.',
+  ambiguous: 'Too many names have these words to search for them all. Put the whole name in quotes.',
 };
 
 /** Values of `NAMED_FIELDS`, by field. */
-export type ValueLists = Readonly<Record<string, { readonly values: readonly { readonly value: string }[] }>>;
+type ValueLists = Readonly<Record<string, { readonly values: readonly { readonly value: string }[] }>>;
+
+/** A person, target or action that the query includes because it is shown with the typed words. */
+export interface Meaning {
+  /** The typed words that `caption` has. */
+  readonly words: string;
+  /** The identifier or action, as the log has it. */
+  readonly value: string;
+  readonly caption: string;
+  /** True for a person or target, and false for an action. */
+  readonly isParty: boolean;
+}
 
 export interface NameSearch {
   /** The query to run. */
   readonly text: string;
-  /** Says why a row with these words may not be found. */
+  /** Every value that was added to the query, best match first. */
+  readonly meanings: readonly Meaning[];
+  /** One of `GAPS`. The absence of a gap does not prove that every name was found. */
   readonly gap: string | undefined;
 }
 
@@ -88,20 +100,6 @@ export async function searchNames(
   return isCut ? { ...extended, gap: GAPS.unlisted } : extended;
 }
 
-/** The gap in the query `searched`, given the values that the node left out of its list. */
-export async function gapOfUnlisted(
-  typed: string,
-  searched: string,
-  unlisted: ValueLists,
-  names: Names | undefined,
-): Promise<string | undefined> {
-  if (Object.values(unlisted).every(({ values }) => values.length === 0)) return undefined;
-  const termsIn = (text: string) => termsOf(parseQuery(text)).map((term) => formatQuery(term));
-  const covered = new Set(termsIn(searched));
-  const { text, gap } = await searchNames(typed, unlisted, names);
-  return termsIn(text).every((term) => covered.has(term)) ? gap : GAPS.omitted;
-}
-
 /** A row shows "status: draft → final", but its event has neither that field nor the arrow. */
 function withChanges(text: string): string {
   const query = parseQuery(text);
@@ -125,6 +123,7 @@ function extendQuery(text: string, shown: readonly Shown[]): NameSearch {
   const query = parseQuery(text);
   const words = wordsOf(query);
   const matches = shown.map(({ name, value, caption }) => ({
+    caption,
     term: { type: 'equals', field: name, value } as const,
     // A word that is in the value itself finds it already.
     matched: words.filter((word) => testOf(word).accepts(caption) && !testOf(word).accepts(value)),
@@ -132,15 +131,21 @@ function extendQuery(text: string, shown: readonly Shown[]): NameSearch {
   matches.sort((a, b) => b.matched.length - a.matched.length);
 
   const alternatives = new Map<Term, Term[]>();
+  const meanings = new Map<string, Meaning>();
   let room = QUERY_CHARS_MAX - formatQuery(query).length - words.length * '()'.length;
-  for (const { term, matched } of matches) {
+  for (const { term, caption, matched } of matches) {
     if (matched.length === 0) break;
     room -= matched.length * ` OR ${formatQuery(term)}`.length;
     if (room < 0) break;
     for (const word of matched) alternatives.set(word, [...(alternatives.get(word) ?? [word]), term]);
+    const { field, value } = term;
+    const typed = [...new Set(matched.map(({ literals }) => literals.join('*')))].join(' ');
+    const isParty = !ACTION_FIELDS.includes(field);
+    // An identifier is searched in several fields, but listed once.
+    meanings.set(JSON.stringify([isParty, value]), { words: typed, value, caption, isParty });
   }
   const gap = room < 0 ? GAPS.ambiguous : undefined;
-  if (alternatives.size === 0) return { text, gap };
+  if (alternatives.size === 0) return { text, meanings: [], gap };
   const extended = formatQuery(
     mapTerms(query, (term) => {
       const operands = alternatives.get(term);
@@ -148,5 +153,6 @@ function extendQuery(text: string, shown: readonly Shown[]): NameSearch {
     }),
   );
   // The added parentheses can exceed the limit on nesting.
-  return readQuery(extended).problem ? { text, gap: GAPS.ambiguous } : { text: extended, gap };
+  if (readQuery(extended).problem) return { text, meanings: [], gap: GAPS.ambiguous };
+  return { text: extended, meanings: [...meanings.values()], gap };
 }

@@ -34,13 +34,16 @@ export function Named({ caption, fallback, children }: NamedProps) {
   );
 }
 
+/** Says, behind the badge, what the check does not cover. */
 export function NamesNote() {
-  const { names } = useExplorer();
-  if (!names?.hasCaptions) return null;
+  const { names, query } = useExplorer();
+  const isByName = query.typedText !== undefined && names?.hasHost();
+  if (!isByName && !names?.hasCaptions) return null;
   return (
     <p class="quiet">
-      Current names and titles come from the application, and are not verified. Nor is it verified that a
-      search has tried every name.
+      Current names and titles come from the application, and are not verified.
+      {isByName &&
+        ' The check covers your words, and the people and targets that are listed under the count. It does not show that no one else has such a name.'}
     </p>
   );
 }

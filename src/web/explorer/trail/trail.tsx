@@ -2,6 +2,7 @@
 // syntax, and rows that say who did what.
 import { useMemo, useState } from 'preact/hooks';
 import { Actions, ExplorationProvider, useExploration, type ExplorationProps } from '../exploration.tsx';
+import { Meanings } from '../names/meanings.tsx';
 import { SearchByName } from '../names/named.tsx';
 import { readQuery } from '../query-text.ts';
 import { hasRange, UNFILTERED, type ExplorerQuery } from '../query.ts';
@@ -19,7 +20,7 @@ import { formatFilters, parseFilters } from './filters.ts';
 
 export function Trail(props: ExplorationProps) {
   const exploration = useExploration(props);
-  const { state, results, error, failure, unfinished, notes, onEdge } = exploration;
+  const { state, results, error, failure, unfinished, notes, meanings, onEdge } = exploration;
   const { query, event, search } = state;
   // The query that runs also has the identifiers whose names match its words.
   const asked = props.view.query.text;
@@ -66,6 +67,7 @@ export function Trail(props: ExplorationProps) {
             <VerdictLine {...exploration} notes={notes.filter(({ time }) => isAsTyped || time)}>
               <Actions {...exploration} />
             </VerdictLine>
+            {results && meanings && <Meanings key={query.text} meanings={meanings} />}
             {results && isAsTyped && <SearchByName text={text} onSubmit={submit} />}
             {isLong && <ScanProgress run={unfinished} />}
             <ResultsArea {...exploration}>

@@ -4,7 +4,6 @@ import { type SearchStatus } from '../../../client/search/api.ts';
 import { exportCsv, exportVerifiable } from '../export/exports.ts';
 import { readTrailRows } from '../export/trail-csv.ts';
 import { TOP_VALUES } from '../../../client/display/columns.ts';
-import { readUnlisted } from '../names/unlisted.ts';
 import { readQuick, readStats } from '../quick.ts';
 import { readPage, type PageRequest } from '../results.ts';
 
@@ -30,7 +29,6 @@ export const JOBS = {
   readStats,
   readPage,
   countValues,
-  readUnlisted,
   readTrailRows,
   exportCsv,
   exportVerifiable,
