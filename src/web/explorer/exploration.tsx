@@ -6,9 +6,11 @@ import { QedError } from '../../base/errors.ts';
 import { type SnapshotFound } from '../../client/proof-requests.ts';
 import { type Info } from '../../client/responses.ts';
 import { type QueryError } from '../../search/parse.ts';
+import { type ClientVerdict } from '../../verify/checks.ts';
 import { FailureListener, needsKey } from '../console/components.tsx';
 import { type Findings, type LogConnection } from '../console/connect.tsx';
 import { useCounter, useHead, type LogHeadState } from '../console/hooks.tsx';
+import { type Remark } from './comparison.ts';
 import { ExplorerContext, type ExplorerState } from './context.tsx';
 import { ExportMenu } from './export/export-menu.tsx';
 import { type Meaning } from './names/name-search.ts';
@@ -16,7 +18,7 @@ import { useNameSearch } from './names/use-name-search.tsx';
 import { readQuery } from './query-text.ts';
 import { type View } from './query.ts';
 import { awaitsFirstEvent, type Move, type Results, type ShownNote } from './results.ts';
-import { type SearchRun } from './search-run.ts';
+import { resultsOf, scanOf, type Scan } from './search-state.ts';
 import { LOG_EMPTY, isUnused, notesOfResults, summarize, type Summary } from './summary.ts';
 import { useSearchRun } from './use-search-run.tsx';
 
@@ -37,9 +39,12 @@ export interface ExplorationProps {
 
 export interface Exploration {
   readonly state: ExplorerState;
-  readonly run: SearchRun;
-  /** The search, while it runs or is paused. */
-  readonly unfinished: SearchRun | undefined;
+  readonly scan: Scan;
+  /** The scan, while it runs or is paused and nothing has gone wrong. */
+  readonly unfinished: Scan | undefined;
+  readonly setPaused: (isPaused: boolean) => void;
+  /** Why the node gave no answer, or how its count differed. */
+  readonly remark: Remark | undefined;
   /** Undefined after a failure, so that no earlier response is displayed either. */
   readonly results: Results | undefined;
   readonly summary: Summary;
@@ -89,10 +94,12 @@ export function useExploration(props: ExplorationProps, canFilter = true): Explo
   const { highlight, problem } = useMemo(() => readQuery(query.text), [query]);
   const newest = problem || lookup.isPending ? undefined : head.newest;
   const run = useSearchRun(log.runJob, query, newest, isLive);
-  const searchError = lookup.error ?? run.error;
+  const [found, scan] = [resultsOf(run.state), scanOf(run.state)];
+  const searchError = lookup.error ?? run.state.error;
   const { failure, error, setFailure } = useErrors(props.findings, searchError, head);
-  const summary = summarize(query, run.results, error, view.utc, Date.now());
-  const results = summary.status === 'failed' || needsKey(error) ? undefined : run.results;
+  const summary = summarize(query, found, error, view.utc, Date.now());
+  const results = summary.status === 'failed' || needsKey(error) ? undefined : found;
+  const onVerdict = (verdict: ClientVerdict) => run.send({ type: 'verdict', verdict });
 
   const state: ExplorerState = {
     ...view,
@@ -100,20 +107,20 @@ export function useExploration(props: ExplorationProps, canFilter = true): Explo
     async runJob(name, input, control): Promise<never> {
       const result = await log.runJob(name, input, control);
       control?.signal?.throwIfAborted();
-      run.addVerdict(result.status.verdict);
+      onVerdict(result.status.verdict);
       return result as never;
     },
-    askNode: run.hasNodeAnswer
+    askNode: run.state.hasNodeAnswer
       ? (request, signal) => log.runJob('readStats', request, { signal })
       : undefined,
     names,
     query,
-    columns: view.columns ?? run.columns ?? [],
+    columns: view.columns ?? run.state.columns ?? [],
     highlight,
     canFilter,
     navigate: (change) => onNavigate({ ...view, ...change }),
     search: (change) => onNavigate({ ...view, query: { ...typed, ...change }, event: undefined }),
-    onVerdict: (verdict) => run.addVerdict(verdict),
+    onVerdict,
   };
 
   function refresh(): void {
@@ -125,7 +132,7 @@ export function useExploration(props: ExplorationProps, canFilter = true): Explo
 
   return {
     state,
-    run,
+    scan,
     results,
     summary,
     problem,
@@ -136,14 +143,16 @@ export function useExploration(props: ExplorationProps, canFilter = true): Explo
     setLive,
     attempt,
     refresh,
-    unfinished: run.scan.state === 'done' || error || problem ? undefined : run,
+    unfinished: scan.state === 'done' || error || problem ? undefined : scan,
+    setPaused: (isPaused) => run.send({ type: isPaused ? 'pause' : 'resume' }),
+    remark: run.state.remark,
     notes: results && !error ? notesOfResults(query, results) : [],
     awaitsNames: lookup.isPending,
     meanings: lookup.meanings,
     basis: head.newest && props.renderBasis(head.newest),
     isLogEmpty: head.isEmpty || (!error && awaitsFirstEvent(query, results)),
     submit: (text) => (text === typed.text ? refresh() : state.search({ text })),
-    onEdge: (move) => head.newest && void run.move(move, head.newest.snapshot),
+    onEdge: (move) => run.send({ type: 'move', move }),
   };
 }
 

@@ -27,10 +27,10 @@ interface ExplorerProps extends ExplorationProps {
 export function Explorer(props: ExplorerProps) {
   const { view, canSwitchTenant, fixedFilter } = props;
   const exploration = useExploration(props, fixedFilter === undefined);
-  const { state, run, results, problem, error, failure, unfinished, attempt, submit, onEdge } = exploration;
+  const { state, scan, results, problem, error, failure, unfinished, attempt, submit, onEdge } = exploration;
   const { query, columns, event, askNode } = state;
   const [showsFields, setShowsFields] = useState(() => matchMedia('(min-width: 64rem)').matches);
-  const fields = useFields(query, results, run.scan.kind === 'quick' ? undefined : askNode, attempt);
+  const fields = useFields(query, results, scan.kind === 'quick' ? undefined : askNode, attempt);
 
   if (error?.code === 'unauthorized') return <>{props.renderDenied(error)}</>;
   if (exploration.isLogEmpty) return <>{props.whenEmpty}</>;
@@ -56,7 +56,7 @@ export function Explorer(props: ExplorerProps) {
                 </button>
               </Actions>
             </VerdictLine>
-            {unfinished && <ScanProgress run={unfinished} />}
+            {unfinished && <ScanProgress scan={unfinished} setPaused={exploration.setPaused} />}
             {hasRows && results.times.buckets.length > 0 && <Histogram results={results} />}
             <ResultsArea {...exploration}>
               {hasRows && showsFields && fields.length + columns.length > 0 && (

@@ -27,7 +27,7 @@ function NoRows({ state: { query, search }, results, summary, error, unfinished 
     return <Notice title="The events could not be loaded" text={text} />;
   }
   if (!results || (!results.quick && results.scan.next))
-    return <div class={`panel rows ${unfinished?.scan.state === 'running' ? 'loading' : ''}`} />;
+    return <div class={`panel rows ${unfinished?.state === 'running' ? 'loading' : ''}`} />;
   if (isUnused(results)) return <NoEventsYet />;
   return (
     <Notice

@@ -2,7 +2,7 @@
 import { formatCount, formatNumber } from '../console/format.ts';
 import { useExplorer } from './context.tsx';
 import { describeEstimate } from './summary.ts';
-import { type Scan, type SearchRun } from './search-run.ts';
+import { type Scan } from './search-state.ts';
 
 const RUNNING = { quick: 'Quick search', complete: 'Complete search' };
 
@@ -23,8 +23,12 @@ function plainWordsOf({ state, remainingMs }: Scan) {
     : { title: 'A full check', text: ` takes ${time}`, action: 'Check all events' };
 }
 
-export function ScanProgress({ run }: { readonly run: SearchRun }) {
-  const { scan } = run;
+interface ScanProgressProps {
+  readonly scan: Scan;
+  readonly setPaused: (isPaused: boolean) => void;
+}
+
+export function ScanProgress({ scan, setPaused }: ScanProgressProps) {
   const { state, kind, read, total } = scan;
   const { title, text, action } = useExplorer().query.viewerScope ? plainWordsOf(scan) : wordsOf(scan);
   const isRunning = state === 'running';
@@ -39,11 +43,7 @@ export function ScanProgress({ run }: { readonly run: SearchRun }) {
       ) : (
         <progress aria-label="Events searched" max={Math.max(1, total)} value={read} />
       )}
-      <button
-        type="button"
-        class={isRunning ? undefined : 'primary'}
-        onClick={() => (isRunning ? run.pause() : run.resume())}
-      >
+      <button type="button" class={isRunning ? undefined : 'primary'} onClick={() => setPaused(isRunning)}>
         {action}
       </button>
     </div>

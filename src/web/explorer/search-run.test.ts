@@ -7,6 +7,8 @@ import { barsOf } from './histogram/buckets.ts';
 import { parseView } from './query.ts';
 import { hasOlder, LIMITS } from './results.ts';
 import { SearchRun } from './search-run.ts';
+import { resultsOf, scanOf } from './search-state.ts';
+import { type Input } from './search-step.ts';
 import { summarize } from './summary.ts';
 import { JOBS, type RunJob } from './worker/jobs.ts';
 
@@ -42,21 +44,39 @@ async function open(view = 'q=denied', jobs: Partial<typeof JOBS> = {}, limits =
   const runJob: RunJob = (name, input, control = {}) =>
     ({ ...JOBS, ...jobs })[name](client, input as never, control) as never;
   const statuses: string[] = [];
-  const summary = () => summarize(query, run.results, run.error, true, 0);
-  const run: SearchRun = new SearchRun(runJob, query, () => statuses.push(summary().status), limits);
-  async function settle(): Promise<void> {
-    while (run.scan.state === 'running' && !run.error) await run.advance(await head(), false);
+  const results = () => resultsOf(run.state)!;
+  const summary = () => summarize(query, results(), run.state.error, true, 0);
+  let onChange = (): void => undefined;
+  const run: SearchRun = new SearchRun(
+    runJob,
+    query,
+    () => {
+      if (statuses.at(-1) !== summary().status) statuses.push(summary().status);
+      onChange();
+    },
+    limits,
+  );
+  /** Resolves when no request is in flight. The search is paused once it has read `readMax` events. */
+  function send(input: Input, readMax = Infinity): Promise<void> {
+    return new Promise((resolve) => {
+      onChange = () => {
+        const { state, read } = scanOf(run.state);
+        if (state === 'running' && read >= readMax) run.send({ type: 'pause' });
+        else if (!run.state.searching && !run.state.loading) resolve();
+      };
+      run.send(input);
+      onChange();
+    });
   }
-  await settle();
+  await send({ type: 'follow', head: await head(), isLive: false });
   return {
-    ...{ run, query, statuses, summary },
-    versions: () => run.results!.rows.map(({ version }) => version),
+    ...{ run, query, statuses, results, summary, send },
+    versions: () => results().rows.map(({ version }) => version),
     scrollToEnd: async () => {
-      while (hasOlder(run.results!) && !run.error) await run.move('older', await head());
+      while (hasOlder(results()) && !run.state.error) await send({ type: 'move', move: 'older' });
     },
     complete: async () => {
-      run.resume();
-      await settle();
+      await send({ type: 'resume' });
       return summary();
     },
   };
@@ -69,16 +89,16 @@ it.each([
 ])(
   'counts and pages "%s" on the node, and is verified only by the complete search',
   async (view, title, all) => {
-    const { run, summary, versions, statuses, scrollToEnd, complete } = await open(view);
+    const { run, results, summary, versions, statuses, scrollToEnd, complete } = await open(view);
     expect(summary()).toMatchObject({ status: 'partial', title });
-    expect(run.results!.times.buckets.reduce((sum, { count }) => sum + count, 0)).toBe(all.length);
+    expect(results().times.buckets.reduce((sum, { count }) => sum + count, 0)).toBe(all.length);
     expect(versions()).toEqual(all.slice(0, 1));
     await scrollToEnd();
     expect(versions()).toEqual(all);
-    expect(run.scan).toMatchObject({ state: 'paused', read: 0, total: 12 });
+    expect(scanOf(run.state)).toMatchObject({ state: 'paused', read: 0, total: 12 });
     expect(await complete()).toMatchObject({ title });
-    expect(statuses.join()).toMatch(/^(partial,)+verified$/);
-    expect([versions(), run.remark]).toEqual([all, undefined]);
+    expect(statuses).toEqual(['pending', 'partial', 'verified']);
+    expect([versions(), run.state.remark]).toEqual([all, undefined]);
   },
 );
 
@@ -87,10 +107,10 @@ it('starts a short complete search by itself', async () => {
 });
 
 it('pages back to rows that it has evicted', async () => {
-  const { run, versions, scrollToEnd, complete } = await open('', {}, { ...SMALL, rows: 4 });
+  const { run, results, send, versions, scrollToEnd, complete } = await open('', {}, { ...SMALL, rows: 4 });
   await scrollToEnd();
   expect(versions()).toEqual([3, 2, 1, 0]);
-  while (run.results!.skipped > 0 && !run.error) await run.move('newer', await head());
+  while (results().skipped > 0 && !run.state.error) await send({ type: 'move', move: 'newer' });
   expect(versions()).toEqual([11, 10, 9, 8]);
   expect((await complete()).status).toBe('verified');
 });
@@ -114,17 +134,15 @@ it.each([
   ['listed', 2],
   ['counted', 1],
 ])('fails for a row that the node omits after the complete search has %s it', async (_, page) => {
-  const { run, scrollToEnd, complete } = await open('q=denied', omitting(6), { ...SMALL, page });
-  run.resume();
-  for (let step = 0; step < 2; step++) await run.advance(await head(), false);
+  const { send, scrollToEnd, complete } = await open('q=denied', omitting(6), { ...SMALL, page });
+  await send({ type: 'resume' }, 2 * SMALL.step);
   await scrollToEnd();
   expect((await complete()).text).toContain('omitted version 6 ');
 });
 
 it('accepts that the node lacks a proven row that was erased since', async () => {
-  const { run, versions, scrollToEnd, complete } = await open();
-  run.resume();
-  for (let step = 0; step < 2; step++) await run.advance(await head(), false);
+  const { send, versions, scrollToEnd, complete } = await open();
+  await send({ type: 'resume' }, 2 * SMALL.step);
   await erase(6);
   await scrollToEnd();
   expect(versions()).toEqual([9, 3, 0]);
@@ -149,7 +167,7 @@ it('accepts appends and erasures between the two searches, and explains the coun
   await client.add('denied later');
   await erase(3, 4);
   expect(await complete()).toMatchObject({ status: 'verified', title: '3 events for denied' });
-  expect(run.remark).toMatchObject({ isWarning: false });
+  expect(run.state.remark).toMatchObject({ isWarning: false });
 });
 
 it('counts what the node cannot search, and accepts erased events that match by label', async () => {
@@ -159,7 +177,7 @@ it('counts what the node cannot search, and accepts erased events that match by 
   expect(summary().text).toMatch(/; 2 events with missing data could not be searched$/);
   await scrollToEnd();
   expect(await complete()).toMatchObject({ status: 'verified', title: '4 events for result=d' });
-  expect(run.remark).toBeUndefined();
+  expect(run.state.remark).toBeUndefined();
 });
 
 it('lists a large scope without payloads, in which the node finds nothing', async () => {
@@ -177,47 +195,53 @@ it('accepts a match that a new rule has made', async () => {
 
 it('replaces false statistics, and warns without failing', async () => {
   const histogram = { widthMs: 0, buckets: [9e15, -9e15, 1e12].map((start) => ({ start, count: 1 })) };
-  const { run, query, complete } = await open('q=denied&since=2001-01-01', {
+  const { run, results, query, complete } = await open('q=denied&since=2001-01-01', {
     readStats: async (...args) => ({ ...(await JOBS.readStats(...args)), count: 7, histogram }),
   });
-  expect(barsOf(run.results!.times, query).buckets.length).toBeLessThan(100);
+  expect(barsOf(results().times, query).buckets.length).toBeLessThan(100);
   expect(await complete()).toMatchObject({ status: 'verified', title: '4 events for denied' });
-  expect(run.remark).toMatchObject({ isWarning: true });
+  expect(run.state.remark).toMatchObject({ isWarning: true });
 });
 
 it('adds live matches to a quick result, and again to the complete one', async () => {
-  const { run, summary, versions, complete } = await open();
+  const { run, send, summary, versions, complete } = await open();
   await client.add('denied later');
   for (const status of ['partial', 'verified']) {
-    await run.advance(await head(), true);
+    await send({ type: 'follow', head: await head(), isLive: true });
     expect([summary(), versions()[0]]).toMatchObject([{ status, title: '5 events for denied' }, 12]);
     await complete();
   }
-  expect(run.remark).toBeUndefined();
+  expect(run.state.remark).toBeUndefined();
 });
 
 it('keeps the rows if the node cannot count in time', async () => {
   const { run, summary, complete } = await open('q=denied', { readStats: declining('search-timeout') });
   expect(summary()).toMatchObject({ status: 'partial', title: 'At least 1 event for denied' });
-  expect(run.remark!.text).toContain('Narrow the time range');
-  expect([(await complete()).status, run.remark]).toEqual(['verified', undefined]);
+  expect(run.state.remark!.text).toContain('Narrow the time range');
+  expect([(await complete()).status, run.state.remark]).toEqual(['verified', undefined]);
 });
 
 it.each(['search-unsupported', 'search-timeout', 'option-malformed'] as const)(
   'runs only the complete search after %s',
   async (code) => {
     const { run, complete } = await open('q=denied', { readQuick: declining(code) });
-    expect([run.hasNodeAnswer, run.remark === undefined]).toEqual([false, code === 'search-unsupported']);
+    expect([run.state.hasNodeAnswer, run.state.remark === undefined]).toEqual([
+      false,
+      code === 'search-unsupported',
+    ]);
     expect(await complete()).toMatchObject({ status: 'verified', title: '4 events for denied' });
   },
 );
 
 it('shows a gap beside the quick rows, and after the complete search', async () => {
   const { run, summary, complete } = await open();
-  run.addVerdict({
-    status: 'incomplete',
-    checks: [{ name: 'payloads', status: 'incomplete', code: 'payload-withheld', message: '' }],
-    notChecked: [],
+  run.send({
+    type: 'verdict',
+    verdict: {
+      status: 'incomplete',
+      checks: [{ name: 'payloads', status: 'incomplete', code: 'payload-withheld', message: '' }],
+      notChecked: [],
+    },
   });
   expect([summary().status, (await complete()).status]).toEqual(['incomplete', 'incomplete']);
 });

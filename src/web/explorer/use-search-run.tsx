@@ -1,4 +1,4 @@
-// Connects a search to the page: each change renders it, and each render starts what is due.
+// Connects a search to the page: the page sends it each new head, and renders each new state.
 import { useEffect, useMemo } from 'preact/hooks';
 import { type SnapshotFound } from '../../client/proof-requests.ts';
 import { useCounter, useRetry } from '../console/hooks.tsx';
@@ -15,11 +15,9 @@ export function useSearchRun(
 ): SearchRun {
   const [, redraw] = useCounter();
   const run = useMemo(() => new SearchRun(runJob, query, redraw), [runJob, query]);
-  useEffect(() => () => run.cancel(), [run]);
-  useEffect(() => {
-    if (head) void run.advance(head.snapshot, isLive);
-  });
-  const tries = useRetry(run.error);
-  useEffect(() => run.retry(), [tries]);
+  useEffect(() => () => run.send({ type: 'cancel' }), [run]);
+  useEffect(() => run.send({ type: 'follow', head: head?.snapshot, isLive }), [run, head, isLive]);
+  const tries = useRetry(run.state.error);
+  useEffect(() => run.send({ type: 'retry' }), [tries]);
   return run;
 }

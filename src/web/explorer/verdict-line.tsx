@@ -11,18 +11,18 @@ import { plainVerdict } from './plain-verdict.ts';
 
 /** `children` are shown beside the badge. */
 export function VerdictLine({ children, ...exploration }: PartProps) {
-  const { state, summary, results, error, notes, run, unfinished } = exploration;
+  const { state, summary, results, error, notes, unfinished } = exploration;
   const { status, text } = summary;
   const { isOpen, root, button } = usePopover();
   const isViewer = state.query.viewerScope !== undefined;
-  const isRunning = unfinished?.scan.state === 'running';
+  const isRunning = unfinished?.state === 'running';
   const { answer, badge, caveats, explanation } = plainVerdict(status, results, error, isRunning);
   const isProblem = status === 'failed' || status === 'incomplete';
   const nameGap = results && state.query.nameGap;
   // The proof holds, but probably for another question than the one that was meant.
   const isNeutral = nameGap !== undefined || notes.some(({ kind }) => kind === 'unknown-field');
   const remedy = error && (error.hint ?? errorDescriptions[error.code]);
-  const remark = error || (isViewer && !run.remark?.isWarning) ? undefined : run.remark;
+  const remark = error || (isViewer && !exploration.remark?.isWarning) ? undefined : exploration.remark;
   return (
     <div class="verdict-line" data-status={status} data-neutral={isNeutral || undefined}>
       <p class="answer" role={isProblem ? 'alert' : 'status'}>

@@ -41,7 +41,7 @@ export function Trail(props: ExplorationProps) {
 
   if (error?.code === 'unauthorized') return <>{props.renderDenied(error)}</>;
   const isAsTyped = text !== '' && query.text === asked;
-  const isLong = unfinished && (unfinished.scan.state === 'paused' || unfinished.scan.total > LIMITS.step);
+  const isLong = unfinished && (unfinished.state === 'paused' || unfinished.total > LIMITS.step);
   return (
     <ExplorationProvider {...exploration} state={{ ...state, highlight }}>
       <div class="explorer trail" data-changes={hasChanges || undefined}>
@@ -69,7 +69,7 @@ export function Trail(props: ExplorationProps) {
             </VerdictLine>
             {results && meanings && <Meanings key={query.text} meanings={meanings} />}
             {results && isAsTyped && <SearchByName text={text} onSubmit={submit} />}
-            {isLong && <ScanProgress run={unfinished} />}
+            {isLong && <ScanProgress scan={unfinished} setPaused={exploration.setPaused} />}
             <ResultsArea {...exploration}>
               {results?.rows[0] && (
                 <Table

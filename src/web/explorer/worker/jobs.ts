@@ -36,8 +36,10 @@ export const JOBS = {
 
 export type JobName = keyof typeof JOBS;
 
+export type JobResult<Name extends JobName> = Awaited<ReturnType<(typeof JOBS)[Name]>>;
+
 export type RunJob = <Name extends JobName>(
   name: Name,
   input: Parameters<(typeof JOBS)[Name]>[1],
   control?: JobControl,
-) => Promise<Awaited<ReturnType<(typeof JOBS)[Name]>>>;
+) => Promise<JobResult<Name>>;
