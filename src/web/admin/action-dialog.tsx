@@ -19,7 +19,7 @@ interface ActionDialogProps<Result> {
   readonly run: (form: HTMLFormElement) => Promise<Result>;
   /** Shown while `run` is pending. */
   readonly progress?: ComponentChildren;
-  /** Replaces the form. */
+  /** Renders the result, which replaces the form. */
   readonly renderResult: (result: Result) => ComponentChildren;
   /** A change may be in effect even without a result, if its response was lost. */
   readonly onClose: (result: Result | undefined) => void;

@@ -17,7 +17,10 @@ import { type ShellState } from '../console/shell.tsx';
 interface Caller {
   /** The name of the credential. Empty on a log without API keys, and undefined if unknown. */
   readonly name: string | undefined;
-  /** They only decide which actions are offered: the node enforces them. */
+  /**
+   * The credential's scopes. The page uses them only to choose which actions to offer; the node
+   * enforces them.
+   */
   readonly scopes: readonly Scope[];
 }
 
@@ -26,7 +29,7 @@ interface Connection extends AdminConnection {
   readonly caller: Caller;
   /** True for a viewer token, or the API key of one tenant. */
   readonly isBound: boolean;
-  /** The tenant of such a credential, with its tenant key. */
+  /** The tenant that the credential is bound to, with its tenant key. */
   readonly ownTenant: TenantOption | undefined;
 }
 

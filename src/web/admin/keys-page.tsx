@@ -267,7 +267,10 @@ function expiryOf(form: HTMLFormElement): number | undefined {
   return days === '' ? undefined : Date.now() + Number(days) * DAY_MS;
 }
 
-/** Shown even if unverified: after a rotation, it may be the only admin key. */
+/**
+ * Shows a new API key even if the change is unverified: after a rotation, it may be the only admin
+ * key.
+ */
 function Secret(props: ChangeResult<IssuedKey> & { readonly title: string }) {
   return (
     <>

@@ -54,7 +54,10 @@ interface Proven {
 }
 
 interface LoggedState<Value> {
-  /** Null while the log is empty. It stays during a reload, so that its buttons keep the focus. */
+  /**
+   * The loaded state, or null while the log is empty. A reload keeps it, so that its buttons keep
+   * the focus.
+   */
   readonly value: Value | null | undefined;
   readonly error: QedError | undefined;
   readonly isLoading: boolean;

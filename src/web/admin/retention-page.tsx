@@ -169,7 +169,7 @@ interface DurationProps {
   readonly name: string;
   readonly label: string;
   readonly ms: number;
-  /** What an empty field means. */
+  /** The text that explains what an empty field means. */
   readonly zero: string;
 }
 

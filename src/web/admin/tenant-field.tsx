@@ -46,7 +46,10 @@ export function TenantField({ initial = '' }: { readonly initial?: string | unde
   );
 }
 
-/** Leaving the field applies it too, so that no action is for another tenant than it shows. */
+/**
+ * Switches the tenant. Leaving the field applies its text too, so that no action affects another
+ * tenant than the one shown.
+ */
 export function TenantSwitch({ page }: { readonly page: string }) {
   const { client, tenant, isBound } = useAdmin();
   const { value: activity } = useQuery(

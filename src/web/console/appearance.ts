@@ -4,7 +4,7 @@ import { decodeHex, encodeHex } from '../../crypto/encoding.ts';
 import { revealControls } from '../../client/display/reveal-controls.ts';
 
 const TITLE_CHARS = 80;
-/** Bounds for a contrast of 4.5:1 (WCAG AA) with every background of base.css. */
+/** Luminance bounds for a contrast of 4.5:1 (WCAG AA) with every background of base.css. */
 const [LIGHT_LUMINANCE_MAX, DARK_LUMINANCE_MIN] = [0.13, 0.33];
 
 export interface Appearance {

@@ -44,7 +44,9 @@ function useDiagnosis(apiKey: string | undefined): Polled {
   return polled;
 }
 
-/** Must be keyed by the API key, so that a sign-out removes what the key has shown. */
+/**
+ * The caller must key this page by the API key, so that a sign-out removes what the key has shown.
+ */
 export function ClusterPage({ apiKey }: { readonly apiKey: string | undefined }) {
   const { diagnosis, error } = useDiagnosis(apiKey);
   return (

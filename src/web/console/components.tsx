@@ -57,7 +57,7 @@ export function Note({ tone, title, children }: NoteProps) {
   );
 }
 
-/** The same lines that the command line prints. */
+/** Shows a verdict's checks, in the same lines that the command line prints. */
 export function Checks({ verdict }: { readonly verdict: ClientVerdict }) {
   return (
     <ul class="checks">
@@ -93,7 +93,7 @@ interface TableProps {
 
 export function Table({ label, head, rows }: TableProps) {
   return (
-    // Focusable, so that the keyboard can scroll it in a narrow window.
+    // The table's frame is focusable, so that the keyboard can scroll it in a narrow window.
     <div class="wide" role="region" aria-label={label} tabIndex={0}>
       <table>
         <thead>

@@ -29,10 +29,10 @@ export interface Findings {
 
 type UpdateFindings = (change: (before: Findings) => Findings) => void;
 
-/** Needs no API key, and index.html preloads it. */
+/** Fetches the node's description. The request needs no API key, and index.html preloads it. */
 export const fetchInfo = () => createReadClient({ ...THIS_NODE, trust: 'none' }).info();
 
-/** The node waits up to three seconds for each of its peers. */
+/** Timeout for the cluster status. The node waits up to three seconds for each of its peers. */
 const STATUS_MS = 8_000;
 
 /** Requires the admin scope. The response is not signed, so there is nothing to verify. */

@@ -9,7 +9,7 @@ export interface CosignatureStatus {
   readonly name: string;
   /** Unix milliseconds, by the cosigner's clock. */
   readonly time: number;
-  /** False if the policy does not have its key. */
+  /** False if the policy does not have the cosigner's key. */
   readonly isChecked: boolean;
 }
 

@@ -99,7 +99,7 @@ export function useHead(client: ReadClient, startsEmpty = false): LogHeadState {
         if (!stop.signal.aborted) setHead((before) => ({ ...before, error }));
       }, SLOW_RESPONSE_MS);
       try {
-        // An empty log has no snapshot. After a verified one, it is a rollback.
+        // An empty log has no snapshot. After a verified snapshot, an empty log is a rollback.
         if (isEmpty) isEmpty = !(await client.head()) && (await client.info()).version === null;
         if (isEmpty) {
           setHead((before) => (before.isEmpty && !before.error ? before : { isEmpty }));

@@ -42,7 +42,8 @@ export function openHostChannel(): HostChannel | undefined {
     addEventListener('message', (message) => void check(message), { signal });
   };
   const ask: AskHost = async (question) => {
-    // A counter would start again after a reload, and could then match a late answer.
+    // The serial is random, because a counter would restart after a reload and could match a late
+    // answer.
     const serial = Math.random();
     const done = new AbortController();
     let captions: unknown;

@@ -13,7 +13,7 @@ const TIMEOUT_MS = 15_000;
 /** A browser reports a redirect, here to the login page, as status 0. */
 const REFUSALS = [0, 401, 403];
 
-/** Never rejects. */
+/** Asks the node for the state of the proxy's session. Never rejects. */
 export async function fetchProxySession(base: string): Promise<ProxySession> {
   const signal = AbortSignal.timeout(TIMEOUT_MS);
   const response = await fetchTransport()('GET', `${base}whoami`, {}, undefined, signal).catch(
@@ -29,14 +29,14 @@ export async function fetchProxySession(base: string): Promise<ProxySession> {
   return { state: REFUSALS.includes(response.status) ? 'ended' : 'unknown', explanation };
 }
 
-/** A refusal may concern only its request, so this asks the node whether the session is valid. */
+/** A refusal may concern only one request, so each refusal triggers a check of the session. */
 export function watchProxySession(base: string, onLost: (session: ProxySession) => void): Transport {
   const transport = fetchTransport();
   let check: Promise<void> | undefined;
   return async (...request) => {
     const response = await transport(...request);
     if (REFUSALS.includes(response.status)) {
-      // Awaited, so that the page shows this cause instead of the failure of the request.
+      // The check is awaited, so that the page shows a lost session instead of the failed request.
       await (check ??= fetchProxySession(base).then((session) => {
         check = undefined;
         if (session.state === 'ended' || session.state === 'denied') onLost(session);

@@ -24,7 +24,7 @@ const PAGES = [
 ] as const;
 
 export interface ShellState {
-  /** Undefined until the node has responded. */
+  /** The connection to the log. Undefined until the node has responded. */
   readonly log: LogConnection | undefined;
   readonly apiKey: string | undefined;
   readonly findings: Findings;

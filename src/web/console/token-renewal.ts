@@ -9,7 +9,10 @@ const RENEW_BEFORE_MS = 30_000;
 const RENEW_DELAY_MIN_MS = 5_000;
 const RENEW_DELAY_MAX_MS = 3_600_000;
 
-/** Equal for tokens that give access to the same events. Undefined for anything but a token. */
+/**
+ * A token's scope, as text that is equal for tokens with access to the same events. Undefined for
+ * anything but a token.
+ */
 function scopeOf(secret: string): string | undefined {
   const { exp, tenant, tenantId, label } = tokenClaims(secret);
   return typeof exp === 'number' ? JSON.stringify([tenant, tenantId, label]) : undefined;

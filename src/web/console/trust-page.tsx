@@ -10,7 +10,7 @@ import { formatInstant } from '../explorer/time.ts';
 
 interface Props {
   readonly log: LogConnection;
-  /** Undefined forgets the key and the snapshot. */
+  /** Receives the key to pin. Undefined forgets the pinned key and the stored snapshot. */
   readonly onChoice: (pinnedKey: PinnedKey | undefined) => void;
 }
 

@@ -21,19 +21,20 @@ export interface Claim {
 type Row = Pick<Match, 'version' | 'searchTime' | 'payload' | 'expiresAt'>;
 
 export interface NodePage {
-  /** In the order of the request. */
+  /** The node's rows, in the order of the request. */
   readonly events: readonly Timed[];
-  /** True if the node reports no match after these. */
+  /** True if the node reports no match after `events`. */
   readonly isLast: boolean;
   readonly status: Pick<QuickStatus, 'searched' | 'snapshotVersion' | 'isSameLanguage' | 'unsearched'>;
 }
 
-/** The node expires payloads by its own clock. */
+/** Tolerated clock difference: the node expires payloads by its own clock. */
 const CLOCK_SKEW_MS = 3_600_000;
 
 /**
- * Undefined if an honest node can lack a match: it reads the query in another language version, or
- * admits that it lacks a payload, which may be refilled. `order` is that of a first page by time.
+ * What a page of the node asserts. Undefined if an honest node can lack a match: it reads the query
+ * in another language version, or admits that it lacks a payload, which may be refilled. `order` is
+ * the sort order of a first page by time.
  */
 export function claimOf(
   { events: rows, isLast, status }: NodePage,
@@ -48,7 +49,7 @@ export function claimOf(
   return last && { ...all, end: { version: last.version, searchTime: last.searchTime, order } };
 }
 
-/** True if the claim denies this match. That is no proof yet: see `rejectOmission`. */
+/** True if the claim denies this match. A contradiction is no proof yet: see `rejectOmission`. */
 export function contradicts({ from, to, end, versions }: Claim, match: Row, now: number): boolean {
   const { version, payload, expiresAt = 0 } = match;
   if (version < from || version > to || versions.has(version)) return false;
@@ -79,7 +80,7 @@ export function rejectOmission(
 }
 
 export interface NodeCount {
-  /** The readable matches. */
+  /** The number of readable matches. */
   readonly count: number;
   readonly status: Pick<QuickStatus, 'snapshotVersion' | 'isSameLanguage' | 'unsearched'>;
 }
@@ -87,7 +88,10 @@ export interface NodeCount {
 /** The totals of a complete search of the same versions. */
 export interface ProvenCount extends Pick<SearchStatus, 'unknown' | 'unreadableMatches' | 'rulesChangedAt'> {
   readonly count: number;
-  /** The matches that the index has counted. Whether they have a payload is not known. */
+  /**
+   * The number of matches that only the index has counted. Whether they have a payload is not
+   * known.
+   */
   readonly unreadMatches: number;
 }
 
@@ -97,7 +101,10 @@ export interface Remark {
   readonly isWarning: boolean;
 }
 
-/** Undefined if the counts agree, apart from events without a payload that match by label. */
+/**
+ * Explains why the two counts differ. Undefined if they agree, apart from events without a payload
+ * that match by label.
+ */
 export function compareCounts(node: NodeCount, proven: ProvenCount): Remark | undefined {
   const surplus = proven.count - proven.unreadableMatches - node.count;
   if (surplus === 0 || node.count === proven.count) return undefined;

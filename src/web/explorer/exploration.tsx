@@ -45,7 +45,10 @@ export interface Exploration {
   readonly setPaused: (isPaused: boolean) => void;
   /** Why the node gave no answer, or how its count differed. */
   readonly remark: Remark | undefined;
-  /** Undefined after a failure, so that no earlier response is displayed either. */
+  /**
+   * The results to show. Undefined after a failure, so that no earlier response is displayed
+   * either.
+   */
   readonly results: Results | undefined;
   readonly summary: Summary;
   readonly notes: readonly ShownNote[];
@@ -167,7 +170,7 @@ export function ExplorationProvider({ state, setFailure, children }: PartProps) 
   );
 }
 
-/** The buttons beside the verdict. `children` are further ones. */
+/** The buttons beside the verdict. `children` are additional buttons. */
 export function Actions({
   state,
   results,

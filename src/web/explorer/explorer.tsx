@@ -16,11 +16,11 @@ import { VerdictLine } from './verdict-line.tsx';
 
 interface ExplorerProps extends ExplorationProps {
   readonly canSwitchTenant: boolean;
-  /** Replaces the explorer while the log has no events. */
+  /** Content that replaces the explorer while the log has no events. */
   readonly whenEmpty: ComponentChildren;
   /** Returns a link that restores the view. */
   readonly linkTo: (view: View) => string;
-  /** Replaces the search bar if the user cannot type a query. */
+  /** Content that replaces the search bar if the user cannot type a query. */
   readonly fixedFilter?: ComponentChildren;
 }
 

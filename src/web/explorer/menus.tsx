@@ -13,9 +13,9 @@ interface MenuProps {
   readonly title: ComponentChildren;
   /** The current choice, if there is one. */
   readonly value?: string | undefined;
-  /** Each new value opens the menu. */
+  /** A result to announce. Each new value opens the menu. */
   readonly news?: object | undefined;
-  /** Rendered only while the menu is open. */
+  /** The menu's content, which is rendered only while the menu is open. */
   readonly children: (close: () => void) => ComponentChildren;
 }
 
@@ -88,7 +88,7 @@ export function TenantMenu() {
 function TenantForm({ close }: FormProps) {
   const { client, search } = useExplorer();
   const [text, setText] = useState('');
-  // Unverified, like all suggestions.
+  // The tenant names are unverified, like all suggestions.
   const { latest: names } = useQuery(async () => (await client.suggestTenants(text)).slice(0, 10), [text]);
   function choose(tenant: Scope): void {
     close();

@@ -83,7 +83,8 @@ export function plainVerdict(
   return {
     answer,
     badge,
-    // The complete search usually settles both in a moment, and they would move the rows.
+    // No caveats while the complete search runs: it usually settles them soon, and they would move
+    // the rows.
     caveats: isRunning ? [] : ['Other events may be missing.', ...caveats],
     explanation: [`${UNCHANGED}, but not yet the total, or that none is missing.`, RELIANCE],
   };

@@ -32,7 +32,7 @@ export function lastWord(text: string): string {
   return text.split('"').length % 2 === 0 || /^(?:and|or|not)$/i.test(word) ? '' : word;
 }
 
-/** Field names, which end with a colon, then terms. */
+/** Completions of a word: first field names, which end with a colon, then terms. */
 export function completions(
   word: string,
   fields: readonly FieldSummary[],

@@ -10,14 +10,17 @@ export const COLUMNS_MAX = 12;
 export type Scope = string | null | undefined;
 
 export interface ExplorerQuery {
-  /** As `client.search` takes it. */
+  /** The query text, as `client.search` takes it. */
   readonly text: string;
   readonly tenant: Scope;
-  /** Set in a viewer, whose users see this instead of the names of the tenant and label. */
+  /**
+   * The viewer's description of its scope, shown instead of the names of the tenant and label. Set
+   * only in a viewer.
+   */
   readonly viewerScope?: string | undefined;
   /** What the reader typed, if the viewer has looked up names for `text`. */
   readonly typedText?: string;
-  /** Why that lookup is known to have left out names. */
+  /** Why the lookup of names is known to have left some out. */
   readonly nameGap?: string | undefined;
   /** Inclusive bounds, in Unix milliseconds. */
   readonly since: number | undefined;

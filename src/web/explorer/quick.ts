@@ -1,5 +1,5 @@
 // The quick result: the node's answer, which stands in for the complete search until that finishes.
-// Its rows are verified, and its statistics are the node's word. Exports never build on it.
+// The rows are verified, but the statistics are the node's word. Exports never use a quick result.
 import { type ReadClient } from '../../client/client.ts';
 import {
   type Match,
@@ -74,8 +74,9 @@ export function readStats(
 }
 
 /**
- * False if the first page is empty although the node could not tell: no event confirms the tenant
- * key, or the query needs no payloads and the scope lacks some, as a log of digests does.
+ * True if the node's first page is worth showing. An empty page is not, if the node could not tell
+ * whether anything matches: no event confirms the tenant key, or the query needs no payloads and
+ * the scope lacks some, as a log of digests does.
  */
 export function isUseful({ text }: ExplorerQuery, { events, status }: QuickPage): boolean {
   if (events.length > 0) return true;

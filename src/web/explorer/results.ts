@@ -21,11 +21,11 @@ import { type ProvenCount } from './comparison.ts';
 import { hasRange, searchOptionsOf, type ExplorerQuery } from './query.ts';
 
 export const LIMITS = {
-  /** The events that one step of a scan reads. The page is updated after each. */
+  /** Number of events that one step of a scan reads. The page is updated after each step. */
   step: 10_000,
-  /** The events that a complete search may read without being asked to. */
+  /** Maximum number of events that a complete search reads without being asked to. */
   unasked: 50_000,
-  /** The rows of the node's first page, which is short so that it arrives soon. */
+  /** Number of rows in the node's first page, which is short so that it arrives soon. */
   first: 100,
   page: 500,
   pageBytes: 8 * 2 ** 20,
@@ -43,43 +43,52 @@ export type Step = 'scan' | 'live' | Move;
 
 export type Versions = SearchStatus['searched'];
 
-/** A note of either search. */
+/** A note of the quick or the complete search. */
 export interface ShownNote extends Pick<Note, 'message' | 'time'> {
   readonly kind: string;
   readonly query?: string | null | undefined;
 }
 
 export interface Results extends ProvenCount {
-  /** Newest first, unless they are sorted by time. */
+  /** The window of matches: newest first, unless they are sorted by time. */
   readonly rows: readonly Match[];
   /** The position of `rows[0]` relative to the first row of the first page. */
   readonly start: number;
   /** The number of newer matches that were evicted. */
   readonly skipped: number;
-  /** No match from this version on is older than the rows. */
+  /**
+   * The version down to which the rows are listed: every match below the window has a lower
+   * version.
+   */
   readonly rowsFrom: number;
   /** The versions that the totals cover. */
   readonly from: number;
   readonly to: number;
   readonly placedAtLogTime: number;
-  /** The matches in `times` that state no time. The node's answer does not count them. */
+  /** The number of matches in `times` that state no time. The node's answer does not count them. */
   readonly undated: number;
   readonly times: TimeCounts;
   readonly tally: Tally;
   readonly rules: SearchStatus['rules'];
-  /** The events that the scan has read. */
+  /** The number of events that the scan has read. */
   readonly read: number;
   /** The status of the scan's latest step. Totals are lower bounds while it has a `next`. */
   readonly scan: Pick<SearchStatus, 'next' | 'read' | 'total' | 'isScopeEmpty' | 'hints'>;
   /** True if the last `live` step did not reach the end of the log. */
   readonly isBehind: boolean;
-  /** No event that was logged before this time is after `to`. */
+  /**
+   * The time that the results are current to: every event logged before it has a version up to
+   * `to`.
+   */
   readonly upTo: number;
-  /** That of the first step that was not verified, or else of the latest that proves the least. */
+  /**
+   * The verdict of the first step that was not verified, or else of the latest that proves the
+   * least.
+   */
   readonly verdict: ClientVerdict;
   /** Set if this is the node's answer: the rows may have gaps, and the totals are not proven. */
   readonly quick?: {
-    /** False while the count is only that of the rows so far. */
+    /** False while the count includes only the rows loaded so far. */
     readonly isCounted: boolean;
     readonly notes: readonly ShownNote[];
   };
@@ -94,12 +103,12 @@ export interface PageRequest {
   readonly text: string;
   /** Without a limit, the matches are only counted. */
   readonly options: SearchOptions;
-  /** Reads all matches, and keeps the first by time. */
+  /** If set, the job reads all matches, and keeps the first by time. */
   readonly top?: Top;
 }
 
 export interface Page {
-  /** In the order of the request. */
+  /** The matches, in the order of the request. */
   readonly events: readonly Match[];
   readonly times: TimeCounts;
   readonly status: SearchStatus;
@@ -202,7 +211,7 @@ async function readSorted(search: Search, top: Top, time: ExplorerQuery['time'])
     if (time === 'event' && event.kind === KIND.client && event.eventTime === event.time) placed++;
     if (time === 'event' && isUndated(event)) undated++;
   }
-  // The search itself counts them only if it has a range.
+  // The search itself counts the events placed at log time only if it has a range.
   const status = { ...search.status, placedAtLogTime: search.status.placedAtLogTime || placed, undated };
   return { events: first.result(), times: histogram.result(), status, top };
 }

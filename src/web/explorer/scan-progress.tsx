@@ -15,7 +15,7 @@ function wordsOf({ state, kind, read, total, remainingMs }: Scan) {
     : { title: 'Paused', text, action: 'Continue' };
 }
 
-/** For the viewer, whose reader need not know that there are two searches. */
+/** The wording for the viewer, whose reader need not know that there are two searches. */
 function plainWordsOf({ state, remainingMs }: Scan) {
   const time = describeEstimate(remainingMs);
   return state === 'running'

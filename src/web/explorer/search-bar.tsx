@@ -25,7 +25,10 @@ const SYNTAX = {
 
 interface SearchBarProps {
   readonly text: string;
-  /** Undefined for a reader who needs no syntax, which is then neither completed nor explained. */
+  /**
+   * The fields to complete. Undefined for a reader who needs no syntax, which is then neither
+   * completed nor explained.
+   */
   readonly fields?: readonly FieldSummary[];
   readonly problem: QueryError | undefined;
   readonly onSubmit: (text: string) => void;

@@ -59,7 +59,7 @@ function search(limits = LIMITS) {
   };
 }
 
-/** A search that shows the node's `first` page, and has requested the first step of the complete search. */
+/** A search that shows the node's `first` page, and has started its complete search. */
 function comparing(first = quickPage([7, 3])) {
   const run = search();
   run.follow();

@@ -260,7 +260,7 @@ function startComparison(state: SearchState, quick: Quick, planned: number): Sea
   return { ...state, budget, phase: { name: 'compare', quick, complete: undefined, planned } };
 }
 
-/** The results that a scan continues. An unused scope starts afresh: its first event changes the verdict. */
+/** The results to continue. An unused scope starts afresh: its first event changes the verdict. */
 function scannedSoFar(phase: Phase): Results | undefined {
   const complete = completeOf(phase);
   return complete && isUnused(complete) ? undefined : complete;

@@ -12,7 +12,7 @@ const PREFETCH_ROWS = 10;
 
 export interface CellsProps {
   readonly event: Match;
-  /** For the controls of the row. */
+  /** The tab index for the controls of the row. */
   readonly tabIndex: number;
 }
 
@@ -21,7 +21,7 @@ export interface TableProps {
   readonly onEdge: (move: Move) => void;
   /** The column headers after that of the time. */
   readonly head: ComponentChildren;
-  /** The width that those columns need, in characters. */
+  /** The width that the columns of `head` need, in characters. */
   readonly chars?: number;
   /** The cells of a row. The first has an `OpenButton`. */
   readonly Cells: ComponentType<CellsProps>;
@@ -212,7 +212,7 @@ interface OpenButtonProps {
   readonly children: ComponentChildren;
 }
 
-/** Takes the focus for its row, which handles the click. */
+/** The button that takes the focus for its row. The row handles the click. */
 export function OpenButton({ version, time, tabIndex, children }: OpenButtonProps) {
   return (
     <button type="button" class="open" tabIndex={tabIndex} aria-label={`${time}, open event ${version}`}>

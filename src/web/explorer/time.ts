@@ -17,7 +17,7 @@ export function formatInstant(time: number, utc = true, hasMilliseconds = false)
 export const zoneName = (utc: boolean): string =>
   utc ? 'UTC' : new Intl.DateTimeFormat().resolvedOptions().timeZone;
 
-/** "2025-03-04 14:02:09". The caller names the zone. */
+/** Formats a time as "2025-03-04 14:02:09". The caller names the zone. */
 export const formatTimestamp = (time: number, utc: boolean): string =>
   formatInstant(time, utc).replace(/ UTC.*/, '');
 

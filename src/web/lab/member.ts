@@ -42,7 +42,7 @@ export interface Member {
   readonly log: ReplicatedLog;
   readonly admin: AdminCommands;
   readonly state: StateMachine;
-  /** Newest first. */
+  /** The recent events, newest first. */
   readonly events: () => readonly EventView[];
   readonly known: () => readonly MemberRecord[];
   /** Logs a key and a value, and resolves with their version. */
@@ -50,10 +50,10 @@ export interface Member {
   readonly close: () => Promise<void>;
 }
 
-/** Short enough for interactive use, long enough for a busy host. */
+/** Raft's tick: short enough for interactive use, long enough for a busy host. */
 const TICK_MS = 100;
 const ELECTION_TICKS = 13;
-/** Bounded because the trees are in memory and rebuilt on each page load. */
+/** Maximum number of events, because the trees are in memory and rebuilt on each page load. */
 const EVENTS_MAX = 10_000;
 const EVENT_BYTES_MAX = 10_000;
 /** Limits on queued events, which keep messages within the relay's size limit. */

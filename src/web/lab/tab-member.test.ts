@@ -102,7 +102,7 @@ it('bootstraps with member 0, joins others, and rejects a duplicate member numbe
 it.each([
   [2, 1_000],
   [1_000, 2],
-  // These outlast the timeout of a request.
+  // The following delays outlast the timeout of a request.
   [2, 15_000],
   [15_000, 2],
 ])('admits a third tab once if its join requests take %i and %i ms', async (first, second) => {

@@ -23,7 +23,7 @@ export interface View {
   /** Undefined while the log is empty. */
   readonly snapshot: Snapshot | undefined;
   readonly members: readonly MemberView[];
-  /** The newest first. */
+  /** The recent events, newest first. */
   readonly events: readonly EventView[];
   /** Member numbers claimed by peers with the wrong key. */
   readonly refused: readonly number[];
@@ -79,7 +79,7 @@ function compare(theirs: Snapshot | undefined, { state: { balloon } }: Member) {
   return theirs.version === balloon.size - 1 ? 'in sync' : 'consistent, behind';
 }
 
-/** "0, 1 and 2" */
+/** Lists the members' numbers, as in "0, 1 and 2". */
 const listNumbers = (members: readonly MemberView[]): string =>
   new Intl.ListFormat('en-GB').format(members.map(({ number }) => String(number)));
 

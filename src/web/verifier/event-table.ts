@@ -15,11 +15,11 @@ const [CELL_CHARS, PAYLOAD_CHARS] = [300, 2_000];
 /** All text is free of control characters, but not escaped for HTML. */
 export interface EventRow {
   readonly version: number;
-  /** One for each title. */
+  /** One cell for each column title. */
   readonly cells: readonly string[];
   /** What the log states about the event. Shown apart, so that a payload cannot imitate it. */
   readonly heading: string;
-  /** Empty if the payload is missing or binary. */
+  /** The payload as text. Empty if it is missing or binary. */
   readonly payload: string;
 }
 
@@ -46,7 +46,7 @@ export function eventTable(events: readonly LoggedEvent[]): EventTable {
 const shown = (text: string, chars: number): string =>
   revealControls(text.length > chars ? `${text.slice(0, chars)}…` : text);
 
-/** A file has no rules, so this is the time that a search finds without them. */
+/** An event's time as a search finds it without label rules, because a file has none. */
 function eventTime({ kind, time, event: payload, labels }: LoggedEvent): number {
   const context = { rules: [], current: [], digestOf: undefined };
   return new SearchedEvent({ kind, time, payload, labels, decodedHeader: undefined }, context).time();

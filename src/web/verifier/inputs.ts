@@ -5,10 +5,10 @@ import { decodeHex } from '../../crypto/encoding.ts';
 import { portableHash } from '../../crypto/hash.ts';
 import { checkLookupPayload, TENANT_KEY_BYTES } from '../../protocol/tenant.ts';
 
-/** An empty field is not compared. */
+/** What the user expects of a file. An empty field is not compared. */
 export interface Expectation {
   readonly query: string;
-  /** UTC days. */
+  /** The first and last day of the period, in UTC. */
   readonly since: string;
   readonly until: string;
   /** One clause per line, with ` OR ` between alternatives. */

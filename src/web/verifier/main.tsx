@@ -246,7 +246,7 @@ function Compare({ onChange }: { readonly onChange: (expectation: Expectation | 
   );
 }
 
-// Otherwise a file dropped outside a file input would replace the page.
+// Without these handlers, a file dropped outside a file input would replace the page.
 for (const name of ['dragover', 'drop']) {
   addEventListener(name, (event) => {
     if (!(event.target instanceof HTMLInputElement && event.target.type === 'file')) event.preventDefault();

@@ -24,7 +24,9 @@ export interface FileReport extends Summary {
   readonly verdict: ClientVerdict;
   /** The query that the file covers, if it has one. */
   readonly scope: readonly Fact[];
-  /** Empty unless they are verified. Undefined if they are too large to keep. */
+  /**
+   * The file's events. Empty unless they are verified, and undefined if they are too large to keep.
+   */
   readonly events: readonly LoggedEvent[] | undefined;
 }
 
@@ -62,7 +64,7 @@ export function describeFile(
   return { title: INCOMPLETE, detail, tone: 'warn', scope, verdict, events };
 }
 
-/** The title, after the word for its verdict. Evidence gets none: it is no verdict on the log. */
+/** The verdict's word, then the title. Evidence gets no such word: it is no verdict on the log. */
 export function headingOf({ title, tone, verdict }: Pick<FileReport, 'title' | 'tone' | 'verdict'>): string {
   if (tone === 'good') return `Verified: ${title}`;
   return verdict.status === 'partial' ? `Partial: ${title}` : title;

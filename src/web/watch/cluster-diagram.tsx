@@ -8,7 +8,7 @@ import { type Timeline } from './timeline.ts';
 export interface ClusterDiagramProps {
   readonly timeline: Timeline;
   readonly time: number;
-  /** How long a message or an add is drawn at least, in trace time. */
+  /** Minimum time for which a message or an add is drawn, in trace time. */
   readonly shownMs: number;
 }
 

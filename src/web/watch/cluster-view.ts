@@ -9,7 +9,7 @@ export interface NodeView extends Omit<StateEvent, 'kind' | 'at' | 'node'> {
 }
 
 export interface ClusterView {
-  /** In trace header order, followed by nodes that joined later. */
+  /** The nodes in trace header order, followed by those that joined later. */
   readonly nodes: readonly NodeView[];
   /** Cut links, keyed by `linkName`. */
   readonly cuts: ReadonlySet<string>;

@@ -3,7 +3,7 @@ import { type Timeline } from './timeline.ts';
 
 export interface Player {
   readonly time: number;
-  /** Relative to real time. */
+  /** Playback speed, relative to real time. */
   readonly speed: number;
   readonly isPlaying: boolean;
   /** Whether playback follows the end of a live trace. */

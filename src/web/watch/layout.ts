@@ -13,7 +13,7 @@ export interface Ring {
   readonly viewBox: string;
 }
 
-/** Narrow, so that the texts can still be read on a phone. */
+/** The diagram's width, which is narrow so that the texts can still be read on a phone. */
 const WIDTH = 440;
 const RADIUS_MAX = 44;
 /** Space for the log above and below the nodes. */

@@ -23,7 +23,7 @@ it('shows the same state at a time, however it was reached', () => {
   const { head, events } = first!;
   const length = events.at(-1)!.at;
   const long = Array.from({ length: ROUNDS }, (_, round) =>
-    // No two at the same time, because a late one would change their order.
+    // Events get distinct times, because a late event would otherwise change their order.
     events.map((event, place) => ({ ...event, at: event.at + round * length + place / 1_000 })),
   ).flat();
   const timeline = new Timeline({ head, events: [] });

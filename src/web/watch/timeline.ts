@@ -30,13 +30,13 @@ interface Moment {
 
 /** Above this limit, the oldest events are evicted. */
 const EVENTS_MAX = 200_000;
-/** A message that takes longer is no longer drawn. */
+/** Maximum time for which a message in flight is drawn. */
 const FLIGHT_MS_MAX = 10_000;
-/** More concurrent messages would be illegible and slow to render. */
+/** Maximum number of messages to draw at once. More would be illegible and slow to render. */
 const FLIGHTS_MAX = 200;
 
 export class Timeline {
-  /** Sorted by time. */
+  /** The moments, sorted by time. */
   readonly #moments: Moment[] = [];
   readonly #spans = new MessageSpans();
   /** The cluster before the first moment. */

@@ -23,7 +23,7 @@ import { useExplorer } from '../context.tsx';
 export const FIELDS_MAX = 300;
 
 export interface PanelProps {
-  /** It need not be among the rows. */
+  /** The version of the open event, which need not be among the rows. */
   readonly version: number;
   readonly rows: readonly Match[];
 }
@@ -46,7 +46,10 @@ export function DetailPanel({ link, ...props }: PanelProps & { readonly link: st
   );
 }
 
-/** Proves the event by itself, and adds that to the page's verdict. Its row stands in meanwhile. */
+/**
+ * Proves the event by itself, and adds that verdict to the page's. Until then, the event's row is
+ * shown.
+ */
 export function useProof({ version, rows }: PanelProps) {
   const { client, query, onVerdict } = useExplorer();
   const row = rows.find((one) => one.version === version);

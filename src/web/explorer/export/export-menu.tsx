@@ -19,7 +19,7 @@ const FORMATS = [
   ['exportVerifiable', 'Verifiable file', 'Events with their proofs, for an auditor'],
 ] as const;
 
-/** A file is read without the page's notes, so it is also marked if the lookup of names had a gap. */
+/** A file is read without the page's notes, so a gap in the lookup of names marks it too. */
 const isIncomplete = ({ nameGap }: ExplorerQuery, { status }: ExportFile): boolean =>
   isGap(status.verdict) || nameGap !== undefined;
 

@@ -17,7 +17,7 @@ import { textOf, titleOf } from '../../../client/display/columns.ts';
 
 export interface ExportRequest {
   readonly query: ExplorerQuery;
-  /** Added to the CSV file. */
+  /** The fields that the CSV file has as additional columns. */
   readonly columns: readonly string[];
 }
 
@@ -27,7 +27,7 @@ export interface ExportFile {
   readonly name: string;
   readonly parts: readonly string[];
   readonly status: SearchStatus;
-  /** True if it covers the `widenedPeriod` of its query. */
+  /** True if the file covers the `widenedPeriod` of its query. */
   readonly isWidened?: boolean;
   /** True if the host failed to supply names. */
   readonly lacksNames?: boolean;
@@ -73,7 +73,7 @@ export function gapsOf({ nameGap }: ExplorerQuery, { checks }: ClientVerdict): s
     .join('; ');
 }
 
-/** For spreadsheets. It has no proofs. */
+/** Exports a CSV file for spreadsheets, without proofs. */
 export async function exportCsv(
   client: ReadClient,
   { query, columns }: ExportRequest,
@@ -137,7 +137,10 @@ export function widenedPeriod({
   return labelClauses(parseQuery(text)) && widenToDays(since, until);
 }
 
-/** The format of `qed search --save`. A verifier derives the verdict from the proofs in it. */
+/**
+ * Exports in the format of `qed search --save`. A verifier derives the verdict from the file's
+ * proofs.
+ */
 export async function exportVerifiable(
   client: ReadClient,
   { query }: ExportRequest,

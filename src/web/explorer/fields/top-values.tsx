@@ -12,7 +12,7 @@ import { type Progress } from '../worker/jobs.ts';
 import { Value } from './value.tsx';
 
 const VALUE_CHARS = 200;
-/** More would push the other fields out of view. */
+/** Number of values to show at first. More would push the other fields out of view. */
 const SHOWN_FIRST = 5;
 
 interface Props {
@@ -36,9 +36,10 @@ export function TopValues({ results, field }: Props) {
       needsCount ? askNode?.({ query, to, by: [name], top: TOP_VALUES }, signal) : undefined,
     [needsCount],
   );
-  // This reads the searched versions again. Collapsing the field cancels it.
+  // Counting reads the searched versions again. Collapsing the field cancels the count.
   const [counted, setCounted] = useState(0);
-  // With a limit, it reads what the complete search did: a tenant's chain, and not the whole log.
+  // With a limit, the count reads what the complete search did: a tenant's chain, and not the whole
+  // log.
   const options = { ...searchOptionsOf(query), from, to, limit: to + 1 };
   const request = { text: query.text, options, field: name };
   const onProgress = ({ matches }: Progress): void => setCounted(matches);
@@ -112,7 +113,7 @@ function Sample({ results, field }: Props) {
 }
 
 interface BarsProps extends Omit<FieldSummary, 'events'> {
-  /** The events without the field. */
+  /** The number of events without the field. */
   readonly missing: number;
   readonly total: number;
   readonly isSample?: boolean;

@@ -9,7 +9,7 @@ const TITLE_CHARS = 200;
 interface MarkedProps {
   readonly name?: string;
   readonly value: string;
-  /** Longer text is cut around its first match. */
+  /** Maximum number of characters. Longer text is cut around its first match. */
   readonly chars?: number;
 }
 

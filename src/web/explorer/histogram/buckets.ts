@@ -14,7 +14,7 @@ export interface Bucket {
 type Range = Pick<ExplorerQuery, 'since' | 'until'>;
 
 export const BUCKETS_MAX = 96;
-/** An open range is extended to this many, so that one bar does not fill the chart. */
+/** Minimum number of buckets for an open range, so that one bar does not fill the chart. */
 const BUCKETS_MIN = 30;
 
 /** For example "hour" or "5 minutes". */
@@ -29,7 +29,10 @@ export function countTimes(times: readonly number[]): TimeCounts {
   return histogram.result();
 }
 
-/** Exact, because each width divides all larger ones. */
+/**
+ * Merges buckets into wider ones. The counts stay exact, because each width divides all larger
+ * ones.
+ */
 function widen(buckets: TimeCounts['buckets'], widthMin: number, first: number, last: number): TimeCounts {
   const widthMs = Math.max(widthMin, bucketWidth(first, last, BUCKETS_MAX));
   const offset = Math.floor(first / widthMs);
@@ -49,7 +52,10 @@ export function mergeTimes(one: TimeCounts, other: TimeCounts): TimeCounts {
   return widen(buckets, Math.max(one.widthMs, other.widthMs), Math.min(...starts), Math.max(...starts));
 }
 
-/** Nothing verifies the node's buckets, so they may be anywhere. */
+/**
+ * Drops the buckets outside the range. Nothing verifies the node's buckets, so they may be
+ * anywhere.
+ */
 export function withinRange(
   { widthMs, buckets }: TimeCounts,
   { since = -Infinity, until = Infinity }: Range,

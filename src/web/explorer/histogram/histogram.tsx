@@ -121,7 +121,7 @@ export function Histogram({ results }: { readonly results: Results }) {
   );
 }
 
-/** Without it, an import of undated events would look like a burst of activity. */
+/** Warns of undated events, whose import would otherwise look like a burst of activity. */
 function UndatedWarning({ rows, count, quick, scan, undated: counted }: Results) {
   const sample = rows.slice(0, SAMPLE_ROWS);
   const sampled = useMemo(() => sample.filter(isUndated).length, [rows[0], sample.length]);

@@ -118,14 +118,17 @@ function distinct(fields: readonly Field[]): readonly Field[] {
   return [...new Map(fields.map((field) => [`${field.name}=${field.value}`, field])).values()];
 }
 
-/** If the query cannot hold all matching values, it takes those that match the most words. */
+/**
+ * Adds the matching values to each word. If the query cannot hold them all, those that match the
+ * most words come first.
+ */
 function extendQuery(text: string, shown: readonly Shown[]): NameSearch {
   const query = parseQuery(text);
   const words = wordsOf(query);
   const matches = shown.map(({ name, value, caption }) => ({
     caption,
     term: { type: 'equals', field: name, value } as const,
-    // A word that is in the value itself finds it already.
+    // A word that occurs in the value itself finds those events without an added term.
     matched: words.filter((word) => testOf(word).accepts(caption) && !testOf(word).accepts(value)),
   }));
   matches.sort((a, b) => b.matched.length - a.matched.length);

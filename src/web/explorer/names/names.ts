@@ -1,5 +1,5 @@
 // The names of identifiers and the titles of actions, from the page that embeds the viewer.
-// They are unproven, so they are kept apart from the events: no proof contains them.
+// Names and titles are unproven, and kept apart from the events: no proof contains them.
 import { itemsOf } from '../../../base/json.ts';
 import { IDS_MAX, QUESTION_CHARS_MAX, type Caption, type Question } from '../../../client/viewer/messages.ts';
 import { encodeHex } from '../../../crypto/encoding.ts';
@@ -12,9 +12,14 @@ import { revealControls } from '../../../client/display/reveal-controls.ts';
 const CAPTION_CHARS = 100;
 const PEOPLE_MAX = 20;
 const ACTIONS_MAX = 2_000;
-/** Far more than a page shows at once, so that a visible name is not evicted again and again. */
+/**
+ * Maximum number of cached names: far more than a page shows, so that a visible name is not evicted
+ * repeatedly.
+ */
 const NAMES_MAX = 10_000;
-/** Collects the identifiers of one rendering, or of a short scroll, into one question. */
+/**
+ * Delay that collects the identifiers of one rendering, or of a short scroll, into one question.
+ */
 const BATCH_MS = 20;
 const RETRY_MS = 5_000;
 
@@ -37,7 +42,10 @@ export interface Directory {
   readonly isComplete: boolean;
 }
 
-/** Reading what is not known yet asks the host for it. Every text is one short, printable line. */
+/**
+ * A cache of the host's names and titles. Reading a missing one asks the host for it. Every text is
+ * one short, printable line.
+ */
 export class Names {
   readonly #options: NamesOptions;
   /** The answers so far, oldest first. Undefined for an identifier without a name. */
@@ -47,7 +55,7 @@ export class Names {
   #isAsking = false;
   #hasCaptions = false;
   #hasAnswered = false;
-  /** Undefined until they are first read, and again after a failure. */
+  /** The titles, by action. Undefined until they are first read, and again after a failure. */
   #titles: ReadonlyMap<string, string> | undefined;
   /** The actions, by the hex digest of their label. */
   #actionsByDigest: ReadonlyMap<string, string> = new Map();
@@ -61,7 +69,10 @@ export class Names {
     return this.#hasCaptions;
   }
 
-  /** Asks for the titles to find out. Stays false in a plain iframe, whose page never answers. */
+  /**
+   * True once the host has answered, which a request for the titles tests. Stays false in a plain
+   * iframe, whose page never answers.
+   */
   hasHost(): boolean {
     this.titles();
     return this.#hasAnswered;
@@ -106,7 +117,8 @@ export class Names {
   actionOf({ labelDigests = [] }: Pick<LoggedEvent, 'labelDigests'>): string | undefined {
     if (this.titles().size === 0) return undefined;
     const actions = labelDigests.flatMap((digest) => this.#actionsByDigest.get(encodeHex(digest)) ?? []);
-    // A writer can add a second action as a label, and the payload can no longer settle it.
+    // A writer can add a second action as a label. Without the payload, the true action is then
+    // unknown.
     return actions.length === 1 ? actions[0] : undefined;
   }
 
@@ -161,7 +173,10 @@ export class Names {
     this.#options.onChange();
   }
 
-  /** Without an answer, it resolves with undefined when it is time to ask again. */
+  /**
+   * Asks the host. If the host gives no answer, resolves with undefined when it is time to ask
+   * again.
+   */
   async #ask(question: Question, countMax: number): Promise<ReadonlyMap<string, string> | undefined> {
     const answer = await this.#options.ask(question);
     if (answer === undefined) {

@@ -26,7 +26,7 @@ import { ActionName, ActivityLine, ChangeText, Failure, PartyLink, useActivity }
 import { labelOf, type Party } from './activity.ts';
 import { formatLocal } from './periods.ts';
 
-/** An event states its own time. If it was recorded this much later, the reader should know. */
+/** Minimum delay between an event's own time and its recording that the panel points out. */
 const LATE_MS = 60_000;
 
 export function ActivityPanel(props: PanelProps) {
@@ -139,7 +139,7 @@ function Fields({ title, fields }: { readonly title: string; readonly fields: re
   );
 }
 
-/** Starts closed, and requests nothing until it is opened. */
+/** A section that starts closed, and requests nothing until it is opened. */
 function Section({ title, children }: { readonly title: string; readonly children: ComponentChildren }) {
   const [isOpen, setOpen] = useState(false);
   return (

@@ -17,7 +17,10 @@ import { formatLocal } from './periods.ts';
 const VALUE_CHARS = 200;
 const DETAILS_MAX = 2;
 
-/** An erased or expired event keeps its action, if the host lists that. */
+/**
+ * The activity of a row. An erased or expired event keeps its action, if the host lists that
+ * action.
+ */
 export function useActivity(event: Match): Activity {
   const value = useExplorer().names?.actionOf(event);
   const activity = useMemo(() => activityOf(event), [event]);
@@ -41,7 +44,7 @@ function PartyName({ party: { name, value, displayName } }: { readonly party: Pa
 export function PartyLink({ party, tabIndex }: { readonly party: Party; readonly tabIndex?: number }) {
   const { search } = useExplorer();
   function showHistory(click: MouseEvent): void {
-    // The row would open its event.
+    // Otherwise the click would reach the row, which opens its event.
     click.stopPropagation();
     search({ ...UNFILTERED, text: historyOf(party) });
   }
@@ -85,7 +88,7 @@ export function Failure({ failure }: Pick<Activity, 'failure'>) {
   );
 }
 
-/** Stands in for the action of an event that names none. */
+/** Describes an event that names no action, in place of the action. */
 function Description({ event }: { readonly event: Match }) {
   return event.event ? <MessageLine event={event} /> : <span class="quiet">Details are not available</span>;
 }
@@ -155,7 +158,7 @@ export function ActivityCells({ event, tabIndex }: CellsProps) {
   );
 }
 
-/** The same for a list, such as that of the surrounding events. */
+/** An activity as one line of a list, such as the list of surrounding events. */
 export function ActivityLine({ event }: { readonly event: Match }) {
   const { utc } = useExplorer();
   const { actor, action, targets, failure } = useActivity(event);

@@ -13,7 +13,7 @@ export const TARGET_FIELD = 'targets.id';
 const PERSON_TYPE = /^(?:user|person|member|employee)$/i;
 const FAILURE = /^[45]\d\d$|fail|den(?:y|ied)|error|reject|refus|forbid|unauthori|unsuccess|\bblocked/i;
 const ORIGIN = /^(?:context\.|(?:ip|sourceIPs|sourceIPAddress|userAgent)$)/;
-/** Fields that the rest of an activity stands for. */
+/** Fields that are left out of the details, because an activity shows them elsewhere. */
 const SUMMARIZED = /^(?:salt|occurredAt|(?:actor|targets)\.(?:id|name|type))$/;
 const LABELS = new Map([
   ['ip', 'IP address'],
@@ -68,7 +68,7 @@ export function activityOf(event: LoggedEvent): Activity {
   };
 }
 
-/** An actor, or a target whose type says that it is a person, as the actor that it could be. */
+/** Returns an actor unchanged, and a target whose type is a person as an actor with the same ID. */
 export function asPerson(party: Party): Party | undefined {
   if (party.name !== TARGET_FIELD) return party;
   return PERSON_TYPE.test(party.type ?? '') ? { ...party, name: 'actor.id' } : undefined;

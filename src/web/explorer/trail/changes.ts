@@ -13,7 +13,10 @@ export const CHANGES_FIELD = 'metadata.changes';
 
 export const pathOf = ({ field }: Change, side: 'from' | 'to'): string => `${CHANGES_FIELD}.${field}.${side}`;
 
-/** Skips what has another shape, such as an object for a value, which stays an ordinary detail. */
+/**
+ * Reads an event's changes. A member of another shape, such as an object for a value, stays an
+ * ordinary detail.
+ */
 export function changesOf(text = ''): readonly Change[] {
   if (!text.includes('"changes"')) return [];
   const nodes = parseDocument(text);

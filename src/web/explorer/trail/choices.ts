@@ -12,7 +12,7 @@ export interface Choice extends Party {
   readonly title: string;
 }
 
-/** The people, also as targets, or the actions of some events. */
+/** The people (actors and targets) or the actions that occur in these events. */
 export function choicesIn(events: readonly LoggedEvent[], subject: Subject): readonly Party[] {
   return events.map(activityOf).flatMap(({ actor, action, targets }) => {
     if (subject === 'action') return action ?? [];
@@ -27,7 +27,10 @@ export function titleOf({ value, displayName }: Party, subject: Subject, names: 
     : (names?.titles().get(value) ?? inWords(value));
 }
 
-/** Distinct and in alphabetical order. Of equal candidates, the first with a name counts. */
+/**
+ * Lists distinct choices in alphabetical order. Among equal candidates, the first with a name is
+ * kept.
+ */
 export function listChoices(
   candidates: readonly Party[],
   subject: Subject,

@@ -74,7 +74,10 @@ export function TargetFilter({ filters, rows }: Omit<ChoiceMenuProps, 'subject'>
   );
 }
 
-/** Looks beyond the rows, which the filters have narrowed: in the whole trail, and at the host. */
+/**
+ * Loads a menu's choices from the whole trail and from the host, because the filters have narrowed
+ * the rows.
+ */
 function useChoices(subject: Subject, typed: string, inRows: readonly Party[]) {
   const { runJob, query, names } = useExplorer();
   const whole = { ...query, text: '', since: undefined, until: undefined, sort: undefined };

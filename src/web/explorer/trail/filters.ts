@@ -13,7 +13,10 @@ export interface Filters {
   readonly text: string;
 }
 
-/** In standard events, it finds what the person did and what was done to them. */
+/**
+ * The query term for a person. In standard events, it finds what they did and what was done to
+ * them.
+ */
 export function personTerm({ name, value }: Field): string {
   const term = fieldTerm(name, value);
   return name === 'actor.id' ? `(${term} OR ${fieldTerm(TARGET_FIELD, value)})` : term;
@@ -32,7 +35,10 @@ export function formatFilters({ person, action, target, text }: Filters): string
   return [...terms, needsGroup ? `(${text})` : text].join(' ').trim();
 }
 
-/** Has a `person`, an `action` or a `target` only if the query requires one. */
+/**
+ * Splits a query into filters. The result has a `person`, an `action` or a `target` only if the
+ * query requires one.
+ */
 export function parseFilters(text: string): Filters {
   if (readQuery(text).problem) return { text };
   const query = parseQuery(text);

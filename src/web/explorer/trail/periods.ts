@@ -24,10 +24,10 @@ export function formatLocal(time: number, style: keyof typeof STYLES, utc: boole
   return formats.get(key)!.format(time);
 }
 
-/** "2026-03-01", as a date input has it. */
+/** The day of a time as a date input has it, such as "2026-03-01". */
 export const dayOf = (time: number, utc: boolean): string => formatTimestamp(time, utc).slice(0, 10);
 
-/** Includes both days, in either order. An empty one leaves its end open. */
+/** The period that includes both days, given in either order. An empty day leaves its end open. */
 export function periodOfDays(first: string, last: string, utc: boolean): Period {
   if (last !== '' && last < first) return periodOfDays(last, first, utc);
   return { since: parseTimestamp(first && `${first}T00:00`, utc), until: endOfDay(last, utc) };
@@ -60,7 +60,7 @@ export function presetsAt(now: number, utc: boolean): readonly (readonly [title:
   ];
 }
 
-/** Empty for any time. */
+/** Describes a period by its days. Empty if the period has no bounds. */
 export function describeDays({ since, until }: Period, utc: boolean): string {
   const [first = '', last = ''] = [since, until].map((time) =>
     time === undefined ? '' : formatLocal(time, 'date', utc),
