@@ -370,7 +370,7 @@ describeInBrowser((browserPath) => {
     // The viewer now forgets the name that it has shown, and has only the node's list.
     await frame.getByRole('button', { name: 'Refresh' }).click();
     await waitForVerdict(frame, 'verified', /^0 events for Mallory/);
-    expect(await meaningsIn(frame)).toContain('for no person or target by name');
+    expect(await meaningsIn(frame)).toContain('not for a person or target by name');
     await frame.getByRole('button', { name: /^Verified/ }).click();
     await frame.getByText('It does not show that no one else has such a name').waitFor();
   });
@@ -387,7 +387,7 @@ describeInBrowser((browserPath) => {
     await page.keyboard.press('Enter');
     await waitForVerdict(frame, 'verified', /^7 events for Ann/);
     expect(await findA11yViolations(page, ['light', 'dark'], frame)).toEqual([]);
-    await frame.getByRole('button', { name: 'and 2 more' }).click();
+    await frame.getByRole('button', { name: 'and 4 more' }).click();
     await frame.locator('.meanings .named').nth(6).waitFor();
   });
 

@@ -7,41 +7,59 @@ import { useExplorer } from '../context.tsx';
 import { type Meaning } from './name-search.ts';
 import { Named } from './named.tsx';
 
-/** Maximum number of meanings to show until the reader asks for all. */
-const SHOWN_MAX = 5;
+/** Maximum number of meanings to show for the same words, until the reader asks for all. */
+const SHOWN_MAX = 3;
 
 export function Meanings({ meanings }: { readonly meanings: readonly Meaning[] }) {
   const { names } = useExplorer();
-  const [showsAll, setShowsAll] = useState(false);
   if (meanings.length === 0) {
     // Without the host's names, rows show only the names in the events, which the words find.
     if (!names?.hasHost()) return null;
-    return <p class="meanings">Searched only the recorded text, and for no person or target by name.</p>;
+    return <p class="meanings">Searched only the recorded text, not for a person or target by name.</p>;
   }
+  return (
+    <div class="meanings">
+      {/* The list is focusable, so that the keyboard can scroll a long one. */}
+      <ul aria-label="What the search includes" tabIndex={0}>
+        {[...new Set(meanings.map(({ words }) => words))].map((typed) => (
+          <MeaningsOfWords
+            key={typed}
+            typed={typed}
+            meanings={meanings.filter(({ words }) => words === typed)}
+          />
+        ))}
+      </ul>{' '}
+      {meanings.some(({ isParty }) => isParty) && <span>Others may have the same name.</span>}
+    </div>
+  );
+}
+
+function MeaningsOfWords({
+  typed,
+  meanings,
+}: {
+  readonly typed: string;
+  readonly meanings: readonly Meaning[];
+}) {
+  const [showsAll, setShowsAll] = useState(false);
   const shown = showsAll ? meanings : meanings.slice(0, SHOWN_MAX);
   const hidden = meanings.length - shown.length;
   return (
-    <p class="meanings">
-      {[...new Set(shown.map(({ words }) => words))].map((typed) => (
+    <li>
+      <span>
+        Took “<bdi>{revealControls(typed)}</bdi>” to include
+      </span>
+      {shown.map(({ value, caption }) => (
         <>
-          <span>
-            Took “<bdi>{revealControls(typed)}</bdi>” to include
-          </span>{' '}
-          {shown
-            .filter(({ words }) => words === typed)
-            .map(({ value, caption }) => (
-              <>
-                <Named caption={caption}>{revealControls(value)}</Named>{' '}
-              </>
-            ))}
+          {' '}
+          <Named caption={caption}>{revealControls(value)}</Named>
         </>
-      ))}
+      ))}{' '}
       {hidden > 0 && (
         <button type="button" class="link" onClick={() => setShowsAll(true)}>
           and {formatNumber(hidden)} more
         </button>
-      )}{' '}
-      {meanings.some(({ isParty }) => isParty) && <span>Others may have the same name.</span>}
-    </p>
+      )}
+    </li>
   );
 }
