@@ -1,6 +1,6 @@
 // What to run next: variants of the user's own search, as commands to paste.
 import { type NodeNote, type Note, type SearchStatus } from '../../src/client/search/api.ts';
-import { namedKinds } from '../../src/client/search/request.ts';
+import { namedKinds } from '../../src/search/verify/scope.ts';
 import { shellQuote } from '../../src/crypto/private-key.ts';
 import { parseQuery } from '../../src/search/parse.ts';
 import { advisedCommand } from '../cli/advised-command.ts';

@@ -1,5 +1,5 @@
 // The values that --fields selects from a match.
-import { type Match } from '../../src/client/search/api.ts';
+import { type Match } from '../../src/search/verify/match.ts';
 import { lacksLabels } from '../../src/protocol/proofs/payloads.ts';
 import { CSV_TIMES } from '../../src/search/csv.ts';
 import { SearchedEvent } from '../../src/search/event.ts';

@@ -1,6 +1,7 @@
 // Formats matches, counts and the verdict of a search.
 import { CSV_TIMES, formatCsvRow } from '../../src/search/csv.ts';
-import { type FieldCounts, type Match, type SearchStatus } from '../../src/client/search/api.ts';
+import { type FieldCounts, type SearchStatus } from '../../src/client/search/api.ts';
+import { type Match } from '../../src/search/verify/match.ts';
 import { hasControls } from '../cli/escape-controls.ts';
 import { splitList, usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createClient, verifyFile } from '../../src/client/index-node.ts';
-import { type Match } from '../../src/client/search/api.ts';
+import { type Match } from '../../src/search/verify/match.ts';
 import { fetchTransport, type Transport } from '../../src/client/transport/transport.ts';
 import { type LoggedEvent } from '../../src/verify/logged-event.ts';
 import { administrators, clientOf, withApi } from '../../testutils/fixtures/api-client.ts';

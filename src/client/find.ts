@@ -18,8 +18,8 @@ import { clausesOf, hasTenant, type LabelQuery } from '../verify/queries/label-r
 import { type InclusiveRange } from '../verify/queries/range.ts';
 import { requireScopeAt } from './read-scope.ts';
 import { saveProof } from './save.ts';
-import { Heads, ruleChains } from './search/heads.ts';
-import { hasSuppliedKey } from './search/scope.ts';
+import { Heads, ruleChains } from '../search/verify/heads.ts';
+import { hasSuppliedKey } from '../search/verify/scope.ts';
 import { type Session } from './session.ts';
 import { selectTenant, tenantName } from '../verify/live/session.ts';
 

@@ -10,7 +10,7 @@ import {
   type ClientOptions,
 } from './client.ts';
 import { scanOnNode } from './search/scan/scan-node.ts';
-import { type ClientPrimitives } from './session.ts';
+import { type SearchPrimitives } from '../search/verify/source.ts';
 import { httpTransport } from './transport/transport-node.ts';
 import {
   createGatewayClient as createPortableGatewayClient,
@@ -21,7 +21,7 @@ import {
 
 export * from './index.ts';
 
-const PRIMITIVES: ClientPrimitives = {
+const PRIMITIVES: SearchPrimitives = {
   hash: opensslHash,
   verify: rememberValid(nativeVerify),
   scanBlocks: (job) => Promise.resolve(job).then(scanOnNode),

@@ -15,7 +15,8 @@ import {
 } from '../verify/checks.ts';
 import { requireScopeOfAbsence } from './read-scope.ts';
 import { queryPages } from './query-pages.ts';
-import { bytesOf, type Session, type Content, type Event, type ReadScope } from './session.ts';
+import { bytesOf, type Session, type Content, type Event } from './session.ts';
+import { type ReadScope } from '../verify/live/read-scope.ts';
 import {
   membershipQuery,
   membershipsQuery,

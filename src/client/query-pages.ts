@@ -9,7 +9,8 @@ import {
   type LabelQuery,
   type LabelRequest,
 } from '../verify/queries/label-run.ts';
-import { type Session, type ReadScope } from './session.ts';
+import { type Session } from './session.ts';
+import { type ReadScope } from '../verify/live/read-scope.ts';
 import { isSize } from '../crypto/encoding.ts';
 import { parseTime } from '../search/time.ts';
 import { type QueryPage, NoTenantsError, labelPages } from '../verify/live/label-pages.ts';

@@ -3,13 +3,9 @@
 import { hasCode, QedError } from '../base/errors.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { queryPages } from './query-pages.ts';
-import { type ReadScope, type Session } from './session.ts';
+import { type Session } from './session.ts';
+import { type ReadScope, type WideScope, isUnscoped, tenantRequired } from '../verify/live/read-scope.ts';
 import { type AcceptedSnapshot, type TenantOption } from '../verify/live/session.ts';
-
-export interface WideScope extends ReadScope {
-  /** Reads every tenant. A client that has a tenant still reads only that one. */
-  readonly allTenants?: boolean | undefined;
-}
 
 /** For interfaces that show "all tenants" as their default. */
 export function tenantOrAll(tenant: TenantOption | null | undefined): WideScope {
@@ -19,19 +15,6 @@ export function tenantOrAll(tenant: TenantOption | null | undefined): WideScope 
 export function checkScope(call: string, { tenant, allTenants }: WideScope): void {
   if (allTenants === true && tenant !== undefined)
     throw new QedError('bad-request', `${call}: specify a tenant or allTenants, not both`);
-}
-
-/** True if neither the call, the client nor its credential selects a tenant. */
-export function isUnscoped(session: Session, { tenant, allTenants }: WideScope): boolean {
-  return tenant === undefined && allTenants !== true && session.tenant === undefined && !session.isBound;
-}
-
-/** `canReadAll` is whether the call takes `allTenants`. */
-export function tenantRequired(call: string, canReadAll: boolean): QedError {
-  const all = canReadAll ? ', or { allTenants: true }' : '';
-  return new QedError('tenant-required', `${call}: the log has tenants, but none was specified`, {
-    hint: `Pass { tenant: 'NAME' }, or { tenant: null } for the default tenant${all}.`,
-  });
 }
 
 /** The root of the latest index in which each client has proven that there are no tenants. */

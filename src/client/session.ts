@@ -1,35 +1,21 @@
 // Client state shared by all calls: the connection, the verified head and the clock.
 import { parseSignedSnapshot } from '../protocol/proofs/proof.ts';
-import { type Primitives } from '../protocol/proofs/verify.ts';
 import { canonicalJson } from '../crypto/canonical.ts';
 import { originHeader } from '../protocol/origin-header.ts';
 import { encodeHex, encodeUtf8, isUnicode } from '../crypto/encoding.ts';
 import { hasCode, QedError } from '../base/errors.ts';
 import { type ApiRequest, type Caller } from './transport/request-retry.ts';
-import { type ScanBlocks } from './search/scan/block-scan.ts';
 import { toJsonValue } from '../protocol/json-value.ts';
 import { type HeadSource, type VerifiedHead } from '../verify/live/verified-head.ts';
-import { type VerifierSession, type TenantOption } from '../verify/live/session.ts';
+import { type VerifierSession } from '../verify/live/session.ts';
 import { linearizableSession, headSource } from '../verify/live/accept-snapshot.ts';
+import { type SearchPrimitives } from '../search/verify/source.ts';
 
 export interface Session extends VerifierSession {
   readonly caller: Caller;
-  readonly primitives: ClientPrimitives;
+  readonly primitives: SearchPrimitives;
   readonly random: (length: number) => Uint8Array;
   readonly sendEvents: boolean;
-}
-
-export interface ClientPrimitives extends Primitives {
-  /** Inflates and hashes the blocks of a search. Default: portable code, with `hash`. */
-  readonly scanBlocks?: ScanBlocks | undefined;
-}
-
-export interface ReadScope {
-  /**
-   * `null` is the default tenant. Default: the tenant of the client or its credential. Without
-   * either, a log with tenants requires it.
-   */
-  readonly tenant?: TenantOption | null;
 }
 
 /** Strings are encoded as UTF-8. */

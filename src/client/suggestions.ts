@@ -2,7 +2,8 @@
 import { QedError } from '../base/errors.ts';
 import { fieldOf } from '../base/json.ts';
 import { LABEL_BYTES_MAX } from '../protocol/labels.ts';
-import { type Session, type ReadScope } from './session.ts';
+import { type Session } from './session.ts';
+import { type ReadScope } from '../verify/live/read-scope.ts';
 import { deadline, selectTenant, tenantName } from '../verify/live/session.ts';
 import { postJson } from '../verify/live/caller.ts';
 

@@ -2,11 +2,7 @@
 import { QedError } from '../base/errors.ts';
 import { rejectUnknownOptions, SWITCH, type OptionNames } from '../base/options.ts';
 import { notExtended, PORTABLE } from '../protocol/proofs/verify.ts';
-import { rulesOf } from '../search/label-form.ts';
-import { parseQuery } from '../search/parse.ts';
-import { labelClauses } from '../search/plan.ts';
 import { requireComplete } from '../verify/checks.ts';
-import { parseDay } from '../verify/queries/period.ts';
 import { concludeFile, openFile, type CheckedFile } from '../verify/saved/file.ts';
 import { splitLines, startsProof, type ProofFile } from '../verify/saved/format.ts';
 import { type Expected } from '../verify/saved/kind.ts';
@@ -15,6 +11,7 @@ import { latest } from '../verify/live/accept-snapshot.ts';
 import { anchorLine, anchorTlogProof } from './save.ts';
 import { type Session } from './session.ts';
 import { tenantName } from '../verify/live/session.ts';
+import { checkPeriod, withLabelQuery } from '../search/verify/saved-search.ts';
 
 export interface FileRequest extends Omit<Expected, 'rules'> {
   /** Unix time in milliseconds. Default: the system clock. */
@@ -42,22 +39,6 @@ function readRequest(request: FileRequest) {
   tenantName(expected.tenant);
   checkPeriod(expected);
   return { expected: withLabelQuery(expected), now };
-}
-
-function checkPeriod({ since, until }: Expected): void {
-  if ((since ?? until) === undefined) return;
-  if ((parseDay(since ?? '') ?? NaN) <= (parseDay(until ?? '') ?? NaN)) return;
-  throw new QedError('option-malformed', 'since and until must be the first and last UTC day of a period', {
-    hint: 'Specify both, as in 2026-03-01 and 2026-03-31.',
-  });
-}
-
-/** Any other search stays unproven, because no file has all payloads. */
-function withLabelQuery(expected: Expected): Expected {
-  if (expected.query === undefined || expected.label !== undefined) return expected;
-  const query = parseQuery(expected.query);
-  const label = labelClauses(query);
-  return label ? { ...expected, label, rules: rulesOf(query), query: undefined } : expected;
 }
 
 /**

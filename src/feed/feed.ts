@@ -1,7 +1,8 @@
 // Delivers the matches of a search at least once, in order and without gaps.
 import { QedError } from '../base/errors.ts';
 import { type Client } from '../client/client.ts';
-import { type Match, type SearchOptions, type SearchStatus } from '../client/search/api.ts';
+import { type SearchOptions, type SearchStatus } from '../client/search/api.ts';
+import { type Match } from '../search/verify/match.ts';
 import { TENANT_KEY_NOT_CHECKED } from '../verify/checks.ts';
 import { Batches, type Receiver } from './batches.ts';
 import type { Position } from './cursor.ts';

@@ -1,4 +1,4 @@
-import { type Match } from '../client/search/api.ts';
+import { type Match } from '../search/verify/match.ts';
 import { decodeUtf8 } from '../crypto/encoding.ts';
 import { openExport, readEvents } from '../ingest/otlp/events.ts';
 import { readProtobuf } from '../ingest/otlp/protobuf.ts';

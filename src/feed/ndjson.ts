@@ -1,5 +1,5 @@
 // The lines of --format ndjson. Each has an `event` that is not blank, which Splunk requires.
-import { type Match } from '../client/search/api.ts';
+import { type Match } from '../search/verify/match.ts';
 import { encodeBase64 } from '../crypto/encoding.ts';
 import { eventJson } from '../verify/logged-event.ts';
 import { parseStructured } from './structured-payload.ts';

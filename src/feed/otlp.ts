@@ -1,7 +1,7 @@
 // --format otlp: encodes matches as OTLP log records, and reads the responses of OTLP/HTTP.
 import { ByteWriter, viewOf } from '../base/bytes.ts';
 import { ifValid } from '../base/errors.ts';
-import { type Match } from '../client/search/api.ts';
+import { type Match } from '../search/verify/match.ts';
 import { concatAll, decodeJson, encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
 import { readJson } from '../ingest/otlp/json.ts';
 import { MESSAGES } from '../ingest/otlp/messages.ts';

@@ -6,7 +6,7 @@ import { QedError, usage } from '../base/errors.ts';
 import { httpRequest, type HttpResponse } from '../base/http/http-client.ts';
 import { backoffMs, isTransientStatus } from '../base/retry.ts';
 import { sleep as defaultSleep } from '../base/sleep.ts';
-import { type Match } from '../client/search/api.ts';
+import { type Match } from '../search/verify/match.ts';
 import { concatAll, encodeUtf8 } from '../crypto/encoding.ts';
 import { createOutbound } from '../http/outbound.ts';
 import { checkProxyFor } from '../http/proxy-settings.ts';

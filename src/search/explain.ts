@@ -1,11 +1,10 @@
 // Describes the rules that a search relies on, and gives advice on long scans. A search across
 // tenants has no single rule history.
-import { aliasOf, isPathOnly } from './event.ts';
+import { aliasOf } from './event.ts';
 import { termsOf, type Query } from './parse.ts';
 import { indexedTerms, type PlanRequest } from './plan.ts';
 import { quoteValue } from './print.ts';
 import { rulesAt, type RuleHistory } from './rule-history.ts';
-import { isByEventTime } from './time.ts';
 
 /**
  * Describes each rule that gives a field of the query its values, as in `action = /eventName,
@@ -20,14 +19,6 @@ export function describeRules(query: Query, history: RuleHistory): readonly stri
     const pointers = pointersOf(field, history);
     return pointers.length > 0 ? `${field} = ${pointers.join(' or ')}${exact}` : [];
   });
-}
-
-/** True if a rule that the verifier does not know could turn a match into a miss. */
-export function dependsOnRules(request: PlanRequest): boolean {
-  return (
-    isByEventTime(request) ||
-    termsOf(request.query).some((term) => 'field' in term && !isPathOnly(term.field))
-  );
 }
 
 function pointersOf(field: string, history: RuleHistory): readonly string[] {

@@ -4,7 +4,7 @@ import { gapLabels } from '../protocol/label-rules/derive.ts';
 import { isRuleName, type LabelRule } from '../protocol/label-rules/rule.ts';
 import { CHAINS_MAX, type ChainSelector, type Interval } from '../protocol/proofs/chain-query.ts';
 import { DATE_RULE, hasDateRule, isPathOnly, rulesCover } from './event.ts';
-import { type Query } from './parse.ts';
+import { type Query, termsOf } from './parse.ts';
 import { rulesAt, type RuleHistory } from './rule-history.ts';
 import { dateLabels, isByEventTime } from './time.ts';
 
@@ -212,4 +212,12 @@ export function usefulLabels(request: PlanRequest): readonly string[] {
   return indexedTerms(request.query)
     .flatMap(({ name, label }) => (name === undefined ? [label] : [label, ...gapLabels(name)]))
     .concat(dates ? [...gapLabels(DATE_RULE), ...dates] : []);
+}
+
+/** True if a rule that the verifier does not know could turn a match into a miss. */
+export function dependsOnRules(request: PlanRequest): boolean {
+  return (
+    isByEventTime(request) ||
+    termsOf(request.query).some((term) => 'field' in term && !isPathOnly(term.field))
+  );
 }

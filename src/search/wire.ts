@@ -269,3 +269,5 @@ export const parseStats: (json: unknown) => SearchStats = object('the response',
     }),
   ),
 });
+
+export type Statistics = Pick<SearchStats, 'count' | 'by' | 'histogram' | 'fields'>;

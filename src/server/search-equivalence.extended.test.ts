@@ -10,7 +10,7 @@ import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { openDirectory } from '../archive/store/directory.ts';
 import { createClient, type Client } from '../client/client.ts';
-import { type Match } from '../client/search/api.ts';
+import { type Match } from '../search/verify/match.ts';
 import { originHeader } from '../protocol/origin-header.ts';
 import { Histogram } from '../search/folds.ts';
 import { TOP_MAX } from '../search/wire.ts';

@@ -5,7 +5,7 @@ import { z } from 'zod';
 import { decodeJson, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { rangesOf } from '../../src/client/erasure/ranges.ts';
-import { EMPTY_LOG } from '../../src/client/search/empty-log.ts';
+import { EMPTY_LOG } from '../../src/search/verify/empty-log.ts';
 import { fieldOf } from '../../src/base/json.ts';
 import { runQed } from '../fixtures/run-client.ts';
 import { eventJson, exportedEvents } from './exported.ts';

@@ -1,6 +1,6 @@
 // Scenarios for the methods of Client.
 import { type Search } from '../../src/client/search/api.ts';
-import { EMPTY_LOG } from '../../src/client/search/empty-log.ts';
+import { EMPTY_LOG } from '../../src/search/verify/empty-log.ts';
 import {
   createClient,
   parsePolicy,

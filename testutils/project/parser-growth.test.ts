@@ -5,7 +5,7 @@ import { parseDuration } from '../../src/base/duration.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { parseBoundCredential, tokenClaims } from '../../src/client/bound-credential.ts';
 import { revealControls } from '../../src/client/display/reveal-controls.ts';
-import { parseCursor } from '../../src/client/search/quick/cursor.ts';
+import { parseCursor } from '../../src/search/verify/quick/cursor.ts';
 import { parseViewerLink } from '../../src/client/viewer-token.ts';
 import { parseCheckpoint } from '../../src/crypto/checkpoint.ts';
 import { decodeDecimal } from '../../src/crypto/encoding.ts';

@@ -1,5 +1,5 @@
 // Finds the events that the histogram places at their log time, because they state no time.
-import { type Match } from '../search/api.ts';
+import { type Match } from '../../search/verify/match.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { parseDocument } from '../../search/document.ts';
 import { statedTime } from '../../search/event.ts';

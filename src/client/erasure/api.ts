@@ -1,5 +1,5 @@
 // The options and results of `client.previewErasure`.
-import { type WideScope } from '../read-scope.ts';
+import { type WideScope } from '../../verify/live/read-scope.ts';
 import { type NearMisses } from './near-misses.ts';
 import { type Plan } from './plan.ts';
 import { type QueryResult } from './run.ts';

@@ -1,7 +1,7 @@
 // Finds what an erasure leaves although it nearly matches. It may be the same person's data.
 import { type CheckResult } from '../../base/verdict.ts';
 import { tenantOrAll } from '../read-scope.ts';
-import { type Match } from '../search/api.ts';
+import { type Match } from '../../search/verify/match.ts';
 import { decodePayload, parseDocument, textsOf, valuesAtPath } from '../../search/document.ts';
 import { aliasOf } from '../../search/event.ts';
 import { ValueCounter, type ValueCounts } from '../../search/folds.ts';

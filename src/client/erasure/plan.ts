@@ -6,7 +6,8 @@ import { requireComplete, type Requirements } from '../../verify/checks.ts';
 import { readPolicies } from '../admin/retention-policies.ts';
 import { type LabelReader } from '../find.ts';
 import { tenantOrAll } from '../read-scope.ts';
-import { type Match, type Search, type SearchOptions, type SearchStatus } from '../search/api.ts';
+import { type Search, type SearchOptions, type SearchStatus } from '../search/api.ts';
+import { type Match } from '../../search/verify/match.ts';
 import { tenantName, type TenantOption } from '../../verify/live/session.ts';
 import { hasSalt } from './guessable.ts';
 

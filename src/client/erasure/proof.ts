@@ -8,7 +8,7 @@ import { proofLines } from '../save.ts';
 import { type SavedPart } from '../../verify/live/run-query.ts';
 import { type Session } from '../session.ts';
 import { type TenantOption } from '../../verify/live/session.ts';
-import { openSource } from '../search/chain-source.ts';
+import { openSource } from '../../search/verify/chain-source.ts';
 import { readRequest } from '../search/request.ts';
 
 /** Covers all tenants if none is given. Throws unless the proof has the `required` versions. */

@@ -6,15 +6,15 @@ import { type Note, type NoteKind, type Tally } from '../../search/notes/note.ts
 import {
   type FieldNames,
   type NodeNote,
-  type SearchStats,
   type TopValues,
   type Unsearched,
   type StatsOptions,
+  type Statistics,
 } from '../../search/wire.ts';
 import { type Checked } from '../../verify/checks.ts';
-import { type LoggedEvent } from '../../verify/logged-event.ts';
-import { type WideScope } from '../read-scope.ts';
-import { type Strategy } from './strategy.ts';
+import { type WideScope } from '../../verify/live/read-scope.ts';
+import { type Strategy } from '../../search/verify/strategy.ts';
+import { type Match } from '../../search/verify/match.ts';
 
 export type {
   FieldNames,
@@ -68,13 +68,6 @@ export interface SearchOptions extends SearchBounds, WideScope {
   readonly signal?: AbortSignal | undefined;
   /** Called once the search is planned, and after the matches of each page are consumed. */
   readonly onProgress?: ((status: SearchStatus) => void) | undefined;
-}
-
-export interface Match extends LoggedEvent {
-  /** The time that the event states, or else its log time. In Unix milliseconds. */
-  readonly eventTime: number;
-  /** The time by which the search filters and sorts: `eventTime`, or `time` with `time: 'log'`. */
-  readonly searchTime: number;
 }
 
 /** A search that stops early is verified for the versions in `searched`. */
@@ -188,8 +181,6 @@ export interface QuickStatus
   /** Likely mistakes in the query, such as a field that no event has. */
   readonly notes: readonly NodeNote[];
 }
-
-export type Statistics = Pick<SearchStats, 'count' | 'by' | 'histogram' | 'fields'>;
 
 /** Figures that the node reports without proof. */
 export interface QuickStats extends Statistics {

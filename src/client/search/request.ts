@@ -2,24 +2,27 @@
 import { QedError } from '../../base/errors.ts';
 import { isSize } from '../../crypto/encoding.ts';
 import { checkVersion } from '../../protocol/arguments.ts';
-import { KIND, kindOfChainName } from '../../protocol/entry-kinds.ts';
-import { parseQuery, termsOf, type Query } from '../../search/parse.ts';
+import { KIND } from '../../protocol/entry-kinds.ts';
+import { parseQuery } from '../../search/parse.ts';
 import { parseTime } from '../../search/time.ts';
-import { clausesOf } from '../../verify/queries/label-run.ts';
 import { checkInterval, timeOf } from '../query-pages.ts';
 import { checkScope } from '../read-scope.ts';
 import { type SearchOptions } from './api.ts';
-import { type SearchRequest } from './source.ts';
+import { type SearchRequest } from '../../search/verify/source.ts';
+import { namedKinds } from '../../search/verify/scope.ts';
+import { otherSpellings } from '../../search/notes/query-notes.ts';
+import { requiredLabels } from '../../search/plan.ts';
 
 const SYSTEM_KINDS = Object.values(KIND).filter((kind) => kind !== KIND.client);
 
 export function readRequest(text: string, options: SearchOptions, now: number): SearchRequest {
-  const { tenant, system, time = 'event', sort = 'version', order = 'desc', signal, onProgress } = options;
+  const { tenant, system, time = 'event', sort = 'version', order = 'desc', signal } = options;
   // JavaScript callers are not type-checked.
   if (typeof text !== 'string') throw new QedError('bad-request', 'search: the query must be a string');
   checkScope('search', options);
   const query = parseQuery(text);
   const named = namedKinds(query);
+  const notes = (options.notes ?? true) && !options.strict;
   return {
     text,
     query,
@@ -34,18 +37,10 @@ export function readRequest(text: string, options: SearchOptions, now: number): 
     kinds: SYSTEM_KINDS.filter((kind) => system ?? named.includes(kind)),
     limit: readMaximum('limit', options.limit),
     budget: readMaximum('budget', options.budget),
-    notes: (options.notes ?? true) && !options.strict,
+    notes,
+    extraLabels: notes ? otherSpellings(query).flatMap(requiredLabels) : [],
     signal,
-    onProgress,
   };
-}
-
-/** The kinds of system events that the query names, as in `label:qed:erasure`. */
-export function namedKinds(query: Query): readonly number[] {
-  const labels = termsOf(query).flatMap((term) =>
-    term.type === 'label' ? clausesOf(term.label).flat() : [],
-  );
-  return labels.flatMap((label) => kindOfChainName(label) ?? []);
 }
 
 function readBounds(options: SearchOptions, now: number): SearchRequest['bounds'] {

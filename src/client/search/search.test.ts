@@ -5,7 +5,7 @@ import { administrators, clientOf, postAs } from '../../../testutils/fixtures/ap
 import { openTestApi, type TestApi } from '../../../testutils/fixtures/test-node.ts';
 import { editPages, readableText } from '../../../testutils/reference/compact.ts';
 import { portableHash, verifyFile, type Client, type ClientOptions, type Match } from '../index.ts';
-import { checkEvent } from './range-source.ts';
+import { checkEvent } from '../../search/verify/range-source.ts';
 import { verifyList } from '../../protocol/proofs/list-proof.ts';
 
 let api: TestApi;

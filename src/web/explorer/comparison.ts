@@ -2,7 +2,8 @@
 // fails verification; the client has already rejected any row that it falsified. The log can change
 // between the two searches, which must never raise an alarm, so counts that differ are only shown.
 import { QedError } from '../../base/errors.ts';
-import { type Match, type QuickStatus, type SearchStatus } from '../../client/search/api.ts';
+import { type QuickStatus, type SearchStatus } from '../../client/search/api.ts';
+import { type Match } from '../../search/verify/match.ts';
 import { byTime, type Timed } from '../../search/time-order.ts';
 import { formatCount, formatNumber } from '../console/format.ts';
 

@@ -1,12 +1,8 @@
 // The quick result: the node's answer, which stands in for the complete search until that finishes.
 // The rows are verified, but the statistics are the node's word. Exports never use a quick result.
 import { type ReadClient } from '../../client/client.ts';
-import {
-  type Match,
-  type QuickStats,
-  type QuickStatus,
-  type SearchOptions,
-} from '../../client/search/api.ts';
+import { type QuickStats, type QuickStatus, type SearchOptions } from '../../client/search/api.ts';
+import { type Match } from '../../search/verify/match.ts';
 import { EMPTY_TALLY } from '../../search/notes/note.ts';
 import { parseQuery, termsOf } from '../../search/parse.ts';
 import { type StatsParameters } from '../../search/wire.ts';
@@ -14,7 +10,7 @@ import { type NodePage } from './comparison.ts';
 import { countTimes, mergeTimes, withinRange } from './histogram/buckets.ts';
 import { searchOptionsOf, type ExplorerQuery } from './query.ts';
 import { NO_COUNTS, takePage, type Limits, type Move, type Results } from './results.ts';
-import { totalOf } from '../../client/search/unsearched.ts';
+import { totalOf } from '../../search/verify/unsearched.ts';
 
 type Control = Pick<SearchOptions, 'signal'>;
 

@@ -8,7 +8,8 @@ import { plainVerdict } from './plain-verdict.ts';
 import { parseView } from './query.ts';
 import { addPage, hasOlder, pageRequest, readPage, type Results, type Step } from './results.ts';
 import { LOG_EMPTY, summarize } from './summary.ts';
-import { type Match, type SearchStatus } from '../../client/search/api.ts';
+import { type SearchStatus } from '../../client/search/api.ts';
+import { type Match } from '../../search/verify/match.ts';
 import { countTimes } from './histogram/buckets.ts';
 import { seedList } from '../../../testutils/fixtures/seeds.ts';
 

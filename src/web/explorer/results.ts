@@ -6,12 +6,12 @@ import { isUndated } from '../../client/display/undated.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { Histogram } from '../../search/folds.ts';
 import {
-  type Match,
   type SearchOptions,
   type SearchStatus,
   type TimeCounts,
   type Search,
 } from '../../client/search/api.ts';
+import { type Match } from '../../search/verify/match.ts';
 import { mergeTallies, type Note, type Tally } from '../../search/notes/note.ts';
 import { TopByTime } from '../../search/time-order.ts';
 import { isCharted } from '../../search/time.ts';

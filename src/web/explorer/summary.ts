@@ -1,6 +1,6 @@
 // Exactly what is proven about a result. The status comes from the client's verdict or error.
 import { QedError } from '../../base/errors.ts';
-import { EMPTY_LOG } from '../../client/search/empty-log.ts';
+import { EMPTY_LOG } from '../../search/verify/empty-log.ts';
 import { checkFromError, type VerdictStatus } from '../../base/verdict.ts';
 import { lacksLabels } from '../../protocol/proofs/payloads.ts';
 import { notesOf } from '../../search/notes/note.ts';

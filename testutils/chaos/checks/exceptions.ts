@@ -28,7 +28,7 @@ const PROTOCOL: readonly Exception[] = ['brace', 'bracket'].map((end) => ({
 /** The TypeScript client. */
 const CLIENT: readonly Exception[] = [
   {
-    file: 'src/client/search/evaluate-pages.ts',
+    file: 'src/search/verify/evaluate-pages.ts',
     condition: 'listsPayload(kind)',
     reason:
       'Every source requests the payloads that a node lists, so such an event has a status and returns earlier.',

@@ -8,36 +8,41 @@ import { type Session } from '../../session.ts';
 import { selectTenant } from '../../../verify/live/session.ts';
 import { type QuickSearch, type QuickSearchOptions } from '../api.ts';
 import { readRequest } from '../request.ts';
-import { parseCursor } from './cursor.ts';
-import { NodeRun } from './node-run.ts';
-import { type QuickRequest } from './request.ts';
+import { parseCursor } from '../../../search/verify/quick/cursor.ts';
+import { NodeRun } from '../../../search/verify/quick/node-run.ts';
+import { type QuickRequest } from '../../../search/verify/quick/request.ts';
+import { quickStatusOf } from './status.ts';
 
 const STATS: OptionNames<StatsOptions> = { by: true, top: true, buckets: true, fields: SWITCH };
 
 export function quickSearch(session: Session, text: string, options: QuickSearchOptions): QuickSearch {
-  const { cursor: given, onProgress: report, ...common } = options;
+  const { cursor: given, onProgress, ...common } = options;
   const cursor = given === undefined ? undefined : parseCursor(given);
   const now = cursor?.now ?? Math.floor(session.now());
-  const request: QuickRequest = { ...readRequest(text, common, now), now, cursor, report };
+  const request = { ...readRequest(text, common, now), now, cursor };
   // Throws now if the client cannot read that tenant.
   selectTenant(session, options.tenant);
-  let latest = new NodeRun(session, request);
+  const statusOf = (run: NodeRun) => quickStatusOf(run.result, session.trust !== undefined);
+  function start(current: Omit<QuickRequest, 'report'>): NodeRun {
+    const run: NodeRun = new NodeRun(session, { ...current, report: () => onProgress?.(statusOf(run)) });
+    return run;
+  }
+  let latest = start(request);
 
   return {
     [Symbol.asyncIterator]() {
-      latest = new NodeRun(session, request);
+      latest = start(request);
       return latest.matches();
     },
     get status() {
-      return latest.status;
+      return statusOf(latest);
     },
     async stats(wanted = {}) {
       checkStatsOptions(rejectUnknownOptions('stats', wanted, STATS));
-      const whole: QuickRequest = { ...request, sort: 'version', limit: Infinity, cursor: undefined };
-      const run = new NodeRun(session, whole);
+      const run = start({ ...request, sort: 'version', limit: Infinity, cursor: undefined });
       latest = run;
       const statistics = await run.stats(wanted);
-      return { ...statistics, status: run.status };
+      return { ...statistics, status: statusOf(run) };
     },
   };
 }

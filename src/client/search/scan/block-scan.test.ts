@@ -13,7 +13,7 @@ import { encodePayloads } from '../../../storage/segments/payload-block.ts';
 import { type StoredPayload } from '../../../storage/segments/types.ts';
 import { encodeStoredRange } from '../../../protocol/blocks/stored-range.ts';
 import { entryAt, inclusionsProof } from '../../../trees/history/reader.ts';
-import { MARK, portableScan } from './block-scan.ts';
+import { MARK, portableScan } from '../../../search/verify/scan/block-scan.ts';
 
 const scan = portableScan(nativeHash);
 const login = payloadRequest(['login']);

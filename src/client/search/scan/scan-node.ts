@@ -2,7 +2,7 @@
 import { constants, inflateRawSync } from 'node:zlib';
 import { opensslHash } from '../../../crypto/hash-openssl.ts';
 import { type RawBlock } from '../../../protocol/blocks/raw-block.ts';
-import { BlockScan, NameCache, type ScanJob } from './block-scan.ts';
+import { BlockScan, NameCache, type ScanJob } from '../../../search/verify/scan/block-scan.ts';
 
 let names: NameCache | undefined;
 

@@ -17,7 +17,7 @@ import { Surrounding } from './surrounding.tsx';
 import { payloadFields } from '../../../client/display/columns.ts';
 import { Value } from '../fields/value.tsx';
 import { isGap } from '../results.ts';
-import { type Match } from '../../../client/search/api.ts';
+import { type Match } from '../../../search/verify/match.ts';
 import { useExplorer } from '../context.tsx';
 
 export const FIELDS_MAX = 300;

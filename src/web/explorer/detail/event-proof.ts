@@ -9,7 +9,7 @@ import { type LoggedEvent } from '../../../verify/logged-event.ts';
 import { verifyFile } from '../../../client/verify-file.ts';
 import { type Snapshot } from '../../../protocol/proofs/proof.ts';
 import { type ExplorerQuery } from '../query.ts';
-import { type Match } from '../../../client/search/api.ts';
+import { type Match } from '../../../search/verify/match.ts';
 import { KIND, kindName, kindOfChainName } from '../../../protocol/entry-kinds.ts';
 
 export interface EventProof {

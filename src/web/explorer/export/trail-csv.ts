@@ -1,7 +1,8 @@
 // The viewer's CSV file: the columns on the screen, then what was logged. The worker reads the
 // rows, and the page adds the names, because only it can ask the host.
 import { type ReadClient } from '../../../client/client.ts';
-import { type Match, type SearchStatus } from '../../../client/search/api.ts';
+import { type SearchStatus } from '../../../client/search/api.ts';
+import { type Match } from '../../../search/verify/match.ts';
 import { CSV_TIMES, formatCsvRow } from '../../../search/csv.ts';
 import { type Names } from '../names/names.ts';
 import { searchOptionsOf, type ExplorerQuery } from '../query.ts';

@@ -1,7 +1,7 @@
 // The viewer's menus: person, action and period.
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { sleep } from '../../../base/sleep.ts';
-import { type Match } from '../../../client/search/api.ts';
+import { type Match } from '../../../search/verify/match.ts';
 import { formatQuery } from '../../../search/print.ts';
 import { ErrorNotice, fieldOf, onSubmit } from '../../console/components.tsx';
 import { useQuery } from '../../console/hooks.tsx';

@@ -1,4 +1,4 @@
-import { type Match } from '../../../client/search/api.ts';
+import { type Match } from '../../../search/verify/match.ts';
 import { encodeUtf8 } from '../../../crypto/encoding.ts';
 import { parseQuery } from '../../../search/parse.ts';
 import { isUndated } from '../../../client/display/undated.ts';

@@ -17,7 +17,7 @@ import { labelDigest, LABEL_DIGEST_BYTES } from '../../../protocol/labels.ts';
 import { guarded, malformed } from '../../../protocol/proofs/proof.ts';
 import { createTenantCache, type TenantOf } from '../../../protocol/tenant-cache.ts';
 import { blind, isTenantName, TENANT_ID_BYTES, tenantIdOf, type Tenant } from '../../../protocol/tenant.ts';
-import { compileSieve, type Sieve } from '../../../search/sieve.ts';
+import { compileSieve, type Sieve } from '../../sieve.ts';
 import { PackedRun } from '../../../protocol/blocks/entry-block.ts';
 import { type RawBlock } from '../../../protocol/blocks/raw-block.ts';
 import { readStoredRange, type StoredRange } from '../../../protocol/blocks/stored-range.ts';

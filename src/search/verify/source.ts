@@ -3,27 +3,40 @@
 import { type Interval } from '../../protocol/proofs/chain-query.ts';
 import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
 import { type Tenant } from '../../protocol/tenant.ts';
-import { type Equality } from '../../search/notes/query-notes.ts';
-import { type PlanRequest } from '../../search/plan.ts';
-import { type RuleHistory } from '../../search/rule-history.ts';
+import { type PlanRequest } from '../plan.ts';
+import { type RuleHistory } from '../rule-history.ts';
 import { type Check } from '../../verify/checks.ts';
 import { type PageProof } from '../../verify/queries/matches.ts';
 import { type EventPage } from '../../verify/queries/query.ts';
 import { type SavedPart } from '../../verify/live/run-query.ts';
-import { type AcceptedSnapshot } from '../../verify/live/session.ts';
-import { type SearchOptions } from './api.ts';
+import { type AcceptedSnapshot, type VerifierSession } from '../../verify/live/session.ts';
 import { type Strategy } from './strategy.ts';
+import { type WideScope } from '../../verify/live/read-scope.ts';
+import { type Primitives } from '../../protocol/proofs/verify.ts';
+import { type ScanBlocks } from './scan/block-scan.ts';
+
+export interface SearchSession extends VerifierSession {
+  readonly primitives: SearchPrimitives;
+}
+
+export interface SearchPrimitives extends Primitives {
+  /** Inflates and hashes the blocks of a search. Default: portable code, with `hash`. */
+  readonly scanBlocks?: ScanBlocks | undefined;
+}
 
 /** Validated options. */
-export interface SearchRequest
-  extends PlanRequest, Pick<SearchOptions, 'tenant' | 'allTenants' | 'signal' | 'onProgress'> {
+export interface SearchRequest extends PlanRequest, WideScope {
+  readonly signal: AbortSignal | undefined;
   readonly text: string;
   readonly strict: boolean;
   readonly sort: 'version' | 'time';
   readonly order: 'asc' | 'desc';
   readonly limit: number;
   readonly budget: number;
+  /** Whether the client looks for near misses, for which a small scope is read in full. */
   readonly notes: boolean;
+  /** Labels whose chain lengths the client wants for its advice. They do not affect the result. */
+  readonly extraLabels: readonly string[];
   /** Whether all system events are in the scope, not only those that the query names. */
   readonly system: boolean;
   /** The kinds of system events in the scope. */
@@ -71,8 +84,8 @@ export interface Source extends ProvenScope {
   readonly strategy: Exclude<Strategy, 'node'>;
   /** True if `pages` skips events of the scope by their labels. */
   readonly isNarrowed?: boolean;
-  /** The other spellings of the query's numbers that have a chain, which `pages` may skip. */
-  readonly indexedSpellings?: readonly Equality[];
+  /** The length of a label's chain, if its head was proven. */
+  readonly lengthOf?: (label: string) => number | undefined;
   /** At least the number of events in `pages`. */
   readonly total: number;
   /** Every event that does not evaluate to false, once, in the requested order. */

@@ -1,6 +1,6 @@
 // An empty log has signed nothing, so its search has an empty result that nothing proves.
 import { conclude, requireComplete, type Check } from '../../verify/checks.ts';
-import { type Session } from '../session.ts';
+import { type VerifierSession } from '../../verify/live/session.ts';
 
 export const EMPTY_LOG = 'the node reports that the log is empty';
 
@@ -10,7 +10,7 @@ export const EMPTY_LOG_CHECKS: readonly Check[] = [
 ];
 
 /** Throws if the caller requires a quorum or a maximum age, which only a snapshot can have. */
-export function acceptEmptyLog(session: Session): void {
+export function acceptEmptyLog(session: VerifierSession): void {
   const { checks } = conclude(session, ['search'], EMPTY_LOG_CHECKS).verdict;
   requireComplete(session, checks, 'The node reports that the log is empty. Add an event first.');
 }

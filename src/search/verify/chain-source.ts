@@ -10,33 +10,24 @@ import {
   type ChainSelector,
 } from '../../protocol/proofs/chain-query.ts';
 import { type ChainQuery } from '../../protocol/proofs/chain-verify.ts';
-import { otherSpellings } from '../../search/notes/query-notes.ts';
-import { parseQuery, termsOf } from '../../search/parse.ts';
-import {
-  labelClauses,
-  plan,
-  requiredLabels,
-  usefulLabels,
-  type Index,
-  type Step,
-} from '../../search/plan.ts';
-import { labelForm } from '../../search/label-form.ts';
-import { effectiveHistory } from '../../search/rule-history.ts';
+import { parseQuery, termsOf } from '../parse.ts';
+import { labelClauses, plan, requiredLabels, usefulLabels, type Index, type Step } from '../plan.ts';
+import { labelForm } from '../label-form.ts';
+import { effectiveHistory } from '../rule-history.ts';
 import { hasTenant, type Clauses } from '../../verify/queries/label-run.ts';
 import { UNCONFIRMED_KEY } from '../../verify/checks.ts';
 import { NoTenantsError, labelPages } from '../../verify/live/label-pages.ts';
-import { isUnscoped, tenantRequired } from '../read-scope.ts';
-import { type Session } from '../session.ts';
+import { isUnscoped, tenantRequired } from '../../verify/live/read-scope.ts';
 import { chainProofOf, DEFAULT_RULES, Heads, OWN_RULES, ruleChains, type ChainPage } from './heads.ts';
 import { mergePages } from './merge.ts';
 import { mapConcurrently } from '../../base/map-concurrently.ts';
 import { rangeSource, SMALL_SCOPE_EVENTS } from './range-source.ts';
 import { describeScope, hasSuppliedKey, resolveScope, SECRET, withoutTenants, type Scope } from './scope.ts';
-import { type SearchRequest, type Source } from './source.ts';
+import { type SearchRequest, type Source, type SearchSession } from './source.ts';
 
 /** `wantsEvents` is false if the first response need not have any. */
 export async function openSource(
-  session: Session,
+  session: SearchSession,
   request: SearchRequest,
   wantsEvents: boolean,
 ): Promise<Source> {
@@ -65,8 +56,7 @@ function firstQuery(request: SearchRequest, scope: Scope, wantsEvents: boolean):
   ];
   const room = scope.chain.label === undefined ? CHAINS_MAX - fixed.length : 0;
   const required = requiredLabels(query).slice(0, room);
-  const forNotes = request.notes ? otherSpellings(query).flatMap(requiredLabels) : [];
-  const labels = [...new Set([...required, ...usefulLabels(request), ...forNotes])].slice(0, room);
+  const labels = [...new Set([...required, ...usefulLabels(request), ...request.extraLabels])].slice(0, room);
   const optional = labels.slice(required.length);
   const clauses = labelClauses(query) ?? [];
   const isUnion = room > 0 && required.length === 0 && clauses.length > 0;
@@ -87,7 +77,7 @@ function firstQuery(request: SearchRequest, scope: Scope, wantsEvents: boolean):
 }
 
 async function chainSource(
-  session: Session,
+  session: SearchSession,
   request: SearchRequest,
   scope: Scope,
   heads: Heads,
@@ -120,9 +110,7 @@ async function chainSource(
     pinned,
     strategy: 'chains',
     isNarrowed: !isScan && !isWidened,
-    indexedSpellings: otherSpellings(request.query).filter((term) =>
-      requiredLabels(term).some((label) => (length({ label }) ?? 0) > 0),
-    ),
+    lengthOf: (label) => length({ label }),
     scope: describeScope(scope),
     isScopeEmpty,
     checks: isScopeEmpty && isKeySupplied ? [UNCONFIRMED_KEY] : [],
@@ -229,7 +217,7 @@ function createCounter(heads: Heads, { bounds }: SearchRequest, label: string | 
  * Its snapshot can be later than the plan's. A file is whole only with the matches in between, but
  * they must not use up a limit.
  */
-function labelProof(session: Session, request: SearchRequest, clauses: Clauses, heads: Heads) {
+function labelProof(session: SearchSession, request: SearchRequest, clauses: Clauses, heads: Heads) {
   const { bounds, order, limit, signal } = request;
   const to = limit === Infinity ? bounds.to : Math.min(bounds.to ?? Infinity, heads.first.snapshot.version);
   const tenant = hasTenant(clauses) ? heads.query.tenant : undefined;

@@ -1,10 +1,9 @@
 // The request of a quick search, and which requests a node cannot answer.
 import { QedError } from '../../../base/errors.ts';
-import { type Session } from '../../session.ts';
-import { type QuickStatus } from '../api.ts';
-import { namedKinds } from '../request.ts';
+import { namedKinds } from '../scope.ts';
 import { type SearchRequest } from '../source.ts';
 import { type Cursor } from './cursor.ts';
+import { type VerifierSession } from '../../../verify/live/session.ts';
 
 /** Validated options. */
 export interface QuickRequest extends SearchRequest {
@@ -12,13 +11,13 @@ export interface QuickRequest extends SearchRequest {
   readonly now: number;
   /** Where the previous page has ended. */
   readonly cursor: Cursor | undefined;
-  /** Receives the status after each page. */
-  readonly report: ((status: QuickStatus) => void) | undefined;
+  /** Called after the matches of each page are consumed. */
+  readonly report: () => void;
 }
 
 /** The node would not learn of these options, and so would answer another question. */
 export function requireNodeCanAnswer(
-  { payloadsAsOf }: Session,
+  { payloadsAsOf }: VerifierSession,
   { query, system, strict }: QuickRequest,
 ): void {
   if (system || namedKinds(query).length > 0) throw unsupported('find system events');

@@ -10,11 +10,11 @@ import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
 import { formatSignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { rulesEvent } from '../../protocol/system-events/label-rules.ts';
 import { tenantIdOf, type Tenant } from '../../protocol/tenant.ts';
-import { effectiveHistory, type RuleChange, type RuleHistory } from '../../search/rule-history.ts';
+import { effectiveHistory, type RuleChange, type RuleHistory } from '../rule-history.ts';
 import { chainPage, chainPages } from '../../verify/queries/chain.ts';
 import { type PageProof } from '../../verify/queries/matches.ts';
 import { queryContext, runPages, runQuery, type Recorded } from '../../verify/live/run-query.ts';
-import { type Session } from '../session.ts';
+import { type VerifierSession } from '../../verify/live/session.ts';
 
 export type ChainPage = VerifiedChain & Recorded;
 
@@ -34,16 +34,16 @@ interface Cache {
   readonly counts: Lru<string, { readonly count: number }>;
 }
 
-const caches = new WeakMap<Session, Cache>();
+const caches = new WeakMap<VerifierSession, Cache>();
 
 export class Heads {
   readonly query: ChainQuery;
   readonly first: ChainPage;
-  readonly #session: Session;
+  readonly #session: VerifierSession;
   readonly #signal: AbortSignal | undefined;
   readonly #cache: Cache;
 
-  private constructor(session: Session, query: ChainQuery, first: ChainPage, signal?: AbortSignal) {
+  private constructor(session: VerifierSession, query: ChainQuery, first: ChainPage, signal?: AbortSignal) {
     this.query = query;
     this.first = first;
     this.#session = session;
@@ -52,7 +52,11 @@ export class Heads {
     caches.set(session, this.#cache);
   }
 
-  static async prove(session: Session, query: ChainQuery, signal: AbortSignal | undefined): Promise<Heads> {
+  static async prove(
+    session: VerifierSession,
+    query: ChainQuery,
+    signal: AbortSignal | undefined,
+  ): Promise<Heads> {
     const { result, ...recorded } = await runQuery(session, chainPage(query, queryContext(session)), {
       signal,
     });

@@ -1,7 +1,7 @@
 // The cursor of a quick search. It wraps the node's cursor, which is opaque, with what the client
 // needs in order to verify that the next page continues the previous one.
 import { QedError } from '../../../base/errors.ts';
-import { type Timed } from '../../../search/time-order.ts';
+import { type Timed } from '../../time-order.ts';
 import { type SearchRequest } from '../source.ts';
 
 export interface Cursor {

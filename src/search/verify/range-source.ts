@@ -11,19 +11,24 @@ import { parseList } from '../../protocol/proofs/list-proof.ts';
 import { headerOf } from '../../protocol/proofs/listed-entry.ts';
 import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
 import { isDefaultTenant, tenantIdOf } from '../../protocol/tenant.ts';
-import { termsOf } from '../../search/parse.ts';
-import { labelClauses } from '../../search/plan.ts';
-import { effectiveHistory, mayHaveDateRule, rulesAt, type RuleHistory } from '../../search/rule-history.ts';
-import { sieveOf } from '../../search/sieve.ts';
+import { termsOf } from '../parse.ts';
+import { labelClauses } from '../plan.ts';
+import { effectiveHistory, mayHaveDateRule, rulesAt, type RuleHistory } from '../rule-history.ts';
+import { sieveOf } from '../sieve.ts';
 import { rangeQuery, timeQuery, type InclusiveRange } from '../../verify/queries/range.ts';
 import { NoTenantsError } from '../../verify/live/label-pages.ts';
 import { queryContext, runPages, runQuery } from '../../verify/live/run-query.ts';
-import { type Session } from '../session.ts';
 import { fetchSecret } from '../../verify/live/tenant-keys.ts';
 import { decodeRules, Heads, OWN_RULES, responseOf } from './heads.ts';
 import { mapConcurrently } from '../../base/map-concurrently.ts';
 import { sievedPages, type Filter } from './scan/sieved-pages.ts';
-import { type Owner, type SearchRequest, type Source, type SourcePage } from './source.ts';
+import {
+  type Owner,
+  type SearchRequest,
+  type Source,
+  type SourcePage,
+  type SearchSession,
+} from './source.ts';
 
 /** Up to this size, reading every event is fast, and gives notes what labels or a sieve skip. */
 export const SMALL_SCOPE_EVENTS = 5_000;
@@ -46,7 +51,7 @@ type OpenPage = (events: readonly VerifiedEvent[]) => Promise<SourcePage['ownerO
 
 /** `heads` are those of `only`, or else of the default tenant. */
 export async function rangeSource(
-  session: Session,
+  session: SearchSession,
   request: SearchRequest,
   heads: Heads,
   only?: OneTenant,
@@ -111,7 +116,7 @@ export async function rangeSource(
 
 /** Undefined if the query has no sieve. `owner` is undefined for the whole log. */
 async function filterOf(
-  session: Session,
+  session: SearchSession,
   { query }: SearchRequest,
   heads: Heads,
   owner: Owner | undefined,
@@ -127,7 +132,7 @@ async function filterOf(
 }
 
 /** Nothing relies on it: with a wrong secret, the sieve excludes no event of a named tenant. */
-async function secretIfAny(session: Session): Promise<Uint8Array | undefined> {
+async function secretIfAny(session: SearchSession): Promise<Uint8Array | undefined> {
   try {
     return await fetchSecret(session);
   } catch (error) {
@@ -164,7 +169,11 @@ function ofOneTenant(hash: Hash, { owner, inherited, isKeySupplied }: OneTenant)
   };
 }
 
-export function ofAllTenants(session: Session, heads: Heads, signal: AbortSignal | undefined): OpenPage {
+export function ofAllTenants(
+  session: SearchSession,
+  heads: Heads,
+  signal: AbortSignal | undefined,
+): OpenPage {
   const ownersOf = createOwnerLookup(session, heads, signal);
   return async (events) => {
     const owners = await ownersOf(events);
@@ -180,7 +189,7 @@ export function ofAllTenants(session: Session, heads: Heads, signal: AbortSignal
 }
 
 /** Returns a function that maps the tenant names of a page to their rules. */
-function createOwnerLookup(session: Session, heads: Heads, signal: AbortSignal | undefined) {
+function createOwnerLookup(session: SearchSession, heads: Heads, signal: AbortSignal | undefined) {
   const cache = new Lru<string | undefined, Promise<Owner>>(TENANTS_CACHED_MAX);
   async function load(name: string | undefined): Promise<Owner> {
     if (name === undefined) return { tenant: undefined, history: await heads.rules(OWN_RULES) };

@@ -4,10 +4,10 @@ import { type Hash } from '../../crypto/hash.ts';
 import { labelDigest } from '../../protocol/labels.ts';
 import { listsPayload } from '../../protocol/proofs/list-proof.ts';
 import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
-import { matcher } from '../../search/evaluate.ts';
-import { SearchedEvent } from '../../search/event.ts';
-import { rulesAt } from '../../search/rule-history.ts';
-import { type Unsearched } from '../../search/wire.ts';
+import { matcher } from '../evaluate.ts';
+import { SearchedEvent } from '../event.ts';
+import { rulesAt } from '../rule-history.ts';
+import { type Unsearched } from '../wire.ts';
 import { type Progress } from './progress.ts';
 import { type Owner, type Source, type SourcePage } from './source.ts';
 import { CAUSE_BY_STATUS } from './unsearched.ts';
@@ -51,7 +51,7 @@ export async function* evaluatePages(source: Source, progress: Progress): AsyncG
       if (owner) progress.countPayload(event);
       const searched = owner && open(event, owner);
       const result = searched ? matches(searched) : false;
-      if (searched) progress.observe(searched, owner, result === true);
+      if (searched) progress.observer.observe(searched, owner, result === true);
       progress.advance(event.version);
       if (result === undefined) {
         progress.unsearched[causeOf(event)]++;
@@ -69,11 +69,11 @@ export async function* evaluatePages(source: Source, progress: Progress): AsyncG
   for await (const page of source.pages()) {
     const unknown: VerifiedEvent[] = [];
     yield { hits: hitsOf(page, unknown), unknown, proofs: page.proofs };
-    progress.report();
+    progress.observer.report();
     if (progress.mustStop()) return;
   }
   progress.finish();
-  progress.report();
+  progress.observer.report();
 }
 
 /** `at` is the version of the snapshot, if the owners' rules can be from a later one. */

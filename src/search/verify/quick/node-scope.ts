@@ -7,19 +7,19 @@ import { headerOf } from '../../../protocol/proofs/listed-entry.ts';
 import { type VerifiedEvent } from '../../../protocol/proofs/payloads.ts';
 import { UNCONFIRMED_KEY } from '../../../verify/checks.ts';
 import { NoTenantsError } from '../../../verify/live/label-pages.ts';
-import { isUnscoped, tenantRequired } from '../../read-scope.ts';
-import { type Session } from '../../session.ts';
+import { isUnscoped, tenantRequired } from '../../../verify/live/read-scope.ts';
 import { Heads, ruleChains } from '../heads.ts';
 import { checkEvent, ofAllTenants } from '../range-source.ts';
 import { describeScope, hasSuppliedKey, resolveScope, SECRET, withoutTenants } from '../scope.ts';
 import { type Owner, type ProvenScope, type SearchRequest } from '../source.ts';
+import { type VerifierSession } from '../../../verify/live/session.ts';
 
 export interface NodeScope extends ProvenScope {
   /** Returns the owner of each event. Throws unless all are client events of the scope. */
   readonly ownersOf: (events: readonly VerifiedEvent[]) => Promise<readonly Owner[]>;
 }
 
-export async function openNodeScope(session: Session, request: SearchRequest): Promise<NodeScope> {
+export async function openNodeScope(session: VerifierSession, request: SearchRequest): Promise<NodeScope> {
   try {
     return await proveScope(session, request);
   } catch (error) {
@@ -28,7 +28,7 @@ export async function openNodeScope(session: Session, request: SearchRequest): P
   }
 }
 
-async function proveScope(session: Session, request: SearchRequest): Promise<NodeScope> {
+async function proveScope(session: VerifierSession, request: SearchRequest): Promise<NodeScope> {
   const { hash } = session.primitives;
   const scope = await resolveScope(session, request);
   const { tenant, chain, isWholeLog } = scope;

@@ -4,8 +4,8 @@ import { QedError } from '../../../base/errors.ts';
 import { type SignedList } from '../../../protocol/proofs/list-proof.ts';
 import { checkListedEntries } from '../../../protocol/proofs/listed-entry.ts';
 import { accountPayloads } from '../../../protocol/proofs/payloads.ts';
-import { matcher } from '../../../search/evaluate.ts';
-import { Histogram } from '../../../search/folds.ts';
+import { matcher } from '../../evaluate.ts';
+import { Histogram } from '../../folds.ts';
 import {
   PAGE_EVENTS_MAX,
   parseProvenPage,
@@ -18,16 +18,15 @@ import {
   type ProvenPage,
   type StatsParameters,
   type StatsOptions,
-} from '../../../search/wire.ts';
-import { type Session } from '../../session.ts';
+  type Statistics,
+} from '../../wire.ts';
 import { acceptSnapshot, checkPinned, EmptyLogError } from '../../../verify/live/accept-snapshot.ts';
-import { deadline } from '../../../verify/live/session.ts';
+import { deadline, type VerifierSession } from '../../../verify/live/session.ts';
 import { postJson } from '../../../verify/live/caller.ts';
-import { type Match, type QuickStatus, type Statistics } from '../api.ts';
+import { type Match, matchOf } from '../match.ts';
 import { createOpener } from '../evaluate-pages.ts';
-import { matchOf } from '../search.ts';
 import { follows } from './cursor.ts';
-import { NodeProgress } from './node-progress.ts';
+import { NodeProgress, type NodeResult } from './node-progress.ts';
 import { openNodeScope, type NodeScope } from './node-scope.ts';
 import { requireNodeCanAnswer, type QuickRequest } from './request.ts';
 
@@ -47,20 +46,20 @@ function emptyStats({ by = [], buckets }: StatsOptions): Statistics {
 
 /** One answer: call either method, once. An error is thrown, and also shows in the verdict. */
 export class NodeRun {
-  readonly #session: Session;
+  readonly #session: VerifierSession;
   readonly #request: QuickRequest;
   readonly #progress: NodeProgress;
   /** The versions from a node that may date events differently, so their order is unknown. */
   readonly #unordered = new Set<number>();
 
-  constructor(session: Session, request: QuickRequest) {
+  constructor(session: VerifierSession, request: QuickRequest) {
     this.#session = session;
     this.#request = request;
     this.#progress = new NodeProgress(session, request);
   }
 
-  get status(): QuickStatus {
-    return this.#progress.status;
+  get result(): NodeResult {
+    return this.#progress;
   }
 
   /** Ends without an error once the signal is aborted. */
@@ -143,7 +142,7 @@ export class NodeRun {
       }
       cursor = page.next;
       progress.endPage(cursor);
-      report?.(progress.status);
+      report();
     }
   }
 

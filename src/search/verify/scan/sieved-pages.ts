@@ -7,11 +7,10 @@ import { type PageProof } from '../../../verify/queries/matches.ts';
 import { type QueryContext } from '../../../verify/queries/query.ts';
 import { selectionQuery, type InclusiveRange } from '../../../verify/queries/range.ts';
 import { queryContext, runQuery } from '../../../verify/live/run-query.ts';
-import { type Session } from '../../session.ts';
 import { deadline, type AcceptedSnapshot } from '../../../verify/live/session.ts';
 import { postJson } from '../../../verify/live/caller.ts';
 import { createPrefetcher } from '../../../base/prefetch.ts';
-import { type Exclusion, type SearchRequest, type SourcePage } from '../source.ts';
+import { type Exclusion, type SearchRequest, type SourcePage, type SearchSession } from '../source.ts';
 import { MARK, portableScan, type ScanJob } from './block-scan.ts';
 
 /** Enough to keep the node and three threads busy. Each is at most 4 MiB. */
@@ -25,7 +24,7 @@ export type ScanPage = Omit<SourcePage, 'ownerOf'>;
 export type Filter = Pick<ScanJob, 'sieve' | 'secret' | 'tenant'>;
 
 export interface Scan extends Pick<SearchRequest, 'order' | 'signal'>, Pick<QueryContext, 'owner'> {
-  readonly session: Session;
+  readonly session: SearchSession;
   readonly pinned: AcceptedSnapshot;
   /** Reads every event of a range, in the order of the search. */
   readonly readAll: (range: InclusiveRange) => AsyncIterable<ScanPage>;

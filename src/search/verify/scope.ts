@@ -1,12 +1,14 @@
 // Resolves whose events a search covers: all tenants, one tenant, or one label in it.
-import { isTenantKind, KIND } from '../../protocol/entry-kinds.ts';
+import { isTenantKind, KIND, kindOfChainName } from '../../protocol/entry-kinds.ts';
 import { type ChainSelector } from '../../protocol/proofs/chain-query.ts';
 import { listsPayload } from '../../protocol/proofs/list-proof.ts';
 import { type Tenant } from '../../protocol/tenant.ts';
-import { labelClauses } from '../../search/plan.ts';
+import { labelClauses } from '../plan.ts';
 import { type NoTenantsError } from '../../verify/live/label-pages.ts';
-import { type Session } from '../session.ts';
 import { type ProvenScope, type SearchRequest } from './source.ts';
+import { termsOf, type Query } from '../parse.ts';
+import { clausesOf } from '../../verify/queries/label-run.ts';
+import { type VerifierSession } from '../../verify/live/session.ts';
 
 export interface Scope {
   readonly tenant: Tenant | undefined;
@@ -20,11 +22,11 @@ export interface Scope {
 
 export const SECRET: ChainSelector = { kind: KIND['tenant-secret'] };
 
-export function isWholeLog(session: Session, { tenant }: Pick<SearchRequest, 'tenant'>): boolean {
+export function isWholeLog(session: VerifierSession, { tenant }: Pick<SearchRequest, 'tenant'>): boolean {
   return tenant === undefined && session.tenant === undefined && !session.token;
 }
 
-export async function resolveScope(session: Session, request: SearchRequest): Promise<Scope> {
+export async function resolveScope(session: VerifierSession, request: SearchRequest): Promise<Scope> {
   const label = session.token?.label;
   const tenant = await session.resolveTenant(request.tenant);
   const isReadable = (kind: number) =>
@@ -48,7 +50,7 @@ export function describeScope({ tenant, chain: { label }, isWholeLog: isAll }: S
 
 /** True if the caller chose the tenant key, which the log has therefore not proven. */
 export function hasSuppliedKey(
-  session: Session,
+  session: VerifierSession,
   request: Partial<Pick<SearchRequest, 'tenant'>>,
   name: string | undefined,
 ): boolean {
@@ -66,4 +68,12 @@ export function withoutTenants({ pinned }: NoTenantsError): ProvenScope {
     checks: [],
     owner: undefined,
   };
+}
+
+/** The kinds of system events that the query names, as in `label:qed:erasure`. */
+export function namedKinds(query: Query): readonly number[] {
+  const labels = termsOf(query).flatMap((term) =>
+    term.type === 'label' ? clausesOf(term.label).flat() : [],
+  );
+  return labels.flatMap((label) => kindOfChainName(label) ?? []);
 }

@@ -1,16 +1,14 @@
 // Counts and histograms. Chain positions give them without reading events, where that is exact.
-import { bucketWidth, type Histogram } from '../../search/folds.ts';
-import { isCharted } from '../../search/time.ts';
+import { bucketWidth, type Histogram } from '../folds.ts';
+import { isCharted } from '../time.ts';
 import { evaluatePages, type Hit } from './evaluate-pages.ts';
 import { mapConcurrently } from '../../base/map-concurrently.ts';
 import { type Progress } from './progress.ts';
-import { type SearchRequest, type Source } from './source.ts';
+import { type Source } from './source.ts';
+import { timeOfHit } from './match.ts';
 
 /** Reading this many events costs about as much as one request. */
 const EVENTS_PER_REQUEST = 20;
-
-export const timeOfHit = ({ event, searched }: Hit, { time }: SearchRequest): number =>
-  time === 'log' ? event.time : searched.time();
 
 export async function forEachHit(
   source: Source,

@@ -1,42 +1,32 @@
 // Chooses the proof of a saved search. It is complete only if a label query or a range has the same
 // result; the planner and the evaluator are never part of a proof format.
 import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
-import { explainDifference, type Difference } from '../../search/label-form.ts';
-import { isByEventTime } from '../../search/time.ts';
+import { type Difference } from '../label-form.ts';
+import { isByEventTime } from '../time.ts';
 import { END_OF_MATCHES, formatMatches, splitMatches } from '../../verify/queries/matches.ts';
 import { type SavedPart } from '../../verify/live/run-query.ts';
 import { evaluatePages } from './evaluate-pages.ts';
 import { type Progress } from './progress.ts';
 import { type ProofPages, type Source } from './source.ts';
 
-/**
- * `restart` begins another run of the search, and `open` plans a run. Cancellation throws, because
- * it leaves the file unusable.
- */
+/** Yields nothing, and returns the difference, if the label query disagrees with the search. */
 export async function* savedParts(
+  source: Source,
   progress: Progress,
-  restart: () => Progress,
-  open: (progress: Progress) => Promise<Source>,
-): AsyncGenerator<SavedPart, void> {
-  try {
-    let source = await open(progress);
-    const { request } = progress;
-    const isAffordable = source.total <= request.budget && request.limit > 0;
-    // Its bounds would be log times.
-    if (isAffordable && source.equivalent && !isByEventTime(request))
-      return yield* equivalentParts(source.equivalent(), source, progress);
-    if (isAffordable && source.candidate && request.limit === Infinity) {
-      const difference = await firstDifference(source.candidate(), source, progress);
-      if (!difference) return yield* comparedParts(source.candidate(), progress);
-      progress = restart();
-      progress.exportAdvice = explainDifference(difference, request, source.owner?.history ?? []);
-      source = await open(progress);
-    }
+): AsyncGenerator<SavedPart, Difference | undefined> {
+  const { request } = progress;
+  const isAffordable = source.total <= request.budget && request.limit > 0;
+  // The bounds of an equivalent proof are log times.
+  if (isAffordable && source.equivalent && !isByEventTime(request)) {
+    yield* equivalentParts(source.equivalent(), source, progress);
+  } else if (isAffordable && source.candidate && request.limit === Infinity) {
+    const difference = await firstDifference(source.candidate(), source, progress);
+    if (difference) return difference;
+    yield* comparedParts(source.candidate(), progress);
+  } else {
     yield* inclusionParts(source, progress);
-  } catch (error) {
-    progress.fail(error);
-    throw error;
   }
+  return undefined;
 }
 
 async function* equivalentParts(proof: ProofPages, source: Source, progress: Progress) {
@@ -49,7 +39,7 @@ async function* equivalentParts(proof: ProofPages, source: Source, progress: Pro
       progress.matches++;
     }
     yield page;
-    progress.report();
+    progress.observer.report();
   }
   if (progress.matches < progress.request.limit) progress.finish();
   progress.saved = 'completeness';
@@ -103,7 +93,7 @@ async function* comparedParts(proof: ProofPages, progress: Progress) {
   progress.saved = 'completeness';
 }
 
-async function* inclusionParts(source: Source, progress: Progress) {
+export async function* inclusionParts(source: Source, progress: Progress): AsyncGenerator<SavedPart, void> {
   const { pinned } = source;
   const { hash } = progress.session.primitives;
   const size = pinned.signedSnapshot.snapshot.version + 1;

@@ -1,0 +1,48 @@
+// Words the status of a quick search. Its verdict comes from src/search/verify/quick.
+import { describeRules } from '../../../search/explain.ts';
+import { EMPTY_LOG } from '../../../search/verify/empty-log.ts';
+import { type NodeResult } from '../../../search/verify/quick/node-progress.ts';
+import { type ProvenScope } from '../../../search/verify/source.ts';
+import { type QuickStatus } from '../api.ts';
+import { describeUnsearched } from '../unsearched.ts';
+
+const OTHER_LANGUAGE_HINT =
+  'The node has another version of the query language, so a complete search can give another result.';
+
+/** `isTrusted` is false if the client verifies nothing. */
+export function quickStatusOf(result: NodeResult, isTrusted: boolean): QuickStatus {
+  const { request, scope, matches, isSameLanguage, unsearched } = result;
+  const withoutScope = result.isLogEmpty ? EMPTY_LOG : 'nothing was searched';
+  const headline = scope && request.limit > 0 ? describeAnswer(result, scope, isTrusted) : withoutScope;
+  const caveats = [...(scope?.checks ?? []).map(({ message }) => message), ...describeUnsearched(unsearched)];
+  const summary = [headline, ...caveats].join('; ');
+  return {
+    ...result.conclude(summary),
+    strategy: 'node',
+    matches,
+    cursor: result.cursor,
+    searched: result.searched,
+    snapshotVersion: result.at,
+    isSameLanguage,
+    unsearched: { ...unsearched },
+    headline,
+    caveats,
+    summary,
+    rules: scope?.owner ? describeRules(request.query, scope.owner.history) : [],
+    notes: result.notes ?? [],
+    hints: [
+      ...(scope?.isScopeEmpty ? [`The log's index has no events in ${scope.scope}.`] : []),
+      ...(isSameLanguage ? [] : [OTHER_LANGUAGE_HINT]),
+    ],
+  };
+}
+
+function describeAnswer(
+  { matches, isCount }: NodeResult,
+  { scope }: ProvenScope,
+  isTrusted: boolean,
+): string {
+  const found = `${matches} ${matches === 1 ? 'match' : 'matches'} in ${scope}`;
+  if (isCount || matches === 0 || !isTrusted) return `the node reports ${found}, without proof`;
+  return `${found} ${matches === 1 ? 'is' : 'are'} authentic; others may be missing`;
+}

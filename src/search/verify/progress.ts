@@ -1,0 +1,227 @@
+// What one run of a search has proven so far, and the verdict that follows from it.
+import { checkFromError } from '../../base/verdict.ts';
+import { countPayload, countPayloads, labelsOf, type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
+import { conclude, passed, requireComplete, type Check, type Checked } from '../../verify/checks.ts';
+import { countsCheck } from '../../verify/logged-event.ts';
+import { INCLUSION_ONLY } from '../../verify/queries/matches.ts';
+import { type InclusiveRange } from '../../verify/queries/range.ts';
+import { type SearchedEvent } from '../event.ts';
+import { dependsOnRules } from '../plan.ts';
+import { isByEventTime } from '../time.ts';
+import { NOTHING_UNSEARCHED, type Unsearched } from '../wire.ts';
+import { acceptEmptyLog, EMPTY_LOG_CHECKS } from './empty-log.ts';
+import { type Exclusion, type Owner, type SearchRequest, type SearchSession, type Source } from './source.ts';
+import { strategyChecks } from './strategy.ts';
+import { totalOf } from './unsearched.ts';
+
+/** An observer gathers advice from what a search reads. It has no way to change the result. */
+export interface SearchObserver {
+  /** Called with each source. A search that follows the log has one for each poll. */
+  readonly begin: (source: Source) => void;
+  /** Called only with events of the scope, so that advice tells nothing of other tenants. */
+  readonly observe: (event: SearchedEvent, owner: Owner, isMatch: boolean) => void;
+  /** Called for each event of the scope that the sieve has excluded. */
+  readonly skip: () => void;
+  /** Called once the search is planned, and after the matches of each page are consumed. */
+  readonly report: () => void;
+}
+
+/** The read-only view of a run, from which the client words its status. */
+export interface SearchResult {
+  readonly request: SearchRequest;
+  /** The latest source. Undefined until the search is planned, and for an empty log. */
+  readonly source: Source | undefined;
+  /** `chains` once any part of the result comes from chains. */
+  readonly strategy: 'scan' | 'chains';
+  readonly matches: number;
+  /** The matches without a payload, among the events read. */
+  readonly unreadableMatches: number;
+  /** The events that may match, but lack the data to decide. */
+  readonly unsearched: Readonly<Unsearched>;
+  /** True once an event could not be searched whose tenant is unknown. */
+  readonly hasUnknownTenant: boolean;
+  /** The events that a range or order by event time has placed at their log time. */
+  readonly placedAtLogTime: number;
+  /** The matches that a histogram by event time shows at their log time. */
+  readonly chartedAtLogTime: number;
+  /** The matches in a histogram by event time that state no time. */
+  readonly undated: number;
+  /** The number of events read so far. */
+  readonly read: number;
+  /** An upper bound of `read`. */
+  readonly total: number;
+  /** The first version to search. */
+  readonly from: number;
+  /** The version of the snapshot, or -1 until the search is planned. */
+  readonly snapshotVersion: number;
+  /** The versions whose matches were all returned. */
+  readonly searched: InclusiveRange;
+  /** The versions of the request in the snapshot that are still to be searched, if there are any. */
+  readonly unread: InclusiveRange | undefined;
+  /** True if the node reports an empty log. */
+  readonly isLogEmpty: boolean;
+  /** True if the index has no events in the scope, and the search has read none. */
+  readonly isScopeEmpty: boolean;
+  /** True if the search has read every version of the log. */
+  readonly hasReadAll: boolean;
+  /** What the saved file proves, once it is written. */
+  readonly saved: 'completeness' | 'inclusion' | undefined;
+  /** True once the limit, the budget or the signal has ended the search. */
+  readonly mustStop: () => boolean;
+  /** Returns the verdict. `summary` becomes the message of its `search` check. */
+  readonly conclude: (summary: string) => SearchConclusion;
+}
+
+export interface SearchConclusion extends Checked {
+  /** True if every match of the request was returned. Only then may a result say "complete". */
+  readonly isComplete: boolean;
+}
+
+/** Only the files of this folder may change a `Progress`. Others get it as a `SearchResult`. */
+export class Progress implements SearchResult {
+  readonly session: SearchSession;
+  readonly request: SearchRequest;
+  readonly observer: SearchObserver;
+  source: Source | undefined;
+  strategy: SearchResult['strategy'] = 'scan';
+  matches = 0;
+  unreadableMatches = 0;
+  readonly unsearched = { ...NOTHING_UNSEARCHED };
+  hasUnknownTenant = false;
+  placedAtLogTime = 0;
+  chartedAtLogTime = 0;
+  undated = 0;
+  read = 0;
+  total = 0;
+  from: number;
+  isLogEmpty = false;
+  saved: SearchResult['saved'];
+  readonly #payloads = countPayloads();
+  /** Every version up to this one, in the order of the search, is evaluated. */
+  #reached: number | undefined;
+  /** The number of events of the scope that the sieve has excluded. */
+  #excluded = 0;
+  #failure: Check | undefined;
+
+  constructor(session: SearchSession, request: SearchRequest, observer: SearchObserver) {
+    this.session = session;
+    this.request = request;
+    this.observer = observer;
+    this.from = request.bounds.from ?? 0;
+  }
+
+  begin(source: Source): void {
+    this.source = source;
+    if (source.strategy !== 'scan') this.strategy = source.strategy;
+    this.total = this.read + source.total;
+    this.observer.begin(source);
+    this.observer.report();
+  }
+
+  /** Throws for a withheld payload, before the search passes it. */
+  countPayload(event: VerifiedEvent): void {
+    if (event.status) countPayload(this.#payloads, event.status, labelsOf(event));
+    if (event.status === 'withheld') requireComplete(this.session, [countsCheck(this.#payloads)]);
+  }
+
+  /** Reads an event's time only where it decides the result, because that parses the payload. */
+  countTime(event: SearchedEvent): void {
+    const { request } = this;
+    const isDecisive = isByEventTime(request) || (request.sort === 'time' && request.time === 'event');
+    if (isDecisive && event.isPlacedAtLogTime()) this.placedAtLogTime++;
+  }
+
+  exclude({ version, isInScope }: Exclusion): void {
+    if (isInScope) {
+      this.#excluded++;
+      this.#payloads.present++;
+      this.observer.skip();
+    }
+    this.advance(version);
+  }
+
+  advance(version: number): void {
+    this.#reached = version;
+    if (++this.read === this.total) this.finish();
+  }
+
+  finish(): void {
+    const { from, to } = this.#requested;
+    this.#reached = this.request.order === 'asc' ? to : from;
+  }
+
+  finishEmptyLog(): void {
+    this.isLogEmpty = true;
+    acceptEmptyLog(this.session);
+  }
+
+  fail(error: unknown): void {
+    this.#failure = checkFromError('search', error);
+  }
+
+  mustStop(): boolean {
+    const { limit, budget, signal } = this.request;
+    return this.matches >= limit || this.read >= budget || signal?.aborted === true;
+  }
+
+  get snapshotVersion(): number {
+    return this.source?.pinned.signedSnapshot.snapshot.version ?? -1;
+  }
+
+  get searched(): InclusiveRange {
+    const { from, to } = this.#requested;
+    if (this.request.order === 'asc') return { from, to: this.#reached ?? from - 1 };
+    return { from: this.#reached ?? to + 1, to };
+  }
+
+  get unread(): InclusiveRange | undefined {
+    const { searched } = this;
+    const rest = {
+      ...this.#requested,
+      ...(this.request.order === 'asc' ? { from: searched.to + 1 } : { to: searched.from - 1 }),
+    };
+    return rest.from > rest.to ? undefined : rest;
+  }
+
+  /** A scan by version can find events that the index lacks. */
+  get isScopeEmpty(): boolean {
+    if (this.isLogEmpty) return true;
+    return this.source?.isScopeEmpty === true && Object.values(this.#payloads).every((count) => count === 0);
+  }
+
+  get hasReadAll(): boolean {
+    return this.source?.strategy === 'scan' && this.read > this.snapshotVersion;
+  }
+
+  conclude(summary: string): SearchConclusion {
+    const { source } = this;
+    const usesIndexedRules = !this.hasReadAll && dependsOnRules(this.request);
+    const checks = source
+      ? [
+          ...source.pinned.checks,
+          ...strategyChecks(this.strategy, summary, usesIndexedRules),
+          ...source.checks,
+          ...(this.#excluded > 0 ? [sieveCheck(this.#excluded)] : []),
+          countsCheck(this.#payloads),
+          ...(this.saved === 'inclusion' ? [INCLUSION_ONLY] : []),
+        ]
+      : [];
+    if (this.isLogEmpty) checks.push(...EMPTY_LOG_CHECKS);
+    const checked = conclude(this.session, ['search'], checks.concat(this.#failure ?? []));
+    return { ...checked, isComplete: checked.verified && !this.unread && totalOf(this.unsearched) === 0 };
+  }
+
+  /** The versions of the request that the snapshot has. */
+  get #requested(): InclusiveRange {
+    const [{ from }, { to = Infinity }] = [this, this.request.bounds];
+    return { from, to: Math.max(from - 1, Math.min(to, this.snapshotVersion)) };
+  }
+}
+
+function sieveCheck(excluded: number): Check {
+  const events = excluded === 1 ? '1 event was' : `${excluded} events were`;
+  return passed(
+    'sieve',
+    `${events} hashed and excluded without parsing; derived labels were checked against the rules only on the other events`,
+  );
+}

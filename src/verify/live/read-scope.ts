@@ -1,0 +1,30 @@
+// Whose events a read covers. On a log with tenants, either guess would be a verified wrong answer:
+// all tenants disclose other customers' events, and the default tenant finds nothing.
+import { type TenantOption, type VerifierSession } from './session.ts';
+import { QedError } from '../../base/errors.ts';
+
+export interface ReadScope {
+  /**
+   * `null` is the default tenant. Default: the tenant of the client or its credential. Without
+   * either, a log with tenants requires it.
+   */
+  readonly tenant?: TenantOption | null;
+}
+
+export interface WideScope extends ReadScope {
+  /** Reads every tenant. A client that has a tenant still reads only that one. */
+  readonly allTenants?: boolean | undefined;
+}
+
+/** True if neither the call, the client nor its credential selects a tenant. */
+export function isUnscoped(session: VerifierSession, { tenant, allTenants }: WideScope): boolean {
+  return tenant === undefined && allTenants !== true && session.tenant === undefined && !session.isBound;
+}
+
+/** `canReadAll` is whether the call takes `allTenants`. */
+export function tenantRequired(call: string, canReadAll: boolean): QedError {
+  const all = canReadAll ? ', or { allTenants: true }' : '';
+  return new QedError('tenant-required', `${call}: the log has tenants, but none was specified`, {
+    hint: `Pass { tenant: 'NAME' }, or { tenant: null } for the default tenant${all}.`,
+  });
+}
