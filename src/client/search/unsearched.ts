@@ -1,4 +1,4 @@
-// Describes the events that may match but could not be searched, in the same words for every kind of search.
+// Describes the events that could not be searched, in the same words for every kind of search.
 import { type Unsearched } from '../../search/wire.ts';
 import { counted } from '../counted.ts';
 import { CAUSES } from '../../search/verify/unsearched.ts';

@@ -20,7 +20,7 @@ import { NoTenantsError, labelPages } from '../../verify/live/label-pages.ts';
 import { isUnscoped, tenantRequired } from '../../verify/live/read-scope.ts';
 import { chainProofOf, DEFAULT_RULES, Heads, OWN_RULES, ruleChains, type ChainPage } from './heads.ts';
 import { mergePages } from './merge.ts';
-import { mapConcurrently } from '../../base/map-concurrently.ts';
+import { mapConcurrently } from '../../verify/live/map-concurrently.ts';
 import { rangeSource, SMALL_SCOPE_EVENTS } from './range-source.ts';
 import { describeScope, hasSuppliedKey, resolveScope, SECRET, withoutTenants, type Scope } from './scope.ts';
 import { type SearchRequest, type Source, type SearchSession } from './source.ts';

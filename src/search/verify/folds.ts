@@ -2,7 +2,7 @@
 import { bucketWidth, type Histogram } from '../folds.ts';
 import { isCharted } from '../time.ts';
 import { evaluatePages, type Hit } from './evaluate-pages.ts';
-import { mapConcurrently } from '../../base/map-concurrently.ts';
+import { mapConcurrently } from '../../verify/live/map-concurrently.ts';
 import { type Progress } from './progress.ts';
 import { type Source } from './source.ts';
 import { timeOfHit } from './match.ts';

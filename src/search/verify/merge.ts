@@ -1,7 +1,7 @@
 // Merges ordered streams of pages by version, holding one page of each.
 import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
 import { type EventPage } from '../../verify/queries/query.ts';
-import { mapConcurrently } from '../../base/map-concurrently.ts';
+import { mapConcurrently } from '../../verify/live/map-concurrently.ts';
 
 interface Reader<Page> {
   readonly stream: AsyncGenerator<Page, unknown>;

@@ -56,7 +56,7 @@ export interface SearchResult {
   readonly snapshotVersion: number;
   /** The versions whose matches were all returned. */
   readonly searched: InclusiveRange;
-  /** The versions of the request in the snapshot that are still to be searched, if there are any. */
+  /** The requested versions of the snapshot that are still to be searched, if there are any. */
   readonly unread: InclusiveRange | undefined;
   /** True if the node reports an empty log. */
   readonly isLogEmpty: boolean;

@@ -20,7 +20,7 @@ import { NoTenantsError } from '../../verify/live/label-pages.ts';
 import { queryContext, runPages, runQuery } from '../../verify/live/run-query.ts';
 import { fetchSecret } from '../../verify/live/tenant-keys.ts';
 import { decodeRules, Heads, OWN_RULES, responseOf } from './heads.ts';
-import { mapConcurrently } from '../../base/map-concurrently.ts';
+import { mapConcurrently } from '../../verify/live/map-concurrently.ts';
 import { sievedPages, type Filter } from './scan/sieved-pages.ts';
 import {
   type Owner,

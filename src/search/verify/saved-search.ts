@@ -1,4 +1,5 @@
-// Turns the search that a caller expects of a saved file into the label query that a file can prove.
+// Turns the search that a caller expects of a saved file into a label query, which the file
+// can prove.
 import { QedError } from '../../base/errors.ts';
 import { rulesOf } from '../label-form.ts';
 import { parseQuery } from '../parse.ts';

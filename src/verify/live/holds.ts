@@ -13,7 +13,7 @@ import { DEFAULT_TENANT_ID, TENANT_ID_BYTES } from '../../protocol/tenant.ts';
 import { chainPages } from '../queries/chain.ts';
 import { type HoldStarts, type TenantReference } from '../queries/query.ts';
 import { queryContext, runPages } from './run-query.ts';
-import { mapConcurrently } from '../../base/map-concurrently.ts';
+import { mapConcurrently } from './map-concurrently.ts';
 import { type AcceptedSnapshot, type VerifierSession } from './session.ts';
 
 const DEFAULT_TENANT: TenantReference = { id: encodeHex(DEFAULT_TENANT_ID), tenant: undefined };

@@ -6,12 +6,13 @@ import {
   incompleteChecks,
   parseAppendResponse,
   type SentEvent,
+  type ReceiptEvent,
 } from '../../protocol/proofs/receipt-verify.ts';
 import { type Tenant } from '../../protocol/tenant.ts';
 import { rootBefore } from '../../trees/history/verify.ts';
 import { appendCheck, conclude, type Check, type Checked } from '../checks.ts';
 import { acceptSnapshot } from './accept-snapshot.ts';
-import { type TenantOption, type VerifierSession } from './session.ts';
+import { type TenantOption, type VerifierSession, type AcceptedSnapshot } from './session.ts';
 
 export interface SentItem {
   readonly payloadDigest: Uint8Array;
@@ -28,7 +29,16 @@ export interface SentAppend {
   readonly until: number;
 }
 
-export type AcceptedReceipt = Awaited<ReturnType<typeof acceptReceipt>>;
+/** A receipt that matches the request, in an accepted snapshot. */
+export interface AcceptedReceipt {
+  readonly response: ReturnType<typeof readResponse>;
+  readonly sent: readonly SentEvent[];
+  /** The logged events, in the order of `sent`. */
+  readonly events: readonly ReceiptEvent[];
+  readonly pinned: AcceptedSnapshot;
+  /** The time of the check, in Unix milliseconds. */
+  readonly now: number;
+}
 
 export function readResponse(json: unknown) {
   if (!isObject(json)) return { ...parseAppendResponse(json), incremental: undefined, unindexed: [] };
@@ -42,7 +52,7 @@ export async function acceptReceipt(
   response: ReturnType<typeof readResponse>,
   calls: readonly SentAppend[],
   since: number,
-) {
+): Promise<AcceptedReceipt> {
   const { hash } = session.primitives;
   const { receipt, signedSnapshot, incremental } = response;
   const { idempotencyKey, until } = calls[0]!;

@@ -4,7 +4,7 @@ import { type Query, type QueryContext, type QueryRequest } from '../queries/que
 import { acceptSnapshot, checkPinned, notRolledBack } from './accept-snapshot.ts';
 import { deadline, type AcceptedSnapshot, type VerifierSession } from './session.ts';
 import { get, postJson } from './caller.ts';
-import { createPrefetcher } from '../../base/prefetch.ts';
+import { createPrefetcher } from './prefetch.ts';
 import { type SavedKind } from '../saved/replay.ts';
 
 /** What a query has consumed, which is what a saved proof must supply. */

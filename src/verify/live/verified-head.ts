@@ -28,6 +28,7 @@ import { continuity, historyLost, pastOf, type RequiredPrefix } from '../head.ts
 import { openSnapshot, type OpenedSnapshot } from '../snapshot-head.ts';
 import { type PastKey, type TrustRoot } from '../trust.ts';
 import { initialState, isSameTree, pairOf, step, verifiedAt, type HeadState } from '../tracker.ts';
+import { type Verifier } from '../../crypto/vkey.ts';
 
 /** Persists the head. `load` returns the last saved JSON value, or undefined. */
 export interface HeadStore {
@@ -87,7 +88,26 @@ export function isSameState(one: Prefix, other: Prefix): boolean {
   return one.version === other.version && equalBytes(one.historyDigest, other.historyDigest);
 }
 
-export type VerifiedHead = ReturnType<typeof createVerifiedHead>;
+/** The latest snapshot that a client has verified. All that it accepts are mutually consistent. */
+export interface VerifiedHead {
+  /** The last surviving version of the head, or -1 if there is none yet. */
+  readonly version: () => Promise<number>;
+  /** The key that responses are expected to have: `log`, until the head has moved to `next`. */
+  readonly key: () => Promise<Verifier>;
+  /** True until a head of a `past` origin has been compared with the current log. */
+  readonly isPast: () => Promise<boolean>;
+  readonly signedSnapshot: () => Promise<SignedSnapshotJson | undefined>;
+  /**
+   * Verifies a snapshot and its consistency with the head. Throws if it ends before version
+   * `since`, which is -1 for historical queries.
+   */
+  readonly accept: (
+    signed: SignedSnapshot,
+    since: number,
+    source: HeadSource,
+    prefix?: Prefix,
+  ) => Promise<OpenedSnapshot>;
+}
 
 interface Saved {
   readonly head: OpenedSnapshot;
@@ -97,7 +117,7 @@ interface Saved {
 /** Cache size for verified snapshots, which need no further consistency proof. */
 const ACCEPTED_MAX = 1_024;
 
-export function createVerifiedHead({ trust, primitives, store, onEvidence }: HeadOptions) {
+export function createVerifiedHead({ trust, primitives, store, onEvidence }: HeadOptions): VerifiedHead {
   let state = initialState<OpenedSnapshot>(ACCEPTED_MAX);
   /** The last value of the store that the head is known to cover. */
   let stored: unknown;
@@ -232,18 +252,15 @@ export function createVerifiedHead({ trust, primitives, store, onEvidence }: Hea
   }
 
   return {
-    /** The last surviving version of the head, or -1 if there is none yet. */
     async version() {
       await open();
       const { verified } = state;
       return verified ? Math.min(verified.size, pastOf(trust, verified)?.size ?? Infinity) - 1 : -1;
     },
-    /** The key that responses are expected to have: `log`, until the head has moved to `next`. */
     async key() {
       await open();
       return trust.next && state.verified?.origin === trust.next.name ? trust.next : trust.log;
     },
-    /** True until a head of a `past` origin has been compared with the current log. */
     async isPast() {
       await open();
       return state.verified !== undefined && pastOf(trust, state.verified) !== undefined;
@@ -252,11 +269,7 @@ export function createVerifiedHead({ trust, primitives, store, onEvidence }: Hea
       await open();
       return state.verified && formatSignedSnapshot(state.verified.signed);
     },
-    /**
-     * Verifies a snapshot and its consistency with the head. Throws if it ends before version
-     * `since`, which is -1 for historical queries.
-     */
-    async accept(signed: SignedSnapshot, since: number, source: HeadSource, prefix?: Prefix) {
+    async accept(signed, since, source, prefix) {
       await open();
       const head = openLive(signed);
       await mutex.run(async () => {

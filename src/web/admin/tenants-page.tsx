@@ -1,6 +1,6 @@
 // Tenants: their activity and retention, their trails, and viewer links.
 import { useState } from 'preact/hooks';
-import { mapConcurrently } from '../../base/map-concurrently.ts';
+import { mapConcurrently } from '../../verify/live/map-concurrently.ts';
 import { decideVerdict } from '../../base/verdict.ts';
 import { readPolicies } from '../../client/admin/retention-policies.ts';
 import { type Client } from '../../client/client.ts';

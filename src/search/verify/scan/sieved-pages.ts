@@ -9,7 +9,7 @@ import { selectionQuery, type InclusiveRange } from '../../../verify/queries/ran
 import { queryContext, runQuery } from '../../../verify/live/run-query.ts';
 import { deadline, type AcceptedSnapshot } from '../../../verify/live/session.ts';
 import { postJson } from '../../../verify/live/caller.ts';
-import { createPrefetcher } from '../../../base/prefetch.ts';
+import { createPrefetcher } from '../../../verify/live/prefetch.ts';
 import { type Exclusion, type SearchRequest, type SourcePage, type SearchSession } from '../source.ts';
 import { MARK, portableScan, type ScanJob } from './block-scan.ts';
 
