@@ -97,7 +97,7 @@ const (
 // `outcome:failure "not authorized"`. It needs no label rule.
 //
 // It verifies that each event is in the log and in the scope. It does not verify that they match, or
-// that no match is missing: for that, use FindByLabel or `qed search`.
+// that no match is missing: for that, use `qed search`.
 //
 // With the code payload-withheld, it returns both a result and an error.
 func (c *Client) Search(ctx context.Context, query string, options SearchOptions) (*SearchResult, error) {

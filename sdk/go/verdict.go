@@ -16,7 +16,8 @@ const (
 // Verdict is at best partial, because a node can omit a match, or miscount, unnoticed.
 func (r SearchReport) Verdict() Verdict { return unlessIncomplete(VerdictPartial, r.Incomplete) }
 
-// Verdict is partial for an empty trail under an unconfirmed tenant key.
+// Verdict covers the events that carry the labels, and not those that a label rule has left out: see
+// [Client.FindByLabel]. It is partial for an empty trail under an unconfirmed tenant key.
 func (r LabelResult) Verdict() Verdict {
 	if len(r.NotChecked) > 0 {
 		return unlessIncomplete(VerdictPartial, r.Incomplete)

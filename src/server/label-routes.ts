@@ -132,9 +132,10 @@ export function labelRoutes(
       schema: {
         tags: ['prove'],
         operationId: 'findByLabel',
-        summary: 'Find events by label, with a completeness proof',
+        summary: 'Find events by label, with a proof that none with the label is missing',
         description:
           'Needs the scope `read`. Large payloads shorten a page. ' +
+          'An event lacks the label of a rule that is newer than the event, or could not index it. ' +
           'For the next page, add `at`, `head` and `position`.',
         body: labelBody,
         response: { 200: labelResponse },

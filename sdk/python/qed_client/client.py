@@ -397,7 +397,7 @@ class Client:
 
         It reads payloads, so it needs no label rule. It verifies that each event is in the log and
         in the scope. It does not verify that they match, or that no match is missing: for that, use
-        `find_by_label` or `qed search`.
+        `qed search`.
 
         `since` and `until` bound the time that events state or, with `time="log"`, their log time.
         `first` and `last` bound the version. A log with tenants requires a tenant or `all_tenants`.
@@ -481,7 +481,7 @@ class Client:
         payloads: bool = True,
         keep_proof: bool = False,
     ) -> LabelResult:
-        """Returns the events with these labels, and verifies that none is omitted.
+        """Returns the events with these labels, and verifies that none in the index is omitted.
 
         `["a", ["b", "c"]]` means a AND (b OR c). No labels selects all events of the tenant, and
         `qed:<type>` a system chain. `first` and `last` bound the version, `logged_since` and
@@ -489,7 +489,8 @@ class Client:
         or an age such as `1h`. `limit=0` only counts. A log with tenants requires a tenant.
 
         It covers labels only: an event that was logged before a rule, or that the rule could not
-        index, lacks the derived label. To search payloads, use `search`.
+        index, lacks the derived label. A verified result for `targets.id:inv_7` can thus lack an
+        event with that target among more than 16. To search payloads, use `search`.
         """
         check_switches(payloads=payloads, keep_proof=keep_proof)
         if keep_proof and not payloads and limit != 0:

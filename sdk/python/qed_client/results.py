@@ -113,7 +113,8 @@ class LabelResult(Found):
 
     @property
     def verdict(self) -> Verdict:
-        """`partial` for an empty trail under an unconfirmed tenant key."""
+        """Covers the events that carry the labels, and not those that a label rule has left out:
+        see `Client.find_by_label`. `partial` for an empty trail under an unconfirmed tenant key."""
         if self.incomplete:
             return "incomplete"
         return "partial" if self.not_checked else "verified"
