@@ -68,7 +68,7 @@ export const serve: Command<typeof options> = {
     const trust = readTrust(flags.trust);
     const logger = createLogger(flags.log);
     const tls = watchTls(flags, logger, context);
-    const { serveFollowingErasures } = await import('./follow-erasures.ts');
+    const { serveFollowingRemovals } = await import('./follow-removals.ts');
     const { openServedFiles } = await import('./archive-server.ts');
     const { openStoredHeads } = await import('./stored-heads.ts');
     const heads = openStoredHeads(flags.archive, trust, flags, context);
@@ -92,7 +92,7 @@ export const serve: Command<typeof options> = {
       offerHealthCheck();
       void waitForShutdown().then(() => stopping.abort());
     }
-    await serveFollowingErasures({ ...settings, onStarted, stop: stopping.signal }, context);
+    await serveFollowingRemovals({ ...settings, onStarted, stop: stopping.signal }, context);
   },
 };
 

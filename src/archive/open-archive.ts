@@ -19,6 +19,7 @@ import { fixedLayout, manifestLoader, readManifest, type LoadLayout, readSegment
 import { ObjectReader } from './read/object-reader.ts';
 import { readPayloadItems } from './read/payloads.ts';
 import { PendingErasures } from './read/pending-erasures.ts';
+import { countUnexpired } from './read/unexpired.ts';
 import { CHECKPOINT } from './signed-notes.ts';
 import { type ObjectStore } from './store/object-store.ts';
 
@@ -26,6 +27,8 @@ export interface ArchiveFiles extends Files {
   readonly store: ObjectStore;
   /** With `onDamage`, unreadable payloads are reported and left out, so they count as withheld. */
   readonly readers: (onDamage?: (error: DamageError) => void) => PrivateReaders;
+  /** A count for the first `size` versions, which falls when the archive deletes expired payloads. */
+  readonly countUnexpired: (size: number) => Promise<number>;
 }
 
 /** Bounds the time for which a reader overlooks a published erasure. */
@@ -94,6 +97,7 @@ function filesOf(store: ObjectStore, load: LoadLayout): ArchiveFiles {
     name: store.name,
     store,
     readers,
+    countUnexpired: (size) => readAt(size - 1, (view) => countUnexpired(view, size)),
     async get(path) {
       const bytes = await render(path);
       return bytes && { bytes };

@@ -1,17 +1,22 @@
-// Keeps qed archive serve from serving erased events. It answers from a local copy of the archive,
-// so after an erasure it closes the whole server, with its copy and caches, and starts another.
+// Keeps qed archive serve from serving payloads that the archive has removed, by erasure or expiry.
+// The server answers from a local copy of the archive, so after a removal it is closed, with its
+// copy and caches, and another is started. The archive decides what has expired, and not a local
+// clock, because a hold may follow the copy.
 import { watchErasures } from '../../src/archive/erasure-watch.ts';
+import { isArchiveFiles } from '../../src/archive/open-archive.ts';
 import { Cleanup } from '../../src/base/cleanup.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { sleep } from '../../src/base/sleep.ts';
 import { reserve } from '../../src/http/listen.ts';
 import { createStartingServer } from '../../src/http/starting-server.ts';
+import { type Snapshot } from '../../src/protocol/proofs/proof.ts';
+import { type CheckHistory } from '../../src/replay/stored-head.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { type ListenerTls } from '../cli/tls-flags.ts';
 import { startArchiveServer, type ArchiveServer, type ArchiveServerOptions } from './archive-server.ts';
 
 const POLL_MS = 5_000;
-/** How long the copy may be served after the archive was last seen without a later erasure. */
+/** How long the copy may be served after the archive was last seen without a later removal. */
 const LEASE_MS = 25_000;
 /** Short, because requests in flight still read the copy. */
 const DRAIN_MS = 2_000;
@@ -26,7 +31,7 @@ export interface FollowOptions extends Omit<ArchiveServerOptions, 'tls' | 'admit
 }
 
 /** Serves until `stop`. Rejects if the archive cannot be opened, but reopens it through outages. */
-export async function serveFollowingErasures(options: FollowOptions, context: ProcessContext): Promise<void> {
+export async function serveFollowingRemovals(options: FollowOptions, context: ProcessContext): Promise<void> {
   const {
     files,
     trust,
@@ -39,35 +44,62 @@ export async function serveFollowingErasures(options: FollowOptions, context: Pr
   /** Owns the current server and its copy. */
   const { defer, close } = new Cleanup();
   let leaseEnd = -Infinity;
+  /** The archive's count of unexpired payloads from just before the current copy was made. */
+  let unexpired = 0;
+
+  const countUnexpired = async (size: number) => (isArchiveFiles(files) ? files.countUnexpired(size) : 0);
+
+  /** Runs before the copy is made, so that an expiry during the copying is noticed too. */
+  const checkHistory: CheckHistory = async (signed) => {
+    await options.checkHistory(signed);
+    unexpired = await countUnexpired(signed.target.size);
+  };
 
   function admit(): void {
     if (monotonicNow() < leaseEnd) return;
-    throw new QedError('busy', 'cannot serve the archive: it may have erased events since it was last read', {
-      hint: 'Retry later. The logs of qed archive serve show the cause.',
-    });
+    throw new QedError(
+      'busy',
+      'cannot serve the archive: it may have removed payloads since it was last read',
+      {
+        hint: 'Retry later. The logs of qed archive serve show the cause.',
+      },
+    );
   }
 
   async function open(
     where: Pick<ArchiveServerOptions, 'listener' | 'beforeListen'>,
   ): Promise<ArchiveServer> {
     leaseEnd = monotonicNow() + LEASE_MS;
-    const settings = { ...options, ...where, admit, tls: tls.current(), limits: { drainMs: DRAIN_MS } };
+    const settings = {
+      ...options,
+      ...where,
+      admit,
+      checkHistory,
+      tls: tls.current(),
+      limits: { drainMs: DRAIN_MS },
+    };
     const opened = await startArchiveServer(settings, { ...context, defer });
     tls.attach(opened.server);
     return opened;
   }
 
-  /** Renews the lease until there is an erasure, and then returns true. False after `stop`. */
-  async function waitForErasure({ snapshot }: ArchiveServer): Promise<boolean> {
-    const hasErasure =
-      snapshot && watchErasures(files, trust, { size: snapshot.version + 1, root: snapshot.historyDigest });
+  /** Returns a function that resolves with true if the copy may have a removed payload. */
+  function watchRemovals({ version, historyDigest }: Snapshot): () => Promise<boolean> {
+    const size = version + 1;
+    const hasErasure = watchErasures(files, trust, { size, root: historyDigest });
+    return async () => (await hasErasure()) || (await countUnexpired(size)) !== unexpired;
+  }
+
+  /** Renews the lease until there is a removal, and then returns true. False after `stop`. */
+  async function waitForRemoval({ snapshot }: ArchiveServer): Promise<boolean> {
+    const hasRemoval = snapshot && watchRemovals(snapshot);
     while (!stop.aborted) {
       const startedAt = monotonicNow();
       try {
-        if (await hasErasure?.()) return true;
+        if (await hasRemoval?.()) return true;
         leaseEnd = startedAt + LEASE_MS;
       } catch (error) {
-        logger.warn({ err: error }, 'cannot check the archive for erasures; retrying');
+        logger.warn({ err: error }, 'cannot check the archive for erasures and expiry; retrying');
       }
       await sleep(pollMs, stop);
     }
@@ -98,8 +130,8 @@ export async function serveFollowingErasures(options: FollowOptions, context: Pr
   try {
     let current: ArchiveServer | undefined = await open({ listener: options.listener });
     options.onStarted(current);
-    while (current && (await waitForErasure(current))) {
-      logger.info('the archive has a new erasure: deleting the local copy');
+    while (current && (await waitForRemoval(current))) {
+      logger.info('the archive has erased or expired payloads: deleting the local copy');
       leaseEnd = -Infinity;
       await close();
       current = await reopen(current);
