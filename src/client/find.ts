@@ -3,7 +3,7 @@
 import { QedError } from '../base/errors.ts';
 import { countPayloads, countPayload } from '../protocol/proofs/payloads.ts';
 import { rulesAt } from '../search/rule-history.ts';
-import { ruleNameOf } from '../verify/saved/kind.ts';
+import { ruleNameOf } from '../protocol/label-rules/derive.ts';
 import {
   conclude,
   requireComplete,

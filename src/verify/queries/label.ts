@@ -1,4 +1,5 @@
 // All events that match a label query.
+import { ruleNameOf } from '../../protocol/label-rules/derive.ts';
 import { QedError } from '../../base/errors.ts';
 import { type Hash } from '../../crypto/hash.ts';
 import { CHAINS_MAX } from '../../protocol/proofs/chain-query.ts';
@@ -20,7 +21,6 @@ import {
   isExpectedTenant,
   tenantOmitted,
   readTenant,
-  ruleNameOf,
   tenantChecks,
   type Expected,
   type SavedContext,

@@ -2,7 +2,6 @@
 import { QedError } from '../../base/errors.ts';
 import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
 import { type Hash } from '../../crypto/hash.ts';
-import { isRuleName } from '../../protocol/label-rules/rule.ts';
 import { readTenantKey } from '../../protocol/proofs/listed-entry.ts';
 import { type PayloadCounts } from '../../protocol/proofs/payloads.ts';
 import { type Snapshot } from '../../protocol/proofs/proof.ts';
@@ -47,12 +46,6 @@ export interface SavedContext extends QueryContext {
   readonly tally: () => SavedEvents;
   /** The rules that have derived a label of those events. */
   readonly derivedNames: () => ReadonlySet<string>;
-}
-
-/** Undefined for a label that no rule can derive. */
-export function ruleNameOf(label: string): string | undefined {
-  const name = label.slice(0, Math.max(0, label.indexOf(':')));
-  return isRuleName(name) ? name : undefined;
 }
 
 export interface Statement<Content> {

@@ -20,7 +20,8 @@ import { savedReceipt } from '../queries/receipt.ts';
 import { savedIncremental, savedSnapshot } from '../queries/snapshot.ts';
 import { ANCHORS_MAX, readLine } from './format.ts';
 import { type FileHistory } from './history.ts';
-import { ruleNameOf, type Expected, type SavedEvents, type SavedQuery, type Statement } from './kind.ts';
+import { ruleNameOf } from '../../protocol/label-rules/derive.ts';
+import { type Expected, type SavedEvents, type SavedQuery, type Statement } from './kind.ts';
 
 const KINDS = {
   snapshot: savedSnapshot,
