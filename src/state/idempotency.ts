@@ -27,10 +27,10 @@ import { corrupt, del, put } from '../storage/store.ts';
 export type { Outcome };
 
 /** The guaranteed ten minutes, plus one minute to absorb a time jump. */
-const RETENTION_MS = 11 * 60_000;
+export const RETENTION_MS = 11 * 60_000;
 const STEP_MS_MAX = 60_000;
 /** Enough for 55,000 requests a second in ten minutes. */
-const KEYS_MAX = 2 ** 25;
+export const KEYS_MAX = 2 ** 25;
 const ROW_REQUESTS = 256;
 /**
  * The most rows that one record deletes. A record adds at most 40, so the table does not grow

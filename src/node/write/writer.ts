@@ -6,7 +6,7 @@ import { DIGEST_BYTES } from '../../crypto/hash.ts';
 import { QedError } from '../../base/errors.ts';
 import { checkConditionalAppends } from '../../base/versions.ts';
 import { type Backpressure } from './backpressure.ts';
-import { type Added } from './proposer.ts';
+import { proposerLimits, type Added } from './proposer.ts';
 import { checkRequest } from './validate-request.ts';
 import { type NodeContext, type Sender, type Writer } from '../node.ts';
 import { type AppendRequest, randomSeed, systemRequest } from '../../state/request.ts';
@@ -15,12 +15,18 @@ import { tenantSecretEvent } from '../../protocol/system-events/tenant-secret.ts
 import { nodeClock } from '../../base/clock.ts';
 import { type ClockSkewGuard } from '../safety/clock-skew.ts';
 import { createTenantRateLimit } from './tenant-rate-limit.ts';
+import { createTenantShares } from './tenant-shares.ts';
 
 export function createWriter(context: NodeContext, backpressure: Pick<Backpressure, 'wait'>): Writer {
   const { identity, state, engine, hash, health, metrics, tracing, pipeline } = context;
   const createLimit = () =>
     context.tenantRateMax ? createTenantRateLimit(context.tenantRateMax, nodeClock.now) : undefined;
   const [charge, chargeErasure] = [createLimit(), createLimit()];
+  const withinShares = createTenantShares({
+    queue: proposerLimits,
+    storedKeys: () => state.idempotency.table.keys,
+    now: nodeClock.now,
+  });
   let loggingSecret: Promise<unknown> | undefined;
 
   /** May throw synchronously. Each `async` function on this path costs every append. */
@@ -113,7 +119,9 @@ export function createWriter(context: NodeContext, backpressure: Pick<Backpressu
         const events = isDropped ? sent?.map((payload) => payload && null) : sent;
         const count = eventDigests.length / DIGEST_BYTES;
         const request = { key, seed, writer, eventDigests, tenants, labels, events, gateway, ifAbsent };
-        const added = await (charge ? proposeLimited : proposeAfterWait)(request, sender);
+        const append = () => (charge ? proposeLimited : proposeAfterWait)(request, sender);
+        const boundTenant = state.view.credentials.get(writer)?.tenant;
+        const added = await (boundTenant ? withinShares(boundTenant, request, append) : append());
         if (added.kind === 'present') throw digestPresent();
         if (added.kind === 'rejected')
           throw new QedError('bad-request', `cannot append: ${reasonFor(added)}`);
