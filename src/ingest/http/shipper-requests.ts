@@ -9,7 +9,8 @@ import { memoryBudget } from '../../base/memory/budget.ts';
 import { concat, encodeHex, encodeU64, encodeUtf8 } from '../../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
 import { nativeDigest } from '../../crypto/hash-node.ts';
-import { bodyBytesOf, createBodyMemoryLimit } from '../../http/body-memory-limit.ts';
+import { bodyBytesOf, createBodyMemoryLimit, ownerOf } from '../../http/body-memory-limit.ts';
+import { FairPool, RANK, type Owner } from '../../http/fair-pool.ts';
 import { REAUTHORIZE_AFTER_MS, toPublicError, type App } from '../../http/create-server.ts';
 import { bindEvents, tenantFor } from '../../http/tenant-access.ts';
 import { BATCH_EVENTS_MAX } from '../../protocol/limits.ts';
@@ -23,7 +24,7 @@ import { TURN_MS, type Turns } from './turns.ts';
 export const SHIPPED_BYTES_MAX = 16 * 1024 * 1024;
 /** Leaves space in a record for the digests and tenant names of a full batch. */
 const PART_BYTES_MAX = 2 * 1024 * 1024;
-const FAILED_REQUESTS_MAX = 1024;
+export const FAILED_REQUESTS_MAX = 1024;
 const KEY_PREFIX = encodeUtf8('qed ingest v1\0');
 
 /** Appends one part of a request, parsed by `read`. Also resolves if it was already appended. */
@@ -91,7 +92,7 @@ export function createAppendRecords(add: AddPart, turns: Turns): AppendRecords {
       JSON.stringify([credential.name, tenant, format, encodeHex(nativeDigest(body))]);
     // A gateway's spool does not scope keys by credential.
     if (key) return append(nativeDigest(concat(key, encodeUtf8(credential.name))));
-    return withRandomId(body.length, fingerprint, append);
+    return withRandomId(ownerOf(credential), body.length, fingerprint, append);
   };
 }
 
@@ -99,26 +100,42 @@ export function createAppendRecords(add: AddPart, turns: Turns): AppendRecords {
  * Assigns ids to requests without an idempotency key. The id of a failed request passes to one
  * identical request; otherwise, under a rate limit, retries would append the first part forever.
  * An id succeeds at most once, so every acknowledged request has its own events.
+ * When too many have failed, the tenant or key with the most loses its oldest id.
  */
 function createRandomIds() {
-  const failed: { readonly bytes: number; readonly fingerprint: string; readonly id: Uint8Array }[] = [];
+  const failed = new Set<FailedRequest>();
+  const pool = new FairPool<FailedRequest>(FAILED_REQUESTS_MAX);
   return async (
+    owner: Owner,
     bytes: number,
     fingerprintOf: () => string,
     append: (id: Uint8Array) => Promise<number>,
   ): Promise<number> => {
     // Comparing lengths first avoids hashing most bodies.
-    const fingerprint = failed.some((one) => one.bytes === bytes) ? fingerprintOf() : undefined;
-    const at = failed.findIndex((one) => one.fingerprint === fingerprint);
-    const id = at < 0 ? randomBytes(DIGEST_BYTES) : failed.splice(at, 1)[0]!.id;
+    const candidates = [...failed].filter((one) => one.bytes === bytes);
+    const fingerprint = candidates.length > 0 ? fingerprintOf() : undefined;
+    const earlier = candidates.find((one) => one.fingerprint === fingerprint);
+    if (earlier) {
+      failed.delete(earlier);
+      pool.delete(earlier);
+    }
+    const id = earlier?.id ?? randomBytes(DIGEST_BYTES);
     try {
       return await append(id);
     } catch (error) {
-      if (failed.length === FAILED_REQUESTS_MAX) failed.shift();
-      failed.push({ bytes, fingerprint: fingerprint ?? fingerprintOf(), id });
+      const request = { bytes, fingerprint: fingerprint ?? fingerprintOf(), id };
+      failed.add(request);
+      const evicted = pool.add(request, owner, RANK.idleKey);
+      if (evicted) failed.delete(evicted);
       throw error;
     }
   };
+}
+
+interface FailedRequest {
+  readonly bytes: number;
+  readonly fingerprint: string;
+  readonly id: Uint8Array;
 }
 
 interface Shipment {
