@@ -84,7 +84,7 @@ export async function openArchivedLog(options: Options): Promise<ArchivedLog> {
           building ??= columnService({ state, logger, now }, undefined).start?.();
         done();
       });
-      directoryRoutes(app, { reader });
+      directoryRoutes(app, { reader }, schedule);
     },
     async close() {
       await building?.close();

@@ -1,4 +1,5 @@
 // Routes that suggest label and tenant names. They use POST to keep the names out of URLs.
+import { type FastifyReply } from 'fastify';
 import { z } from 'zod';
 import { type App } from '../../http/create-server.ts';
 import { jsonBody } from '../../http/request-body.ts';
@@ -31,7 +32,10 @@ const response = {
 
 const UNPROVEN = 'The result is not proven and may be incomplete.';
 
-export function directoryRoutes(app: App, node: Pick<Node, 'reader'>): void {
+/** Runs a read in the turn of the request's tenant or key. */
+type Schedule = (reply: FastifyReply, read: () => Promise<string[]>) => Promise<string[]>;
+
+export function directoryRoutes(app: App, node: Pick<Node, 'reader'>, schedule: Schedule): void {
   const suggestions = createSuggestions(node.reader);
   app.post(
     '/suggestions/labels',
@@ -46,11 +50,14 @@ export function directoryRoutes(app: App, node: Pick<Node, 'reader'>): void {
         response,
       },
     },
-    async (request) => {
+    async (request, reply) => {
       const { credential } = request;
       const { text, tenant: requested } = jsonBody(labelsBody, request);
       const tenant = tenantFor(credential, requested);
-      const names = credential.label === undefined ? await suggestions.labels(tenant, text, NAMES_MAX) : [];
+      const names =
+        credential.label === undefined
+          ? await schedule(reply, () => suggestions.labels(tenant, text, NAMES_MAX))
+          : [];
       if (names.length > 0) app.countRead?.(request, 'reads', '/suggestions/labels');
       return { names };
     },

@@ -1,4 +1,5 @@
 // The routes that erase payloads. Their digests and proofs remain.
+import { type FastifyRequest } from 'fastify';
 import { z } from 'zod';
 import { waitAtMost } from '../../base/clock.ts';
 import { QedError } from '../../base/errors.ts';
@@ -72,12 +73,17 @@ export function eraseRoute(app: App, node: Node, { archivePurged, archiveLocks }
     done();
   });
 
-  async function waitForArchive(since: number, version: number, seconds: number): Promise<ArchiveStatus> {
+  async function waitForArchive(
+    { socket }: FastifyRequest,
+    since: number,
+    version: number,
+    seconds: number,
+  ): Promise<ArchiveStatus> {
     if (archivePurged?.() === undefined) return { archived: null };
     const deadline = performance.now() + seconds * 1000;
     const isPurged = () => (archivePurged() ?? 0) > version;
-    await pollUntil(() => isClosing || isPurged(), seconds * 1000);
-    if (!isPurged()) return { archived: false };
+    await pollUntil(() => isClosing || socket.destroyed || isPurged(), seconds * 1000);
+    if (socket.destroyed || !isPurged()) return { archived: false };
     async function findLocks(): Promise<ArchiveStatus> {
       const locks = await archiveLocks?.({ first: Math.min(since, version), end: version + 1 });
       const until = locks?.until === Infinity ? null : (locks?.until ?? null);
@@ -108,7 +114,7 @@ export function eraseRoute(app: App, node: Node, { archivePurged, archiveLocks }
       if (request.credential.tenant !== undefined) node.writer.chargeErasure(request.credential.tenant);
       // A follower finds the locks only for erasures that it has applied.
       await node.reader.linearize();
-      return waitForArchive(since, version, wait);
+      return waitForArchive(request, since, version, wait);
     },
   );
 
@@ -150,7 +156,7 @@ export function eraseRoute(app: App, node: Node, { archivePurged, archiveLocks }
       });
       const { version, ignored } = await keepReserved(reply.raw, erased);
       const signed = node.reader.signed(version);
-      const archive = await waitForArchive(since, version, wait);
+      const archive = await waitForArchive(request, since, version, wait);
       return sendJson(reply.code(201), withSnapshot({ version, ...archive, ignored }, signed));
     },
   );

@@ -179,10 +179,11 @@ function claimRoute(app: App, { reader, writer }: Node, freeForBound: () => numb
       const claim = { range: rangeIn(request), owner, offset, follows, salt: randomSeed() };
       const { credential } = request;
       const append = () => writer.addSystemEvent(gatewayClaimEvent, claim, credential.name);
+      const appendBound = () =>
+        withinQuota(credential.name, () => requireFirstFree(claim.range).then(append));
       try {
-        await (isBound(credential)
-          ? withinQuota(credential.name, () => requireFirstFree(claim.range).then(append))
-          : append());
+        // All tenants share the queue of the quota, so each has at most one claim in it.
+        await (isBound(credential) ? app.turns.exclusive(request, appendBound) : append());
       } catch (error) {
         if (!reader.table(RangeTable).get(claim.range)) throw error;
       }
