@@ -1,6 +1,6 @@
 // Shared setup of all HTTP listeners: limits, error format, security headers, authorization and
 // metrics. Every route must declare its required permission in `config.scope`.
-import rateLimit from '@fastify/rate-limit';
+import rateLimit, { normalizeIP } from '@fastify/rate-limit';
 import Fastify, {
   LogController,
   type FastifyBaseLogger,
@@ -28,6 +28,7 @@ import {
   checkAccess,
   hasKeys,
   isAdministrative,
+  isBound,
   isWritePermission,
   hasValidKey,
   revealsDigests,
@@ -123,7 +124,7 @@ export interface HttpLimits {
   readonly requestMs: number;
   /** How long `close` waits for requests in flight, before it disconnects their clients. */
   readonly drainMs: number;
-  /** Requests per second per address. 0 means no limit. */
+  /** Requests per second per address, and per tenant at that address. 0 means no limit. */
   readonly rateMax: number;
   /** Failed authentications per minute per address. Further ones get 429 instead of 401. */
   readonly authFailuresMax: number;
@@ -347,6 +348,9 @@ export async function createApp(options: AppOptions): Promise<App> {
     await app.register(rateLimit, {
       max: limits.rateMax,
       timeWindow: 1000,
+      // Tenants behind one proxy must not use up each other's limit.
+      keyGenerator: ({ ip, credential }) =>
+        isBound(credential) ? `${normalizeIP(ip)} ${credential.tenant ?? ''}` : normalizeIP(ip),
       errorResponseBuilder: () =>
         new QedError('rate-limited', `rate limit of ${limits.rateMax} requests per second exceeded`),
     });
@@ -462,12 +466,19 @@ export function toPublicError(error: unknown, request: FastifyRequest): QedError
   const known = toQedError(error);
   if (known.code === 'unauthorized' && request.credential.rejection)
     return request.server.authFailures.record(request.ip, known);
-  // The rest of the URL can hold a search query.
-  const [url] = request.url.split(/[?#]/, 1);
-  if (errorTable[known.code].status >= 500 && !UNLOGGED.includes(known.code))
-    request.log.error({ err: known, method: request.method, url }, 'request failed');
+  if (errorTable[known.code].status >= 500 && !UNLOGGED.includes(known.code)) logFailure(request, known);
   if (known.kind !== 'bug') return known;
   return new QedError('bug', 'internal error; see the server logs');
+}
+
+/**
+ * Names the route's pattern, because the URL can hold a search query. A client can repeat most
+ * failures at will, such as the timeout of a search, so only bugs are logged each time.
+ */
+function logFailure({ log, method, routeOptions }: FastifyRequest, error: QedError): void {
+  const message = `request failed: ${method} ${routeOptions.url ?? 'without a route'}`;
+  if (error.kind === 'bug') log.error({ err: error }, message);
+  else logThrottled(log, 'error', message, error);
 }
 
 /** Fastify's 4xx errors are caller errors. Any other unknown error is a bug. */
