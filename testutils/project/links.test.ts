@@ -69,3 +69,11 @@ it('the index lists every page', () => {
   const listed = ['docs/README.md', ...linksOf('docs/README.md')];
   expect(pages.filter((page) => page.startsWith('docs/') && !listed.includes(page))).toEqual([]);
 });
+
+it('every shared resource of the security model links to a test, or says why it needs none', () => {
+  const sections = read('docs/design/security.md').split('\n#');
+  const lines = sections.find((text) => text.startsWith('## Shared resources'))!.split('\n');
+  const rows = lines.filter((line) => line.startsWith('|')).slice(2);
+  expect(rows.length).toBeGreaterThan(20);
+  expect(rows.filter((row) => !/\.test\.ts\)|^ None: /.test(row.split('|').at(-2)!))).toEqual([]);
+});
