@@ -2,7 +2,7 @@
 // repeated batch, and when it already has another history.
 import { once } from 'node:events';
 import fs, { appendFileSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
-import { connect } from 'node:net';
+import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { WebSocket } from 'ws';
 import { formatLine } from '../../src/gossip/snapshots.ts';
@@ -350,6 +350,28 @@ describe('WebSocket', () => {
     const trickle = setInterval(() => socket.write('a: b\r\n'), 1_000);
     await server.close().finally(() => clearInterval(trickle));
     socket.destroy();
+  });
+
+  it('evicts silent connections, and keeps its readers', async () => {
+    const { server, add } = await serve();
+    const reader = read(server, '');
+    await until('the reader is connected', () => server.stats().readers === 1);
+    const silent: Socket[] = [];
+    try {
+      while (silent.length < 1_030) {
+        silent.push(
+          connect(server.port, '127.0.0.1')
+            .on('error', () => undefined)
+            .resume(),
+        );
+        await once(silent.at(-1)!, 'connect');
+      }
+      await until('one is closed', () => silent.some((socket) => socket.closed));
+      await add(0, 1);
+      await until('the reader gets the snapshot', () => reader.lines.length === 1);
+    } finally {
+      for (const socket of silent) socket.destroy();
+    }
   });
 
   it('reports an address that is in use', async () => {

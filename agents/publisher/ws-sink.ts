@@ -12,6 +12,9 @@ import { decodeDecimal } from '../../src/crypto/encoding.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { type Journal } from '../runtime/snapshots/journal.ts';
 import { boundPort } from '../../src/base/address.ts';
+import { affordableConnections } from '../../src/base/file-descriptors.ts';
+import { limitConnections } from '../../src/http/connections.ts';
+import { RANK } from '../../src/http/fair-pool.ts';
 import { formatAddress } from '../../src/http/listen.ts';
 import { type Sink } from './sink.ts';
 
@@ -27,6 +30,8 @@ export interface WsServer extends Omit<Sink, 'send'> {
 }
 
 const READERS_MAX = 256;
+/** Includes the connections that have not finished their handshake. */
+const CONNECTIONS_MAX = 1_024;
 const BATCH = 64;
 const PROBE_MS = 5_000;
 // Codes from RFC 6455.
@@ -41,6 +46,7 @@ export async function openWsServer({ host, port, journal }: WsOptions): Promise<
   // Loaded lazily: only the WebSocket sink needs it.
   const { WebSocketServer, WebSocket: Client } = await import('ws');
   const http = createServer((_request, response) => response.writeHead(426).end('this is a WebSocket\n'));
+  const connections = limitConnections(http, affordableConnections(CONNECTIONS_MAX));
   const server = new WebSocketServer({ server: http, maxPayload: 1_024, perMessageDeflate: false });
   const readers = new Set<WebSocket>();
   let sent = 0;
@@ -97,6 +103,7 @@ export async function openWsServer({ host, port, journal }: WsOptions): Promise<
       return;
     }
     readers.add(socket);
+    connections.charge(request.socket, 'readers', RANK.activeKey);
     request.socket.setKeepAlive(true, 30_000);
     const gone = new AbortController();
     socket.on('error', () => undefined);

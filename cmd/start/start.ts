@@ -26,6 +26,7 @@ import { readOidc } from './oidc-flags.ts';
 import { reportAllocator } from './allocator.ts';
 import { formatBanner } from './banner.ts';
 import { software } from '../version/version.ts';
+import { reportOpenFiles } from '../../src/base/file-descriptors.ts';
 import { type Command } from '../cli/command.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { SUMMARIES } from '../cli/summaries.ts';
@@ -87,6 +88,7 @@ async function runServer(flags: StartFlags, context: ProcessContext): Promise<vo
   checkAvailable(memory);
   context.defer(await limitMemory(memory, (message) => logger.warn(message)));
   reportAllocator(process, logger);
+  reportOpenFiles(logger);
   let access = readAccess(flags, logger);
   const listeners = readListeners(flags, access);
   const tls = readTls(flags);

@@ -1,6 +1,6 @@
 // Connection limits shrink with the limit on open files.
 import { execFileSync } from 'node:child_process';
-import { affordableConnections, openFilesMax } from './file-descriptors.ts';
+import { affordableConnections, openFilesMax, reportOpenFiles } from './file-descriptors.ts';
 
 it.each([
   [4096, Infinity, 4096],
@@ -10,6 +10,12 @@ it.each([
   [10, 1024, 10],
 ])('turns %d connections with %d open files into %d', (wanted, openFiles, expected) => {
   expect(affordableConnections(wanted, openFiles)).toBe(expected);
+});
+
+it('warns only if the limit reduces the connections', () => {
+  const warn = jest.fn();
+  for (const openFiles of [16_384, 16_383]) reportOpenFiles({ warn }, openFiles);
+  expect(warn.mock.calls).toEqual([[{}, expect.stringContaining('only 16383 files')]]);
 });
 
 it('reads the limit that a child process inherits', () => {

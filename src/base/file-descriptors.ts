@@ -1,9 +1,10 @@
 // Fits the connection limits into the process's limit on open files. Each connection takes a file
 // descriptor, so clients could otherwise leave none for the log's own files.
 import { readFileSync } from 'node:fs';
+import { type Logger } from './logger.ts';
 
 /** Twice the connections that all listeners of a node accept together. */
-export const OPEN_FILES_NEEDED = 16_384;
+const OPEN_FILES_NEEDED = 16_384;
 /** Enough for the peers of a cluster, or for probes and operators. */
 const CONNECTIONS_MIN = 64;
 
@@ -11,6 +12,15 @@ const CONNECTIONS_MIN = 64;
 export function affordableConnections(wanted: number, openFiles = openFilesMax()): number {
   const share = Math.floor((wanted * openFiles) / OPEN_FILES_NEEDED);
   return Math.min(wanted, Math.max(CONNECTIONS_MIN, share));
+}
+
+export function reportOpenFiles(logger: Pick<Logger, 'warn'>, openFiles = openFilesMax()): void {
+  if (openFiles >= OPEN_FILES_NEEDED) return;
+  logger.warn(
+    {},
+    `this process may open only ${openFiles} files, so it accepts fewer connections; ` +
+      `raise the hard limit to ${OPEN_FILES_NEEDED}, with ulimit -n or LimitNOFILE`,
+  );
 }
 
 /** The soft limit, which Node raises to the hard limit at startup. Known only on Linux. */

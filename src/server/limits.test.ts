@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import net from 'node:net';
 import { gzipSync } from 'node:zlib';
 import { administrators, clientOf, postAs, withApi } from '../../testutils/fixtures/api-client.ts';
+import { startLongPoll } from '../../testutils/fixtures/long-poll.ts';
 import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts';
 import { found, until } from '../../testutils/fixtures/wait-until.ts';
 import { MEMORY_MIN, setMemoryLimit } from '../base/memory/budget.ts';
@@ -219,6 +220,17 @@ describe('a tenant', () => {
       await until('the share is released', async () => (await status(acme)) < 300);
     }),
   );
+
+  it("ends a viewer token's long poll to admit a key of its tenant", () =>
+    withApi({ api: { access, readersMax: 1 } }, async (api) => {
+      const key = await keyFor(api, 'acme');
+      const { token } = (await postAs(api, key, '/tokens', {})).json<{ token: string }>();
+      const url = await api.app.listen({ host: '127.0.0.1', port: 0 });
+      const poll = (credential: string, wait: number) =>
+        fetch(`${url}/events?from=9999&wait=${wait}`, { headers: { 'api-key': credential } });
+      const { response } = await startLongPoll(api.node, () => poll(token, 30));
+      expect([(await poll(key, 1)).status, (await response).status]).toEqual([200, 503]);
+    }));
 
   it('rejects Qed-Tenant and ?tenant= on routes that would log to the default tenant', () =>
     withApi(options, async (api) => {

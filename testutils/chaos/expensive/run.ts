@@ -1,9 +1,11 @@
 // One tenant floods each route of a leader with its most expensive legal requests. The three nodes
 // have the minimum memory. There must be no election, no node may exceed --memory, and every small
 // append must succeed: those of another tenant, and those with the flooding key. Nor may the
-// lines that one tenant logs slow down the searches of another.
+// lines that one tenant logs slow down the searches of another. Floods of connections run
+// first, on single nodes (connections.ts).
 //
 //   npm run chaos expensive -- --routes 'bulk|/v1/logs' --seconds 5
+//   npm run chaos expensive -- --routes connections
 import assert from 'node:assert/strict';
 import { Agent, request as httpRequest, type IncomingMessage } from 'node:http';
 import { buffer } from 'node:stream/consumers';
@@ -18,6 +20,7 @@ import { API_KEY, leaderOf, startQedCluster, type Qed } from '../../bench/server
 import { withProcesses } from '../../e2e/harness/processes.ts';
 import { openTestApi } from '../../fixtures/test-node.ts';
 import { until } from '../../fixtures/wait-until.ts';
+import { checkConnections, SETUPS } from './connections.ts';
 import { unknownRoutes } from './coverage.ts';
 import { ATTACKS, encodeBody, preparations, wideLines, type Attack, type HttpRequest } from './requests.ts';
 
@@ -184,9 +187,15 @@ const unknown = unknownRoutes(api.app);
 await api.close();
 const selected = new RegExp(values.routes);
 const attacks = ATTACKS.filter((attack) => selected.test(titleOf(attack)));
-assert(attacks.length > 0 || selected.test(WIDE_LINES), '--routes matches nothing');
+const setups = SETUPS.filter(({ title }) => selected.test(title));
+const needsCluster = attacks.length > 0 || selected.test(WIDE_LINES);
+assert(needsCluster || setups.length > 0, '--routes matches nothing');
+
+for (const setup of setups)
+  await withProcesses((processes, directory) => checkConnections(processes, join(directory, 'node'), setup));
 
 await withProcesses(async (processes, directory) => {
+  if (!needsCluster) return;
   const limit = MEMORY_MIN / MIB;
   const nodes = await startQedCluster(processes, join(directory, 'node'), {
     env: { QED_MEMORY: `${limit}M` },
