@@ -62,32 +62,25 @@ export function trackOpenRequests(
 ): OpenRequests {
   /** Least recently checked first. */
   const open = new Map<FastifyReply, OpenRequest>();
-  /** The latest request of each connection, until it ends. */
-  const current = new WeakMap<Socket, FastifyRequest>();
   const owners = new WeakMap<Socket, Owner>();
   /** Runs only while requests are open. */
   let timer: NodeJS.Timeout | undefined;
 
   function identifying(request: FastifyRequest): void {
-    current.set(request.socket, request);
     connections.charge(request.socket, undefined, RANK.activeToken);
   }
 
   function begin(reply: FastifyReply): void {
-    const { request } = reply;
-    const { socket, credential } = request;
+    const { socket, credential } = reply.request;
     // A request without a valid credential ranks like a viewer token.
     const isKey = hasValidKey(credential) && !credential.isToken;
     if (hasValidKey(credential)) owners.set(socket, ownerOf(credential));
-    current.set(socket, request);
     connections.charge(socket, owners.get(socket), isKey ? RANK.activeKey : RANK.activeToken);
     open.set(reply, { state: 'new', isPinned: false, watch: undefined });
     timer ??= setInterval(sweep, limits.recheckMs).unref();
+    // A response closes before the next pipelined request begins (pipelining.ts).
     reply.raw.once('close', () => {
       open.delete(reply);
-      // The next pipelined request may already have begun.
-      if (current.get(socket) !== request) return;
-      current.delete(socket);
       connections.charge(socket, owners.get(socket), isKey ? RANK.idleKey : RANK.idleToken);
     });
   }
