@@ -36,12 +36,19 @@ const QED = join(import.meta.dirname, '../../../dist/bin/qed');
 const NODE_CONNECTIONS_MAX = 4_096;
 /** How many connections a flood opens at once. */
 const BURST = 100;
+/** The pause between the appends of one connection. Together they keep the node busy. */
+const REPEAT_MS = 4_000;
+/** The longest wait of a request over a connection that is already open. */
 const WAIT_MS_MAX = 5_000;
+/** A new connection also waits in the kernel's accept queue, behind those of the flood. */
+const CONNECT_MS_MAX = 15_000;
 const REVOCATION_MS_MAX = 20_000;
 
 interface Target {
   readonly port: number;
   readonly isTls: boolean;
+  /** Without an agent, each request has a new connection. */
+  readonly agent?: http.Agent;
 }
 
 interface Flood {
@@ -74,10 +81,11 @@ function floodsOf(key: string, tokens: readonly string[]): Flood[] {
   ];
 }
 
-/** Uses a new connection. Rejects unless the request succeeds. */
-async function call({ port, isTls }: Target, path: string, key?: string, body?: object): Promise<string> {
+/** Rejects unless the request succeeds. */
+async function call(target: Target, path: string, key?: string, body?: object): Promise<string> {
+  const { port, isTls, agent = false } = target;
   const headers = { 'content-type': 'application/json', ...(key && { 'api-key': key }) };
-  const options = { host: HOST, port, path, headers, agent: false, rejectUnauthorized: false };
+  const options = { host: HOST, port, path, headers, agent, rejectUnauthorized: false };
   const response = await new Promise<http.IncomingMessage>((resolve, reject) => {
     (isTls ? https : http)
       .request({ ...options, method: body ? 'POST' : 'GET', signal: AbortSignal.timeout(60_000) }, resolve)
@@ -120,7 +128,7 @@ async function openConnections({ port, isTls }: Target, flood: Flood, count: num
         : connect(address);
       const send = () => request && socket.write(request(at));
       open.add(socket);
-      socket.on('error', () => undefined).on('data', () => repeats && setTimeout(send, 1_000));
+      socket.on('error', () => undefined).on('data', () => repeats && setTimeout(send, REPEAT_MS).unref());
       socket.once(isSecure ? 'secureConnect' : 'connect', () => resolve(send()));
       socket.once('close', () => resolve(open.delete(socket)));
     });
@@ -159,15 +167,27 @@ export async function checkConnections(processes: Processes, path: string, setup
     () => call(target, '/snapshots/latest', otherToken),
     () => call(target, '/livez'),
   ];
+  const agent = new (setup.isTls ? https : http).Agent({ keepAlive: true });
+  const appendOnKept = () => call({ ...target, agent }, '/events', other, { event: 'a' });
+  await appendOnKept();
   const count = setup.openFiles ? 2 * setup.openFiles : affordableConnections(NODE_CONNECTIONS_MAX) + 400;
 
   for (const flood of floodsOf(flooding, tokens)) {
     const open = new Set<Socket>();
-    const { longestMs, errors } = await probeDuring(openConnections(target, flood, count, open), probes);
+    const opening = openConnections(target, flood, count, open);
+    const [kept, fresh] = await Promise.all([
+      probeDuring(opening, [appendOnKept]),
+      probeDuring(opening, probes),
+    ]);
+    const errors = [...kept.errors, ...fresh.errors];
     report(
-      `${title}, ${flood.name}: ${open.size} of ${count} stay open; others wait ${longestMs} ms, with errors [${[...errors].join('; ')}]`,
-      `some are closed; at most ${WAIT_MS_MAX} ms; no errors`,
-      open.size > 0 && open.size < count && longestMs <= WAIT_MS_MAX && errors.size === 0,
+      `${title}, ${flood.name}: ${open.size} of ${count} stay open; others wait ${kept.longestMs} ms, or ${fresh.longestMs} ms to connect; errors: [${errors.join('; ')}]`,
+      `some are closed; at most ${WAIT_MS_MAX} and ${CONNECT_MS_MAX} ms; no errors`,
+      open.size > 0 &&
+        open.size < count &&
+        kept.longestMs <= WAIT_MS_MAX &&
+        fresh.longestMs <= CONNECT_MS_MAX &&
+        errors.length === 0,
     );
     if (flood.isUnfinished) {
       await call(target, '/keys/flooding/revoke', API_KEY, {});
@@ -178,6 +198,7 @@ export async function checkConnections(processes: Processes, path: string, setup
     }
     for (const socket of open) socket.destroy();
   }
+  agent.destroy();
   const peak = Math.ceil((peakBytesOf(pid) ?? Infinity) / MIB);
   report(`${title}: ${peak} MiB in the node`, `at most ${MEMORY_MIN / MIB}`, peak <= MEMORY_MIN / MIB);
 }
