@@ -13,8 +13,8 @@ import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { type Journal } from '../runtime/snapshots/journal.ts';
 import { boundPort } from '../../src/base/address.ts';
 import { affordableConnections } from '../../src/base/file-descriptors.ts';
-import { limitConnections } from '../../src/http/connections.ts';
-import { RANK } from '../../src/http/fair-pool.ts';
+import { limitConnections } from '../../src/http/connections/connection-limit.ts';
+import { RANK } from '../../src/http/connections/fair-pool.ts';
 import { formatAddress } from '../../src/http/listen.ts';
 import { type Sink } from './sink.ts';
 

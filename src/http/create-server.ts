@@ -41,12 +41,12 @@ import { AuthFailures } from './auth-failures.ts';
 import { logRequests } from './request-log.ts';
 import { createTenantShare } from './tenant-resource-limit.ts';
 import { bodyBytesOf, createBodyMemoryLimit, type BodyMemoryLimit } from './body-memory-limit.ts';
-import { limitConnections } from './connections.ts';
+import { limitConnections } from './connections/connection-limit.ts';
 import { allowCrossOriginReads, rejectUnknownHost, rejectCrossOrigin } from './cors.ts';
-import { JoinedRequest } from './joined-request.ts';
+import { JoinedRequest } from './connections/joined-request.ts';
 import { type Metrics } from './metrics.ts';
-import { trackOpenRequests, type OpenRequests } from './open-requests.ts';
-import { oneAtATime } from './pipelining.ts';
+import { trackOpenRequests, type OpenRequests } from './connections/open-requests.ts';
+import { oneAtATime } from './connections/pipelining.ts';
 import {
   consistencyOf,
   defaultConsistency,
@@ -112,7 +112,7 @@ export interface HttpLimits {
   readonly responsesBytesMax: number;
   /** Maximum total size of unread large responses to reads with a valid key. */
   readonly readsBytesMax: number;
-  /** Each further connection evicts one (connections.ts). Lowered if few files may be open. */
+  /** Each further connection evicts one (connection-limit.ts). Lowered if few files may be open. */
   readonly connectionsMax: number;
   /** How often the credential of an unfinished request is checked again. */
   readonly recheckMs: number;

@@ -4,7 +4,7 @@ import { createServer, type RequestListener, type Server } from 'node:http';
 import { createServer as createHttpsServer } from 'node:https';
 import { errorTable, QedError } from '../base/errors.ts';
 import { affordableConnections } from '../base/file-descriptors.ts';
-import { limitConnections } from './connections.ts';
+import { limitConnections } from './connections/connection-limit.ts';
 import { errorBody, plainHeaders, type Tls } from './create-server.ts';
 
 const CONNECTIONS_MAX = 1_024;

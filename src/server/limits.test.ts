@@ -13,7 +13,7 @@ import { BOUND_RANGE_MIN as FIRST, CLAIMS_MAX } from '../features/gateway-ranges
 import { singleKey } from '../http/auth.ts';
 import { SMALL_BODY_BYTES } from '../http/body-memory-limit.ts';
 import { type HttpLimits } from '../http/create-server.ts';
-import { PIPELINED_MAX } from '../http/pipelining.ts';
+import { PIPELINED_MAX } from '../http/connections/pipelining.ts';
 import { readAll } from '../ingest/http/append-bodies.ts';
 import { writeProtobuf } from '../ingest/otlp/protobuf.ts';
 import { ownerOf } from '../protocol/gateway-owner.ts';

@@ -12,7 +12,7 @@ import { withTimeout } from '../base/clock.ts';
 import { QedError } from '../base/errors.ts';
 import { hasValidKey, type Access, checkAccess, credentialOf, isPermitted } from '../http/auth.ts';
 import { ownerOf } from '../http/body-memory-limit.ts';
-import { FairPool, RANK } from '../http/fair-pool.ts';
+import { FairPool, RANK } from '../http/connections/fair-pool.ts';
 import { validate } from '../http/validation.ts';
 import { checkConnected, sendJson, type App } from '../http/create-server.ts';
 import { type Node } from '../node/node.ts';

@@ -46,7 +46,7 @@ const leaveBody = z.strictObject({ nodeId: nodeId.optional() });
 const delayBody = z.strictObject({ nodeId: nodeId.optional(), delayMs: z.number().min(0).max(60_000) });
 const cutBody = z.strictObject({ nodeId: nodeId.optional(), cutTo: z.boolean(), cutFrom: z.boolean() });
 
-/** Operators and probes need fewer connections than the API, and all ports share the descriptors. */
+/** Lower than the API's limit, because all ports share the process's file descriptors. */
 const CONNECTIONS_MAX = 1_024;
 
 function createOperatorApp(options: AppOptions): Promise<App> {

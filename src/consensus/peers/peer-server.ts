@@ -32,8 +32,8 @@ import { createDelayQueue, type Fault } from './fault-injection.ts';
 import { VERSION_MISMATCH, nodeKeyOf, tlsOptions, type Credentials } from './mutual-tls.ts';
 import { formatError, toQedError } from './peer-error.ts';
 import { affordableConnections } from '../../base/file-descriptors.ts';
-import { limitConnections } from '../../http/connections.ts';
-import { RANK } from '../../http/fair-pool.ts';
+import { limitConnections } from '../../http/connections/connection-limit.ts';
+import { RANK } from '../../http/connections/fair-pool.ts';
 import { boundPort, tryParseAddress } from '../../base/address.ts';
 import { type Logger, logThrottled } from '../../base/logger.ts';
 

@@ -10,7 +10,7 @@ import { concat, encodeHex, encodeU64, encodeUtf8 } from '../../crypto/encoding.
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
 import { nativeDigest } from '../../crypto/hash-node.ts';
 import { bodyBytesOf, createBodyMemoryLimit, ownerOf } from '../../http/body-memory-limit.ts';
-import { FairPool, RANK, type Owner } from '../../http/fair-pool.ts';
+import { FairPool, RANK, type Owner } from '../../http/connections/fair-pool.ts';
 import { REAUTHORIZE_AFTER_MS, toPublicError, type App } from '../../http/create-server.ts';
 import { bindEvents, tenantFor } from '../../http/tenant-access.ts';
 import { BATCH_EVENTS_MAX } from '../../protocol/limits.ts';

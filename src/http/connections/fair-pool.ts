@@ -12,7 +12,7 @@
 export const RANK = { idleToken: 0, activeToken: 1, idleKey: 2, activeKey: 3, pinned: 4 } as const;
 export type Rank = (typeof RANK)[keyof typeof RANK];
 
-/** A tenant or an unbound key. Undefined for unauthenticated clients, which cannot be told apart. */
+/** A tenant or an unbound key. Undefined for all unauthenticated clients together. */
 export type Owner = string | undefined;
 
 /** The reserve of unauthenticated clients. Every connection needs it until its first request. */

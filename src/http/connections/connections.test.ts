@@ -3,12 +3,12 @@ import { once } from 'node:events';
 import { connect, type Server, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { pino } from 'pino';
-import { until } from '../../testutils/fixtures/wait-until.ts';
-import { boundPort } from '../base/address.ts';
-import { INVALID, singleKey, type Credential } from './auth.ts';
-import { makeCertificates } from './certificates.ts';
-import { createApp, type App, type HttpLimits, type Tls } from './create-server.ts';
-import { createStartingServer } from './starting-server.ts';
+import { until } from '../../../testutils/fixtures/wait-until.ts';
+import { boundPort } from '../../base/address.ts';
+import { INVALID, singleKey, type Credential } from '../auth.ts';
+import { makeCertificates } from '../certificates.ts';
+import { createApp, type App, type HttpLimits, type Tls } from '../create-server.ts';
+import { createStartingServer } from '../starting-server.ts';
 
 /** Two of these connections are reserved for unauthenticated clients, and four can be pinned. */
 const MAX = 8;

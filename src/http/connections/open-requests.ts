@@ -1,14 +1,14 @@
 // Follows each request from its headers to the end of its response. An open request decides who
-// pays for its connection (connections.ts), and ends when its credential does.
+// pays for its connection (connection-limit.ts), and ends when its credential does.
 //
 // A connection belongs to the tenant or unbound key of its latest valid credential, so one that a
 // proxy shares among tenants changes hands with each request.
 import { type FastifyReply, type FastifyRequest } from 'fastify';
 import { type Socket } from 'node:net';
-import { QedError } from '../base/errors.ts';
-import { credentialOf, hasValidKey, type Access } from './auth.ts';
-import { ownerOf } from './body-memory-limit.ts';
-import { type Connections } from './connections.ts';
+import { QedError } from '../../base/errors.ts';
+import { credentialOf, hasValidKey, type Access } from '../auth.ts';
+import { ownerOf } from '../body-memory-limit.ts';
+import { type Connections } from './connection-limit.ts';
 import { RANK, type Owner } from './fair-pool.ts';
 
 /** How a request is checked while it is open. */
