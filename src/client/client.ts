@@ -39,7 +39,6 @@ import { type QuickSearch, type QuickSearchOptions, type Search, type SearchOpti
 import { quickSearch } from './search/quick/quick.ts';
 import { search } from './search/search.ts';
 import { findByLabel, type FindOptions, type LabelResult } from './find.ts';
-import { readHolds } from '../verify/live/holds.ts';
 import { createVerifiedHead, type HeadStore } from '../verify/live/verified-head.ts';
 import { list, type ListOptions, event, type EventFound, type Selection } from './list.ts';
 import { type ReadFrom } from './transport/node-pool.ts';
@@ -57,6 +56,7 @@ import { createTenantResolver } from '../verify/live/tenant-keys.ts';
 import { type TenantKey } from '../protocol/tenant.ts';
 import { type ErasurePreview, type ErasurePreviewOptions } from './erasure/api.ts';
 import { previewErasure } from './erasure/erasure.ts';
+import { withRecord } from '../verify/live/recorded-session.ts';
 
 export interface ClientOptions {
   /**
@@ -316,19 +316,20 @@ function readCalls(session: Session): ReadClient {
   const complete = completeIn(session);
   return {
     membership: async (query, given) =>
-      membership(session, query, known('membership', given, TENANT_READ)).then(complete),
+      membership(withRecord(session), query, known('membership', given, TENANT_READ)).then(complete),
     memberships: async (events, given) =>
-      memberships(session, events, known('memberships', given, TENANT_READ)).then(complete),
+      memberships(withRecord(session), events, known('memberships', given, TENANT_READ)).then(complete),
     search: (query, given = {}) => search(session, query, known('search', given, SEARCH)),
     quickSearch: (query, given = {}) =>
       quickSearch(session, query, known('quickSearch', given, QUICK_SEARCH)),
     findByLabel: (query, given) =>
       findByLabel(session, copyArgument(query), known('findByLabel', given, FIND)),
-    list: (given) => list(session, known('list', given, LIST)),
+    list: (given) => list(withRecord(session), known('list', given, LIST)),
     refresh: (file, request) => refresh(session, file, request),
     incremental: async (start, end) => incremental(session, start, end).then(complete),
     snapshot: async (version) => snapshot(session, version).then(complete),
-    event: async (version, given) => event(session, version, known('event', given, EVENT)).then(complete),
+    event: async (version, given) =>
+      event(withRecord(session), version, known('event', given, EVENT)).then(complete),
     tenantKey: async (name) => ({
       name,
       key: copyArgument((await session.resolveTenant(name, { refetch: true }))!.key),
@@ -387,7 +388,6 @@ export function openSession(options: ClientOptions): Session {
     token,
     isBound: isBoundCredential(options.apiKey),
     resolveTenant: createTenantResolver(() => session),
-    readHolds: token?.label === undefined ? (...request) => readHolds(session, ...request) : undefined,
   };
   return session;
 }

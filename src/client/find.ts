@@ -21,7 +21,8 @@ import { saveProof } from './save.ts';
 import { Heads, ruleChains } from '../search/verify/heads.ts';
 import { hasSuppliedKey } from '../search/verify/scope.ts';
 import { type Session } from './session.ts';
-import { selectTenant, tenantName } from '../verify/live/session.ts';
+import { selectTenant, tenantName, type RecordedSession } from '../verify/live/session.ts';
+import { withRecord } from '../verify/live/recorded-session.ts';
 
 export interface FindOptions extends QueryOptions {
   /** Retains the proofs in memory for `save`. Default: false. */
@@ -62,6 +63,7 @@ export interface LabelReader {
 }
 
 interface Progress {
+  readonly session: RecordedSession;
   proven?: InclusiveRange | undefined;
   count?: number | undefined;
   notes?: readonly string[];
@@ -71,9 +73,9 @@ interface Progress {
 
 /** Lazy: sends no request until iteration starts. */
 export function findByLabel(session: Session, labels: LabelQuery, options: FindOptions = {}): LabelResult {
-  let progress: Progress = {};
+  let progress: Progress = { session: withRecord(session) };
   return {
-    [Symbol.asyncIterator]: () => readEvents(session, labels, options, (progress = {})),
+    [Symbol.asyncIterator]: () => readEvents(labels, options, (progress = { session: withRecord(session) })),
     get proven() {
       return progress.proven;
     },
@@ -84,7 +86,7 @@ export function findByLabel(session: Session, labels: LabelQuery, options: FindO
       return progress.notes ?? [];
     },
     get verdict() {
-      return verdictOf(session, options, progress);
+      return verdictOf(options, progress);
     },
     save: () =>
       progress.save?.() ??
@@ -92,7 +94,7 @@ export function findByLabel(session: Session, labels: LabelQuery, options: FindO
   };
 }
 
-function verdictOf(session: Session, options: FindOptions, { checks = [] }: Progress): ClientVerdict {
+function verdictOf(options: FindOptions, { session, checks = [] }: Progress): ClientVerdict {
   return (
     wantsPayloads(options)
       ? conclude(session, ['label', 'payloads'], checks)
@@ -100,7 +102,11 @@ function verdictOf(session: Session, options: FindOptions, { checks = [] }: Prog
   ).verdict;
 }
 
-async function explainEmpty(session: Session, labels: LabelQuery, options: FindOptions): Promise<string[]> {
+async function explainEmpty(
+  session: RecordedSession,
+  labels: LabelQuery,
+  options: FindOptions,
+): Promise<string[]> {
   const names = [
     ...new Set(
       clausesOf(labels)
@@ -127,7 +133,11 @@ async function explainEmpty(session: Session, labels: LabelQuery, options: FindO
 }
 
 /** Any event that the credential may read confirms a tenant key that the caller has supplied. */
-async function checkTenantKey(session: Session, labels: LabelQuery, options: FindOptions): Promise<Check[]> {
+async function checkTenantKey(
+  session: RecordedSession,
+  labels: LabelQuery,
+  options: FindOptions,
+): Promise<Check[]> {
   if (!hasTenant(clausesOf(labels))) return [];
   if (!hasSuppliedKey(session, options, tenantName(selectTenant(session, options.tenant)))) return [];
   const [tenant, chain] = [await session.resolveTenant(options.tenant), { label: session.token?.label }];
@@ -136,11 +146,11 @@ async function checkTenantKey(session: Session, labels: LabelQuery, options: Fin
 }
 
 async function* readEvents(
-  session: Session,
   labels: LabelQuery,
   options: FindOptions,
   progress: Progress,
 ): AsyncGenerator<LoggedEvent, void> {
+  const { session } = progress;
   const counts = countPayloads();
   const pages: QueryPage[] = [];
   const isTrusted = session.trust !== undefined;
@@ -172,6 +182,6 @@ async function* readEvents(
       ...(wantsPayloads(options) ? [countsCheck(counts)] : []),
     ];
   }
-  requireComplete(session, verdictOf(session, options, progress).checks);
+  requireComplete(session, verdictOf(options, progress).checks);
   if (options.keepProof === true) progress.save = () => saveProof(session, pages);
 }

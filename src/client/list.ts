@@ -1,6 +1,6 @@
 // Lists events in log order, with a proof that none is omitted. The whole log is read as a range.
 // A tenant or label is read from its chain, because a range also has the events of other tenants.
-// Only the range is independent of the log's index.
+// Only the range is independent of the log's index, apart from the holds on expired payloads.
 import { omitUndefined } from '../base/options.ts';
 import { QedError } from '../base/errors.ts';
 import { latest } from '../verify/live/accept-snapshot.ts';
@@ -8,7 +8,6 @@ import { requireComplete, rangeCheck, inclusionCheck, type Checked, conclude } f
 import { withIndexNote } from '../verify/index-reliance.ts';
 import { checkScope, requireScope } from './read-scope.ts';
 import { type WideScope, type ReadScope } from '../verify/live/read-scope.ts';
-import { type Session } from './session.ts';
 import { countPayloads } from '../protocol/proofs/payloads.ts';
 import { queryContext, runPages, runQuery } from '../verify/live/run-query.ts';
 import { asLogged, type LoggedEvent, countsCheck } from '../verify/logged-event.ts';
@@ -16,6 +15,8 @@ import { pageQuery, rangeQuery } from '../verify/queries/range.ts';
 import { clausesOf, hasTenant, type LabelQuery } from '../verify/queries/label-run.ts';
 import { checkVersion } from '../protocol/arguments.ts';
 import { checkInterval, queryPages } from './query-pages.ts';
+import { type RecordedSession } from '../verify/live/session.ts';
+import { authenticIn } from '../verify/proof-record.ts';
 
 /**
  * Without a tenant and a label, a read covers the whole log, including system events. With either,
@@ -35,13 +36,13 @@ export interface ListOptions extends Selection, WideScope {
 
 export interface EventFound extends LoggedEvent, Checked {}
 
-function isSelective(session: Session, { tenant = session.tenant, label }: Selection): boolean {
+function isSelective(session: RecordedSession, { tenant = session.tenant, label }: Selection): boolean {
   return tenant !== undefined || label !== undefined;
 }
 
 /** A version identifies one event, so only a label needs a tenant. */
 export async function event(
-  session: Session,
+  session: RecordedSession,
   version: number,
   selection: Selection = {},
 ): Promise<EventFound> {
@@ -56,7 +57,13 @@ export async function event(
     const checks = [...pinned.checks, inclusionCheck(found.eventDigest, found.version)];
     return Object.assign(
       asLogged(found, true),
-      conclude(session, ['event', 'payloads'], [...checks, countsCheck(countPayloads([found]))]),
+      conclude(
+        session,
+        ['event', 'payloads'],
+        [...checks, countsCheck(countPayloads([found]))],
+        [],
+        authenticIn(pinned.signedSnapshot.snapshot.version),
+      ),
     );
   }
   if (!isChain) throw new QedError('version-unknown', `the log has no version ${version}`);
@@ -64,14 +71,17 @@ export async function event(
   throw new QedError('version-unknown', withIndexNote(absence, { reliesOnIndex: 'absence' }));
 }
 
-async function eventPage(session: Session, from: number) {
+async function eventPage(session: RecordedSession, from: number) {
   const query = pageQuery(`/events/${from}`, { from, limit: 1, detail: 'payloads' }, queryContext(session));
   const { result: events, pinned } = await runQuery(session, query);
   return { events, pinned };
 }
 
 /** All events are proven in the latest snapshot at the time of the call. */
-export async function* list(session: Session, options: ListOptions = {}): AsyncGenerator<LoggedEvent, void> {
+export async function* list(
+  session: RecordedSession,
+  options: ListOptions = {},
+): AsyncGenerator<LoggedEvent, void> {
   checkScope('list', options);
   if (options.allTenants === true && options.label !== undefined)
     throw new QedError('bad-request', 'list: a label belongs to one tenant', {
@@ -85,7 +95,7 @@ export async function* list(session: Session, options: ListOptions = {}): AsyncG
   }
 }
 
-async function* rangePages(session: Session, options: ListOptions) {
+async function* rangePages(session: RecordedSession, options: ListOptions) {
   const { from = 0, to } = options;
   for (const version of [from, to]) checkVersion(version ?? 0);
   checkInterval(from, to);
@@ -98,7 +108,7 @@ async function* rangePages(session: Session, options: ListOptions) {
     yield { events, pinned, check: rangeCheck({ from, to: events.at(-1)!.version }) };
 }
 
-async function* chainPages(session: Session, { label = [], tenant, from, to }: ListOptions) {
+async function* chainPages(session: RecordedSession, { label = [], tenant, from, to }: ListOptions) {
   const options = omitUndefined({ tenant, from, to, order: 'asc' });
   if (hasTenant(clausesOf(label))) await requireScope(session, 'list', options);
   for await (const { events, pinned, run } of queryPages(session, label, options))

@@ -15,7 +15,7 @@ import {
 } from '../verify/checks.ts';
 import { requireScopeOfAbsence } from './read-scope.ts';
 import { queryPages } from './query-pages.ts';
-import { bytesOf, type Session, type Content, type Event } from './session.ts';
+import { bytesOf, type Content, type Event } from './session.ts';
 import { type ReadScope } from '../verify/live/read-scope.ts';
 import {
   membershipQuery,
@@ -27,6 +27,7 @@ import { tlogProofOf } from '../verify/saved/tlog-proof.ts';
 import { runQuery } from '../verify/live/run-query.ts';
 import { anchorTlogProof, saveProof, treeOf, type Savable } from './save.ts';
 import { checkEventsQuery } from '../protocol/proofs/multiproof.ts';
+import { type RecordedSession } from '../verify/live/session.ts';
 
 type EventQuery =
   | { readonly event: Content }
@@ -57,7 +58,7 @@ export type EventsQuery = readonly Content[] | { readonly eventDigests: readonly
 export interface Memberships extends ProvenMemberships, Checked {}
 
 export async function membership(
-  session: Session,
+  session: RecordedSession,
   query: MembershipQuery,
   scope: ReadScope = {},
 ): Promise<Membership> {
@@ -96,7 +97,7 @@ export async function membership(
 }
 
 async function fetchMembership(
-  session: Session,
+  session: RecordedSession,
   eventDigest: Uint8Array,
   version: number | undefined,
   tenant: Tenant | undefined,
@@ -121,7 +122,7 @@ async function fetchMembership(
 
 /** Proves membership of up to 1,000 events or digests in one request. */
 export async function memberships(
-  session: Session,
+  session: RecordedSession,
   requested: EventsQuery,
   options: ReadScope = {},
 ): Promise<Memberships> {
@@ -150,7 +151,7 @@ export async function memberships(
  * query is denied, the verdict stays incomplete, because a proxy can forge the denial.
  */
 async function checkTenant<Found extends Checked>(
-  session: Session,
+  session: RecordedSession,
   found: Found,
   versions: readonly number[],
   tenant: Tenant,

@@ -18,6 +18,7 @@ import { fetchIncremental, fetchSnapshot } from '../verify/live/accept-snapshot.
 import { deadline, type AcceptedSnapshot } from '../verify/live/session.ts';
 import { get } from '../verify/live/caller.ts';
 import { checkVersion } from '../protocol/arguments.ts';
+import { withRecord } from '../verify/live/recorded-session.ts';
 
 /**
  * Proves that the log at `end` extends the log at `start`.
@@ -90,7 +91,8 @@ async function checkBatch(session: Session, version: number, pinned: AcceptedSna
   const last = pinned.signedSnapshot.snapshot;
   if (session.head === undefined || version === last.version) return [];
   try {
-    await runQuery(session, batchQuery(version, { ...queryContext(session), snapshot: last }), { pinned });
+    const recorded = withRecord(session);
+    await runQuery(recorded, batchQuery(version, { ...queryContext(recorded), snapshot: last }), { pinned });
     return [];
   } catch (error) {
     if (!(error instanceof QedError) || !['unauthorized', 'forbidden'].includes(error.code)) throw error;

@@ -9,11 +9,11 @@ import {
   type LabelQuery,
   type LabelRequest,
 } from '../verify/queries/label-run.ts';
-import { type Session } from './session.ts';
 import { type ReadScope } from '../verify/live/read-scope.ts';
 import { isSize } from '../crypto/encoding.ts';
 import { parseTime } from '../search/time.ts';
 import { type QueryPage, NoTenantsError, labelPages } from '../verify/live/label-pages.ts';
+import { type RecordedSession } from '../verify/live/session.ts';
 
 export interface QueryOptions extends ReadScope {
   /** The first version. Default: the start of the log. */
@@ -39,7 +39,7 @@ export const wantsPayloads = ({ digestsOnly, limit }: QueryOptions): boolean =>
 
 /** Yields at least one page. */
 export async function* queryPages(
-  session: Session,
+  session: RecordedSession,
   labels: LabelQuery,
   options: QueryOptions,
 ): AsyncGenerator<QueryPage, void> {
@@ -75,7 +75,7 @@ function emptyPage(query: LabelRequest, error: NoTenantsError): QueryPage {
   };
 }
 
-function queryOf(session: Session, labels: LabelQuery, options: QueryOptions): LabelRequest {
+function queryOf(session: RecordedSession, labels: LabelQuery, options: QueryOptions): LabelRequest {
   const { from, to, order = 'desc', limit = Infinity } = options;
   const dateOf = (bound: string | Date | undefined, side: 'since' | 'until') =>
     typeof bound === 'string' ? new Date(parseTime(bound, side, session.now())) : bound;

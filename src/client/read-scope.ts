@@ -3,9 +3,10 @@
 import { hasCode, QedError } from '../base/errors.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { queryPages } from './query-pages.ts';
-import { type Session } from './session.ts';
 import { type ReadScope, type WideScope, isUnscoped, tenantRequired } from '../verify/live/read-scope.ts';
-import { type AcceptedSnapshot, type TenantOption } from '../verify/live/session.ts';
+import { type AcceptedSnapshot, type TenantOption, type VerifierSession } from '../verify/live/session.ts';
+import { withRecord } from '../verify/live/recorded-session.ts';
+import { type LogCaller } from '../verify/live/caller.ts';
 
 /** For interfaces that show "all tenants" as their default. */
 export function tenantOrAll(tenant: TenantOption | null | undefined): WideScope {
@@ -18,30 +19,31 @@ export function checkScope(call: string, { tenant, allTenants }: WideScope): voi
 }
 
 /** The root of the latest index in which each client has proven that there are no tenants. */
-const indexWithoutTenants = new WeakMap<Session, Uint8Array>();
+const indexWithoutTenants = new WeakMap<LogCaller, Uint8Array>();
 
 /** An unscoped read costs one more request, because a log can get its first tenant at any time. */
 export async function requireScope(
-  session: Session,
+  session: VerifierSession,
   call: string,
   scope: WideScope,
   canReadAll = false,
 ): Promise<void> {
   if (!isUnscoped(session, scope)) return;
-  for await (const { run, pinned } of queryPages(session, 'qed:tenant-secret', { limit: 0 })) {
+  // The answer only rejects a call, so the call's verdict does not rely on it.
+  for await (const { run, pinned } of queryPages(withRecord(session), 'qed:tenant-secret', { limit: 0 })) {
     if (run.count !== 0) throw tenantRequired(call, canReadAll);
-    indexWithoutTenants.set(session, pinned.signedSnapshot.snapshot.indexDigest);
+    indexWithoutTenants.set(session.caller, pinned.signedSnapshot.snapshot.indexDigest);
   }
 }
 
 /** For a read that has its snapshot. It costs no request while the log is unchanged. */
 export async function requireScopeAt(
-  session: Session,
+  session: VerifierSession,
   call: string,
   scope: ReadScope,
   { signedSnapshot: { snapshot } }: AcceptedSnapshot,
 ): Promise<void> {
-  const known = indexWithoutTenants.get(session);
+  const known = indexWithoutTenants.get(session.caller);
   if (!known || !equalBytes(known, snapshot.indexDigest)) await requireScope(session, call, scope);
 }
 
@@ -49,7 +51,11 @@ export async function requireScopeAt(
  * Only an absence depends on the guess: the event may be in another tenant. Membership proofs can
  * be public, and a caller who may not read the chain of the secret can look up no other tenant.
  */
-export async function requireScopeOfAbsence(session: Session, call: string, scope: ReadScope): Promise<void> {
+export async function requireScopeOfAbsence(
+  session: VerifierSession,
+  call: string,
+  scope: ReadScope,
+): Promise<void> {
   try {
     await requireScope(session, call, scope);
   } catch (error) {

@@ -9,9 +9,8 @@ import { checkLinked } from '../verify/saved/history.ts';
 import { formatTlogProof, type TlogProof } from '../verify/saved/tlog-proof.ts';
 import { type TreeHead } from '../verify/trust.ts';
 import { type SavedPart } from '../verify/live/run-query.ts';
-import { type Session } from './session.ts';
 import { fetchIncremental } from '../verify/live/accept-snapshot.ts';
-import { deadline, type AcceptedSnapshot } from '../verify/live/session.ts';
+import { deadline, type AcceptedSnapshot, type VerifierSession } from '../verify/live/session.ts';
 
 export interface Savable {
   /** The text of a saved proof, which `verifyFile` checks offline. */
@@ -20,7 +19,7 @@ export interface Savable {
 
 /** Yields the lines of a saved proof, or none if there are no parts. */
 export async function* proofLines(
-  session: Session,
+  session: VerifierSession,
   parts: AsyncIterable<SavedPart> | Iterable<SavedPart>,
 ): AsyncGenerator<string, void> {
   let largest: AcceptedSnapshot | undefined;
@@ -50,20 +49,24 @@ export async function* proofLines(
       yield await anchorLine(session, treeOf(largest.signedSnapshot), anchor);
 }
 
-export async function saveProof(session: Session, parts: readonly SavedPart[]): Promise<string> {
+export async function saveProof(session: VerifierSession, parts: readonly SavedPart[]): Promise<string> {
   let text = '';
   for await (const line of proofLines(session, parts)) text += line;
   return text;
 }
 
-export async function anchorLine(session: Session, tree: TreeHead, anchor: SignedSnapshot): Promise<string> {
+export async function anchorLine(
+  session: VerifierSession,
+  tree: TreeHead,
+  anchor: SignedSnapshot,
+): Promise<string> {
   const consistency = await link(session, tree, treeOf(anchor));
   return formatLine({ anchor: formatSignedSnapshot(anchor), consistency: consistency.map(encodeHex) });
 }
 
 /** The format allows one checkpoint, so the proof in `tree` is extended to the anchor. */
 export async function anchorTlogProof(
-  session: Session,
+  session: VerifierSession,
   proof: TlogProof,
   tree: TreeHead,
   anchor: SignedSnapshot,
@@ -78,7 +81,11 @@ export function treeOf({ snapshot }: SignedSnapshot): TreeHead {
   return { size: snapshot.version + 1, root: snapshot.historyDigest };
 }
 
-async function link(session: Session, one: TreeHead, other: TreeHead): Promise<readonly Uint8Array[]> {
+async function link(
+  session: VerifierSession,
+  one: TreeHead,
+  other: TreeHead,
+): Promise<readonly Uint8Array[]> {
   const [start, end] = [Math.min(one.size, other.size) - 1, Math.max(one.size, other.size) - 1];
   const hashes =
     start === end

@@ -65,6 +65,20 @@ export function authorizeChains(access: Access, credential: Credential, query: C
   };
 }
 
+/**
+ * Refuses to prove the gap chains empty if the tenant has events from before the rule, which are in
+ * no such chain. The token cannot find that out, and would take its label's history for complete.
+ */
+export async function authorizeGapProof(
+  credential: Credential,
+  query: ChainRequest,
+  hasEventsWithoutRule: (tenant: string | undefined, rule: string) => Promise<boolean>,
+): Promise<void> {
+  const chains: readonly ChainSelector[] = query.chains ?? [query];
+  if (!chains.some((chain) => isGapChain(credential, chain))) return;
+  if (await hasEventsWithoutRule(query.tenant, ruleNameOf(credential.label!)!)) throw otherLabel();
+}
+
 /** A token for one label may read that label's chain, and the rules that derive labels. */
 function isOutsideLabel({ label }: Credential, chain: ChainSelector): boolean {
   return label !== undefined && chain.label !== label && chain.kind !== KIND.rules;

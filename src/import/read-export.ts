@@ -8,6 +8,7 @@ import { type VerifiedEvent } from '../protocol/proofs/payloads.ts';
 import { PROOF_FORMAT, splitLines } from '../verify/saved/format.ts';
 import { readHeader, replay, type LineReader } from '../verify/saved/replay.ts';
 import { type InputEvent } from './stream-input.ts';
+import { ProofRecord } from '../verify/proof-record.ts';
 
 /**
  * `missing` is a payload that was withheld or never stored. `labels` skips only the given labels of
@@ -48,6 +49,7 @@ function* readLines(onEvents: (events: readonly VerifiedEvent[]) => void): LineR
     history,
     hash: nativeHash,
     clock: () => ({ now: Date.now() }),
+    record: new ProofRecord(),
     onEvents,
   });
 }

@@ -10,6 +10,7 @@ import { type FoundEvent } from '../protocol/proofs/multiproof.ts';
 import { eventDigestOf, type Tenant } from '../protocol/tenant.ts';
 import { membershipsQuery } from '../verify/queries/membership.ts';
 import { type LogPosition, type OutboxRow } from './outbox.ts';
+import { withRecord } from '../verify/live/recorded-session.ts';
 
 export interface Lookup {
   /** Undefined unless the row's tenant has logged the event with its payload. */
@@ -47,7 +48,7 @@ async function firstEntries(
     const digests = rows.map(({ payload, tenant }) =>
       eventDigestOf(hash, Buffer.from(payload), tenants.get(tenant)),
     );
-    return (await runQuery(session, membershipsQuery(digests, hash))).result.events;
+    return (await runQuery(withRecord(session), membershipsQuery(digests, hash))).result.events;
   } catch (error) {
     if (hasCode(error, 'log-empty', 'tenant-key-missing')) return rows.map(() => null);
     throw error;
@@ -64,7 +65,7 @@ async function* storedEvents(session: Session, tenant: string, hits: readonly Fo
     from = Math.max(from, Math.min(...Array.from(open, ({ version }) => version)));
     const stored = new Map<string, LogPosition>();
     let count = 0;
-    for await (const { events } of queryPages(session, [], {
+    for await (const { events } of queryPages(withRecord(session), [], {
       tenant,
       from,
       limit,

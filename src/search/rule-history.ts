@@ -1,5 +1,7 @@
 // The label rules of one tenant over time.
 import { type LabelRule } from '../protocol/label-rules/rule.ts';
+import { rulesCover } from './event.ts';
+import { type InclusiveRange } from '../verify/queries/range.ts';
 
 /** A change of rules, which applies to the events after `version`. */
 export interface RuleChange {
@@ -28,4 +30,19 @@ export function rulesAt(history: RuleHistory, version: number): readonly LabelRu
 export function mayHaveDateRule(history: RuleHistory | undefined, field: string): boolean {
   const isDateRule = ({ name, type }: LabelRule) => name === field && type === 'date';
   return history?.some(({ rules }) => rules.some(isDateRule)) ?? true;
+}
+
+/**
+ * The ranges of versions up to `last` whose client events lack labels that the current rules of
+ * this name would give them.
+ */
+export function versionsWithoutRule(
+  name: string,
+  history: RuleHistory,
+  last: number,
+): readonly InclusiveRange[] {
+  const current = rulesAt(history, last + 1);
+  return [-1, ...history.map(({ version }) => version)]
+    .map((change, i) => ({ from: change + 1, to: Math.min(last, (history[i]?.version ?? Infinity) - 1) }))
+    .filter(({ from, to }) => from <= to && !rulesCover(name, rulesAt(history, from), current));
 }

@@ -22,7 +22,12 @@ import {
 } from '../http/schemas.ts';
 import { DEFAULT_JSON_LIMITS, jsonBody } from '../http/request-body.ts';
 import { type Access } from '../http/auth.ts';
-import { authorizeChains, checkExpectedBinding, checkUnusableBinding } from '../http/tenant-access.ts';
+import {
+  authorizeChains,
+  checkExpectedBinding,
+  checkUnusableBinding,
+  authorizeGapProof,
+} from '../http/tenant-access.ts';
 import { type ScheduleRead } from './scheduled-reads.ts';
 
 const selector = {
@@ -147,6 +152,7 @@ export function labelRoutes(
       if (query.tenant !== sent.tenant) checkExpectedBinding(request.credential, request.headers);
       const json = await schedule(reply, async () => {
         const { proof, signed } = await node.reader.chain(query);
+        await authorizeGapProof(request.credential, query, node.reader.hasEventsWithoutRule);
         app.countRead?.(request, 'reads', proof.events);
         return chainJson(proof, signed, query.encoding);
       });

@@ -8,6 +8,7 @@ import { describeVersions } from '../base/describe-versions.ts';
 import { QedError } from '../base/errors.ts';
 import { type PayloadCounts } from '../protocol/proofs/payloads.ts';
 import { INDEX_NOT_CHECKED, type IndexClaim, type IndexReliance } from './index-reliance.ts';
+import { type Claim, type ProofRecord } from './proof-record.ts';
 
 export type CheckName =
   | 'signature'
@@ -46,8 +47,8 @@ export interface Checked {
 export interface Requirements {
   readonly trust: { readonly policy?: Policy | undefined } | undefined;
   readonly maxAgeMs?: number | undefined;
-  /** Set if the reader checks expired payloads against the logged holds. */
-  readonly readHolds?: object | undefined;
+  /** How the call has read the log. Undefined only if it could read no chain. */
+  readonly record?: ProofRecord | undefined;
 }
 
 export function needsQuorum(policy: Policy | undefined): boolean {
@@ -70,14 +71,18 @@ export const UNCONFIRMED_KEY: Check = {
 };
 
 /**
+ * The one place that turns checks, and the record of what was read, into a verdict.
+ *
  * Without a trusted key all results are discarded, because every proof relies on a signature.
  * `caveats` are only for what the caller did not request: a denied check is an incomplete result.
+ * `claim` says what the result asserts, so that a scan can lift its reliance on the index.
  */
 export function conclude(
-  { trust, maxAgeMs, readHolds }: Requirements,
+  { trust, maxAgeMs, record }: Requirements,
   requested: readonly CheckName[],
   results: readonly Check[],
   caveats: readonly string[] = [],
+  claim?: Claim,
 ): Checked {
   const required: CheckName[] = ['signature', ...requested];
   const notChecked: string[] = [];
@@ -88,9 +93,12 @@ export function conclude(
   const payloads = results.find((check) => check.payloads)?.payloads;
   const missing = payloads?.labelsMissing;
   if (missing) notChecked.push(`label names of ${missing} large ${missing === 1 ? 'event' : 'events'}`);
-  if (payloads?.expired && !readHolds) notChecked.push(HOLDS_NOT_CHECKED);
+  const hasExpired = (payloads?.expired ?? 0) > 0;
+  if (hasExpired && !record?.hasCheckedHolds) notChecked.push(HOLDS_NOT_CHECKED);
   const checks = trust ? results : [];
-  const reliesOnIndex = checks.find((check) => check.reliesOnIndex)?.reliesOnIndex;
+  const reliesOnIndex =
+    checks.find((check) => check.reliesOnIndex)?.reliesOnIndex ??
+    (trust && record?.reliance(claim, hasExpired));
   if (reliesOnIndex) notChecked.push(INDEX_NOT_CHECKED);
   if (checks.includes(UNCONFIRMED_KEY)) notChecked.push(TENANT_KEY_NOT_CHECKED);
   const verdict = {

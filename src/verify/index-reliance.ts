@@ -4,7 +4,12 @@
 // matches the events. A log that holds its key can therefore hide an event from such a result.
 
 /** The part of a result that is false if the index is. Inclusion never is. */
-export type IndexClaim = 'completeness' | 'absence' | 'the first version' | 'absence or the first version';
+export type IndexClaim =
+  | 'completeness'
+  | 'absence'
+  | 'the first version'
+  | 'absence or the first version'
+  | 'the absence of a legal hold';
 
 export interface IndexReliance {
   /** Set if this part of the result is true only if the log built its index correctly. */

@@ -10,6 +10,7 @@ import { type Session } from '../session.ts';
 import { type TenantOption } from '../../verify/live/session.ts';
 import { openSource } from '../../search/verify/chain-source.ts';
 import { readRequest } from '../search/request.ts';
+import { withRecord } from '../../verify/live/recorded-session.ts';
 
 /** Covers all tenants if none is given. Throws unless the proof has the `required` versions. */
 export async function* erasureProof(
@@ -19,7 +20,7 @@ export async function* erasureProof(
   required: readonly number[],
 ): AsyncGenerator<string, void> {
   const request = readRequest('label:qed:erasure', { ...tenantOrAll(tenant), order: 'asc' }, session.now());
-  const source = await openSource(session, request, false);
+  const source = await openSource(withRecord(session), request, false);
   const { pinned } = source;
   const size = pinned.signedSnapshot.snapshot.version + 1;
   const part = (response: object): SavedPart => ({

@@ -13,20 +13,18 @@ import {
 } from '../../search/wire.ts';
 import { type Checked } from '../../verify/checks.ts';
 import { type WideScope } from '../../verify/live/read-scope.ts';
-import { type Strategy } from '../../search/verify/strategy.ts';
 import { type Match } from '../../search/verify/match.ts';
 
-export type {
-  FieldNames,
-  NodeNote,
-  Strategy,
-  TopValues,
-  Unsearched,
-  Note,
-  NoteKind,
-  TimeCounts,
-  ValueCounts,
-};
+export type { FieldNames, NodeNote, TopValues, Unsearched, Note, NoteKind, TimeCounts, ValueCounts };
+
+/**
+ * How a search found its matches.
+ *
+ * - `scan`: the client has read contiguous versions, so no match is missing.
+ * - `chains`: it has followed label chains, so none is missing if the log's index is correct.
+ * - `node`: the node has answered. It can omit a match, or miscount, unnoticed.
+ */
+export type Strategy = 'scan' | 'chains' | 'node';
 
 export interface SearchBounds {
   /** The first version. */
@@ -72,7 +70,7 @@ export interface SearchOptions extends SearchBounds, WideScope {
 
 /** A search that stops early is verified for the versions in `searched`. */
 export interface SearchStatus extends Checked, Required<Brief> {
-  /** How the matches were found, from which the verdict follows. */
+  /** How the matches were found. */
   readonly strategy: Exclude<Strategy, 'node'>;
   /** A lower bound while `next` is set. */
   readonly matches: number;

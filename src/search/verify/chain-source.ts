@@ -24,6 +24,7 @@ import { mapConcurrently } from '../../verify/live/map-concurrently.ts';
 import { rangeSource, SMALL_SCOPE_EVENTS } from './range-source.ts';
 import { describeScope, hasSuppliedKey, resolveScope, SECRET, withoutTenants, type Scope } from './scope.ts';
 import { type SearchRequest, type Source, type SearchSession } from './source.ts';
+import { checkLabelGaps } from './label-gaps.ts';
 
 /** `wantsEvents` is false if the first response need not have any. */
 export async function openSource(
@@ -36,7 +37,7 @@ export async function openSource(
     scope = await resolveScope(session, request);
   } catch (error) {
     if (!(error instanceof NoTenantsError)) throw error;
-    return { ...withoutTenants(error), strategy: 'chains', total: 0, pages: () => [] };
+    return { ...withoutTenants(error), isScan: false, total: 0, pages: () => [] };
   }
   const heads = await Heads.prove(session, firstQuery(request, scope, wantsEvents), request.signal);
   if (isUnscoped(session, request) && heads.length(SECRET) !== 0) throw tenantRequired('search', true);
@@ -106,14 +107,16 @@ async function chainSource(
   const isKeySupplied = hasSuppliedKey(session, request, tenant?.name);
   const form =
     chain.label === undefined && system.length === 0 ? labelForm(request, owner.history) : undefined;
+  const gaps = await checkLabelGaps(session, chain.label, owner, snapshot.version, request.signal);
   const byChains: Source = {
     pinned,
-    strategy: 'chains',
+    isScan: false,
     isNarrowed: !isScan && !isWidened,
     lengthOf: (label) => length({ label }),
     scope: describeScope(scope),
     isScopeEmpty,
-    checks: isScopeEmpty && isKeySupplied ? [UNCONFIRMED_KEY] : [],
+    checks: [...(isScopeEmpty && isKeySupplied ? [UNCONFIRMED_KEY] : []), ...gaps.checks],
+    notChecked: gaps.notChecked ?? [],
     owner,
     total,
     async *pages() {
@@ -140,7 +143,7 @@ async function chainSource(
   const only = scope.isWholeLog ? undefined : { owner, inherited, isKeySupplied };
   const kinds = system.map(({ kind }) => kind!);
   const range = await rangeSource(session, { ...request, kinds }, heads, only);
-  return { ...byChains, strategy: 'scan', total: range.total, pages: range.pages };
+  return { ...byChains, isScan: true, total: range.total, pages: range.pages };
 }
 
 /** Labels have no near misses, so a query of only these always uses the index. */

@@ -20,7 +20,6 @@ export async function forEachHit(
 
 export async function countMatches(source: Source, progress: Progress): Promise<void> {
   if (!source.count || progress.request.limit !== Infinity) return forEachHit(source, progress);
-  progress.strategy = 'chains';
   progress.matches = (await source.count()).count;
   progress.finish();
 }
@@ -34,7 +33,7 @@ export async function fillHistogram(
   const { request } = progress;
   const count = request.time === 'event' || request.limit !== Infinity ? undefined : source.count;
   const all = await count?.();
-  const cost = source.strategy === 'scan' ? source.total : (all?.count ?? 0);
+  const cost = source.isScan ? source.total : (all?.count ?? 0);
   if (!count || !all || cost <= Math.min(request.budget, bucketsMax * EVENTS_PER_REQUEST))
     return forEachHit(source, progress, (hit) => {
       if (!isCharted(request.time, hit.event.status)) return;
@@ -43,7 +42,6 @@ export async function fillHistogram(
       if (hit.searched.isPlacedAtLogTime()) progress.chartedAtLogTime++;
       if (hit.searched.isUndated()) progress.undated++;
     });
-  progress.strategy = 'chains';
   const [first = 0, last = 0] = all.times;
   const width = bucketWidth(first, last, bucketsMax);
   const ranges = [];

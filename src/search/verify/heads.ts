@@ -14,7 +14,8 @@ import { effectiveHistory, type RuleChange, type RuleHistory } from '../rule-his
 import { chainPage, chainPages } from '../../verify/queries/chain.ts';
 import { type PageProof } from '../../verify/queries/matches.ts';
 import { queryContext, runPages, runQuery, type Recorded } from '../../verify/live/run-query.ts';
-import { type VerifierSession } from '../../verify/live/session.ts';
+import { type RecordedSession } from '../../verify/live/session.ts';
+import { type LogCaller } from '../../verify/live/caller.ts';
 
 export type ChainPage = VerifiedChain & Recorded;
 
@@ -34,26 +35,27 @@ interface Cache {
   readonly counts: Lru<string, { readonly count: number }>;
 }
 
-const caches = new WeakMap<VerifierSession, Cache>();
+/** One cache for each client. Its calls have their own sessions, but share the caller. */
+const caches = new WeakMap<LogCaller, Cache>();
 
 export class Heads {
   readonly query: ChainQuery;
   readonly first: ChainPage;
-  readonly #session: VerifierSession;
+  readonly #session: RecordedSession;
   readonly #signal: AbortSignal | undefined;
   readonly #cache: Cache;
 
-  private constructor(session: VerifierSession, query: ChainQuery, first: ChainPage, signal?: AbortSignal) {
+  private constructor(session: RecordedSession, query: ChainQuery, first: ChainPage, signal?: AbortSignal) {
     this.query = query;
     this.first = first;
     this.#session = session;
     this.#signal = signal;
-    this.#cache = caches.get(session) ?? { rules: new Lru(CACHED_MAX), counts: new Lru(CACHED_MAX) };
-    caches.set(session, this.#cache);
+    this.#cache = caches.get(session.caller) ?? { rules: new Lru(CACHED_MAX), counts: new Lru(CACHED_MAX) };
+    caches.set(session.caller, this.#cache);
   }
 
   static async prove(
-    session: VerifierSession,
+    session: RecordedSession,
     query: ChainQuery,
     signal: AbortSignal | undefined,
   ): Promise<Heads> {

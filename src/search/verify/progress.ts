@@ -11,7 +11,6 @@ import { isByEventTime } from '../time.ts';
 import { NOTHING_UNSEARCHED, type Unsearched } from '../wire.ts';
 import { acceptEmptyLog, EMPTY_LOG_CHECKS } from './empty-log.ts';
 import { type Exclusion, type Owner, type SearchRequest, type SearchSession, type Source } from './source.ts';
-import { strategyChecks } from './strategy.ts';
 import { totalOf } from './unsearched.ts';
 
 /** An observer gathers advice from what a search reads. It has no way to change the result. */
@@ -83,7 +82,6 @@ export class Progress implements SearchResult {
   readonly request: SearchRequest;
   readonly observer: SearchObserver;
   source: Source | undefined;
-  strategy: SearchResult['strategy'] = 'scan';
   matches = 0;
   unreadableMatches = 0;
   readonly unsearched = { ...NOTHING_UNSEARCHED };
@@ -112,7 +110,6 @@ export class Progress implements SearchResult {
 
   begin(source: Source): void {
     this.source = source;
-    if (source.strategy !== 'scan') this.strategy = source.strategy;
     this.total = this.read + source.total;
     this.observer.begin(source);
     this.observer.report();
@@ -189,17 +186,20 @@ export class Progress implements SearchResult {
     return this.source?.isScopeEmpty === true && Object.values(this.#payloads).every((count) => count === 0);
   }
 
+  get strategy(): SearchResult['strategy'] {
+    return !this.source || this.session.record.isCovered(this.searched) ? 'scan' : 'chains';
+  }
+
   get hasReadAll(): boolean {
-    return this.source?.strategy === 'scan' && this.read > this.snapshotVersion;
+    return this.source !== undefined && this.session.record.isScannedTo(this.snapshotVersion);
   }
 
   conclude(summary: string): SearchConclusion {
     const { source } = this;
-    const usesIndexedRules = !this.hasReadAll && dependsOnRules(this.request);
     const checks = source
       ? [
           ...source.pinned.checks,
-          ...strategyChecks(this.strategy, summary, usesIndexedRules),
+          passed('search', summary),
           ...source.checks,
           ...(this.#excluded > 0 ? [sieveCheck(this.#excluded)] : []),
           countsCheck(this.#payloads),
@@ -207,7 +207,18 @@ export class Progress implements SearchResult {
         ]
       : [];
     if (this.isLogEmpty) checks.push(...EMPTY_LOG_CHECKS);
-    const checked = conclude(this.session, ['search'], checks.concat(this.#failure ?? []));
+    const claim = {
+      complete: source && this.searched,
+      usesRules: dependsOnRules(this.request),
+      last: this.snapshotVersion,
+    };
+    const checked = conclude(
+      this.session,
+      ['search'],
+      checks.concat(this.#failure ?? []),
+      source?.notChecked,
+      claim,
+    );
     return { ...checked, isComplete: checked.verified && !this.unread && totalOf(this.unsearched) === 0 };
   }
 

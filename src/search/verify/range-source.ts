@@ -1,5 +1,6 @@
 // Reads contiguous versions, for a scan or a search across tenants. It checks the rule history
-// and the derived labels of what it evaluates, so a scan of the whole log relies on no index.
+// and the derived labels of what it evaluates, and its queries check the holds. So a scan of the
+// whole log relies on no index.
 import { QedError } from '../../base/errors.ts';
 import { Lru } from '../../base/lru.ts';
 import { equalBytes } from '../../crypto/encoding.ts';
@@ -66,9 +67,17 @@ export async function rangeSource(
   // A later event may state an earlier time, so `until` bounds only log time.
   const end = until === undefined || time === 'event' ? snapshot.version + 1 : await versionAt(until + 1);
   const to = Math.min(bounds.to ?? Infinity, end - 1);
+  session.record.excludeByTime({ from: bounds.from ?? 0, to: from - 1 });
+  session.record.excludeByTime({ from: end, to: snapshot.version });
   const openPage = only ? ofOneTenant(context.hash, only) : ofAllTenants(session, heads, signal);
   const read = (range: InclusiveRange, direction?: 'asc' | 'desc') =>
     runPages(session, rangeQuery({ ...range, order: direction }, context), { pinned, signal });
+
+  /** Takes consecutive versions, in either order. */
+  function recordScan(events: readonly { readonly version: number }[]): void {
+    const ends = [events[0]!.version, events.at(-1)!.version];
+    session.record.scan({ from: Math.min(...ends), to: Math.max(...ends) });
+  }
 
   async function* readAll(range: InclusiveRange) {
     for await (const page of read(range, order))
@@ -86,6 +95,7 @@ export async function rangeSource(
     const scan = { session, pinned, order, signal, readAll, openFilter, owner: only?.owner };
     for await (const page of sievedPages(scan, { from, to })) {
       const ownerOf = await openPage(page.events);
+      recordScan(page.steps ?? page.events);
       yield {
         ...page,
         ownerOf: (event: VerifiedEvent) =>
@@ -95,8 +105,11 @@ export async function rangeSource(
   }
 
   async function* rangeProof() {
-    for await (const page of read({ from, to }))
+    for await (const page of read({ from, to })) {
+      // A range has no query, so no rule can change it.
+      recordScan(page.events);
       yield { ...page, kind: 'range' as const, request: { from, to } };
+    }
   }
 
   const total = Math.max(0, to - from + 1);
@@ -105,7 +118,7 @@ export async function rangeSource(
     pinned,
     scope: 'all tenants',
     isScopeEmpty: false,
-    strategy: 'scan',
+    isScan: true,
     checks: [],
     owner: undefined,
     total,
@@ -209,7 +222,8 @@ function createOwnerLookup(session: SearchSession, heads: Heads, signal: AbortSi
 
 export function checkEvent(hash: Hash, event: VerifiedEvent, { tenant, history }: Owner): void {
   const { version, kind, payload, labels = [] } = event;
-  if (!payload || (kind !== KIND.client && kind !== KIND.rules)) return;
+  // A change of rules must be in its chain even if the log withholds its payload.
+  if (kind !== KIND.rules && (kind !== KIND.client || !payload)) return;
   const header = headerOf(event);
   if (!equalBytes(header.tenantId, tenantIdOf(tenant)))
     throw new QedError(
@@ -224,6 +238,6 @@ export function checkEvent(hash: Hash, event: VerifiedEvent, { tenant, history }
   const digestOf = (label: string) =>
     header.derived[labels.indexOf(label) - header.given.length]?.labelDigest ??
     labelDigest(hash, label, tenant);
-  if (!followsRules(header, payload, rulesAt(history, version), digestOf))
+  if (!followsRules(header, payload!, rulesAt(history, version), digestOf))
     throw new QedError('log-invalid', `the derived labels of version ${version} do not follow its rules`);
 }

@@ -13,6 +13,7 @@ import { matchOf, type Match } from './match.ts';
 import { Progress, type SearchObserver, type SearchResult } from './progress.ts';
 import { inclusionParts, savedParts } from './saved-parts.ts';
 import { type SearchRequest, type SearchSession, type Source } from './source.ts';
+import { withRecord } from '../../verify/live/recorded-session.ts';
 
 /**
  * Call one method, once; only `poll` may be repeated. An error is thrown, and also shows in the
@@ -21,8 +22,12 @@ import { type SearchRequest, type SearchSession, type Source } from './source.ts
 export class SearchRun {
   readonly #progress: Progress;
 
-  constructor(session: SearchSession, request: SearchRequest, observer: SearchObserver) {
-    this.#progress = new Progress(session, request, observer);
+  constructor(
+    session: Omit<SearchSession, 'record' | 'holds'>,
+    request: SearchRequest,
+    observer: SearchObserver,
+  ) {
+    this.#progress = new Progress(withRecord(session), request, observer);
   }
 
   get result(): SearchResult {

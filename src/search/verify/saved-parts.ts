@@ -15,11 +15,13 @@ export async function* savedParts(
   progress: Progress,
 ): AsyncGenerator<SavedPart, Difference | undefined> {
   const { request } = progress;
-  const isAffordable = source.total <= request.budget && request.limit > 0;
+  // A label file would call the chain of an object complete although its history has gaps.
+  const hasGaps = source.checks.some(({ name }) => name === 'completeness');
+  const mayBeComplete = !hasGaps && source.total <= request.budget && request.limit > 0;
   // The bounds of an equivalent proof are log times.
-  if (isAffordable && source.equivalent && !isByEventTime(request)) {
+  if (mayBeComplete && source.equivalent && !isByEventTime(request)) {
     yield* equivalentParts(source.equivalent(), source, progress);
-  } else if (isAffordable && source.candidate && request.limit === Infinity) {
+  } else if (mayBeComplete && source.candidate && request.limit === Infinity) {
     const difference = await firstDifference(source.candidate(), source, progress);
     if (difference) return difference;
     yield* comparedParts(source.candidate(), progress);
@@ -31,7 +33,7 @@ export async function* savedParts(
 
 async function* equivalentParts(proof: ProofPages, source: Source, progress: Progress) {
   for await (const page of proof) {
-    if (page.kind === 'label') progress.strategy = 'chains';
+    if (page.kind === 'label') progress.session.record.discardScan();
     for (const event of page.events) {
       progress.countPayload(event);
       if (event.version > source.pinned.signedSnapshot.snapshot.version) continue;
@@ -85,7 +87,7 @@ async function* eventsOf(proof: ProofPages, last: number): AsyncGenerator<Verifi
 
 /** The search has counted its events already, but the log could withhold a payload only now. */
 async function* comparedParts(proof: ProofPages, progress: Progress) {
-  progress.strategy = 'chains';
+  progress.session.record.discardScan();
   for await (const page of proof) {
     for (const event of page.events) if (event.status === 'withheld') progress.countPayload(event);
     yield page;

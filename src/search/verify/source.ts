@@ -9,13 +9,12 @@ import { type Check } from '../../verify/checks.ts';
 import { type PageProof } from '../../verify/queries/matches.ts';
 import { type EventPage } from '../../verify/queries/query.ts';
 import { type SavedPart } from '../../verify/live/run-query.ts';
-import { type AcceptedSnapshot, type VerifierSession } from '../../verify/live/session.ts';
-import { type Strategy } from './strategy.ts';
+import { type AcceptedSnapshot, type RecordedSession } from '../../verify/live/session.ts';
 import { type WideScope } from '../../verify/live/read-scope.ts';
 import { type Primitives } from '../../protocol/proofs/verify.ts';
 import { type ScanBlocks } from './scan/block-scan.ts';
 
-export interface SearchSession extends VerifierSession {
+export interface SearchSession extends RecordedSession {
   readonly primitives: SearchPrimitives;
 }
 
@@ -75,13 +74,15 @@ export interface ProvenScope {
   readonly isScopeEmpty: boolean;
   /** The checks that make the verdict partial. */
   readonly checks: readonly Check[];
+  /** What the verdict must not be taken to say of this scope. */
+  readonly notChecked?: readonly string[];
   /** Undefined across tenants. */
   readonly owner: Owner | undefined;
 }
 
 export interface Source extends ProvenScope {
-  /** How `pages` proves that it omits no match. The node's answer has no such proof. */
-  readonly strategy: Exclude<Strategy, 'node'>;
+  /** True if `pages` reads every version of its range, and false if it follows chains. */
+  readonly isScan: boolean;
   /** True if `pages` skips events of the scope by their labels. */
   readonly isNarrowed?: boolean;
   /** The length of a label's chain, if its head was proven. */

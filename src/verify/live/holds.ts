@@ -1,5 +1,6 @@
-// Reads from the logged retention policies which tenants are under a legal hold.
-import { hasCode, QedError, reasonOf } from '../../base/errors.ts';
+// Reads from the logged retention policies which tenants are under a legal hold. The policies come
+// from the index, so those that a scan finds are compared with it.
+import { hasCode, QedError, reasonOf, assert } from '../../base/errors.ts';
 import { Lru, shared } from '../../base/lru.ts';
 import { decodeHex, encodeHex } from '../../crypto/encoding.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
@@ -9,39 +10,72 @@ import { headerOf } from '../../protocol/proofs/listed-entry.ts';
 import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
 import { EMPTY_VIEW, type LogView } from '../../protocol/system-events/log-view.ts';
 import { heldSince, retentionEvent } from '../../protocol/system-events/retention.ts';
-import { DEFAULT_TENANT_ID, TENANT_ID_BYTES } from '../../protocol/tenant.ts';
+import { DEFAULT_TENANT_ID, TENANT_ID_BYTES, tenantIdOf } from '../../protocol/tenant.ts';
 import { chainPages } from '../queries/chain.ts';
-import { type HoldStarts, type TenantReference } from '../queries/query.ts';
+import { type TenantReference, type ScannedPolicy } from '../queries/query.ts';
 import { queryContext, runPages } from './run-query.ts';
 import { mapConcurrently } from './map-concurrently.ts';
-import { type AcceptedSnapshot, type VerifierSession } from './session.ts';
+import { type AcceptedSnapshot, type HoldReader, type RecordedSession } from './session.ts';
 
 const DEFAULT_TENANT: TenantReference = { id: encodeHex(DEFAULT_TENANT_ID), tenant: undefined };
 const TENANTS_CACHED_MAX = 10_000;
 
-/** The policies by tenant ID. All pages of a read share them, because they share a snapshot. */
-const caches = new WeakMap<AcceptedSnapshot, Lru<string, Promise<readonly VerifiedEvent[]>>>();
+type PolicyChains = Lru<string, Promise<readonly VerifiedEvent[]>>;
 
-/** The holds that are in force in `pinned`. */
-export async function readHolds(
-  session: VerifierSession,
-  tenants: readonly TenantReference[],
-  pinned: AcceptedSnapshot,
-  signal: AbortSignal | undefined,
-): Promise<HoldStarts> {
-  const cache = caches.get(pinned) ?? new Lru(TENANTS_CACHED_MAX);
-  caches.set(pinned, cache);
-  const to = pinned.signedSnapshot.snapshot.version;
-  const policiesOf = (tenant: TenantReference) =>
-    shared(cache, tenant.id, () => readChain(session, { ...policyChain(tenant), to }, signal));
+export function createHoldReader(sessionOf: () => RecordedSession): HoldReader {
+  /** The policies by tenant ID. All pages of a read share them, because they share a snapshot. */
+  const caches = new WeakMap<AcceptedSnapshot, PolicyChains>();
+  /** The scanned policies that are not compared yet. Most calls never need a hold. */
+  const unchecked: ScannedPolicy[] = [];
+  let isUsed = false;
 
-  const logWide = await policiesOf(DEFAULT_TENANT);
-  const starts = await mapConcurrently(tenants, async (tenant) => {
-    const own = tenant.id === DEFAULT_TENANT.id ? [] : await policiesOf(tenant);
-    const view = [...logWide, ...own].sort((a, b) => a.version - b.version).reduce(applyPolicy, EMPTY_VIEW);
-    return [tenant.id, heldSince(view, decodeHex(tenant.id, TENANT_ID_BYTES)!)] as const;
-  });
-  return new Map(starts);
+  function policiesOf(tenant: TenantReference, pinned: AcceptedSnapshot, signal: AbortSignal | undefined) {
+    const cache: PolicyChains = caches.get(pinned) ?? new Lru(TENANTS_CACHED_MAX);
+    caches.set(pinned, cache);
+    const to = pinned.signedSnapshot.snapshot.version;
+    return shared(cache, tenant.id, () => readChain(sessionOf(), { ...policyChain(tenant), to }, signal));
+  }
+
+  async function compare(pinned: AcceptedSnapshot, signal: AbortSignal | undefined): Promise<void> {
+    await mapConcurrently(unchecked, async (policy) => {
+      const chain = await policiesOf(await tenantOfPolicy(sessionOf(), policy), pinned, signal);
+      if (!chain.some(({ version }) => version === policy.version))
+        throw new QedError(
+          'log-invalid',
+          `the retention policy of version ${policy.version} is missing from its chain`,
+        );
+    });
+    // A follower retries after an outage, and must then compare the same policies.
+    unchecked.length = 0;
+  }
+
+  return {
+    async startsOf(tenants, pinned, signal) {
+      isUsed = true;
+      await compare(pinned, signal);
+      const logWide = await policiesOf(DEFAULT_TENANT, pinned, signal);
+      const starts = await mapConcurrently(tenants, async (tenant) => {
+        const own = tenant.id === DEFAULT_TENANT.id ? [] : await policiesOf(tenant, pinned, signal);
+        const view = [...logWide, ...own]
+          .sort((a, b) => a.version - b.version)
+          .reduce(applyPolicy, EMPTY_VIEW);
+        return [tenant.id, heldSince(view, decodeHex(tenant.id, TENANT_ID_BYTES)!)] as const;
+      });
+      return new Map(starts);
+    },
+    async crossCheck(policies, pinned, signal) {
+      unchecked.push(...policies);
+      if (isUsed) await compare(pinned, signal);
+    },
+  };
+}
+
+/** The tenant that the payload names, because the log could file a hold under another ID. */
+async function tenantOfPolicy(session: RecordedSession, policy: ScannedPolicy): Promise<TenantReference> {
+  const { tenant: name } = decodePolicy(policy);
+  if (name === null) return DEFAULT_TENANT;
+  const tenant = await session.resolveTenant(name);
+  return { id: encodeHex(tenantIdOf(tenant)), tenant };
 }
 
 /** A bound credential may not select by ID, but it always has the name. */
@@ -51,7 +85,7 @@ function policyChain({ id, tenant }: TenantReference): ChainQuery {
 }
 
 async function readChain(
-  session: VerifierSession,
+  session: RecordedSession,
   chain: ChainQuery,
   signal: AbortSignal | undefined,
 ): Promise<readonly VerifiedEvent[]> {
@@ -75,12 +109,20 @@ async function readChain(
 }
 
 function applyPolicy(view: LogView, event: VerifiedEvent): LogView {
-  const { version, time, payload } = event;
+  const { version, time } = event;
+  const after = retentionEvent.apply!(
+    decodePolicy(event),
+    { version, time, tenantId: headerOf(event).tenantId },
+    view,
+  );
+  assert(typeof after === 'object', 'no retention policy is refused when it is applied');
+  return after;
+}
+
+function decodePolicy({ version, payload }: Pick<VerifiedEvent, 'version' | 'payload'>) {
   const subject = `the retention policy of version ${version}`;
   if (!payload) throw new QedError('payload-withheld', `the log withheld ${subject}`);
   const policy = retentionEvent.decode(payload);
-  const after =
-    policy && retentionEvent.apply!(policy, { version, time, tenantId: headerOf(event).tenantId }, view);
-  if (typeof after !== 'object') throw new QedError('log-invalid', `${subject} is malformed`);
-  return after;
+  if (!policy) throw new QedError('log-invalid', `${subject} is malformed`);
+  return policy;
 }

@@ -3,7 +3,7 @@ import { QedError } from '../../base/errors.ts';
 import { type LabelRequest } from '../queries/label-run.ts';
 import { formatLabelRequest, labelQuery, type LabelPage } from '../queries/label.ts';
 import { queryContext, runPages, type SavedPart } from './run-query.ts';
-import { type AcceptedSnapshot, type VerifierSession } from './session.ts';
+import { type AcceptedSnapshot, type RecordedSession } from './session.ts';
 
 export type QueryPage = LabelPage & SavedPart;
 
@@ -19,7 +19,7 @@ export class NoTenantsError extends QedError {
   }
 }
 
-export async function* labelPages(session: VerifierSession, query: LabelRequest, signal?: AbortSignal) {
+export async function* labelPages(session: RecordedSession, query: LabelRequest, signal?: AbortSignal) {
   const request = formatLabelRequest(query);
   for await (const page of runPages(session, labelQuery(query, queryContext(session)), { signal }))
     yield { ...page, kind: 'label' as const, request };

@@ -2,7 +2,7 @@
 import { formatSignedSnapshot, parseSignedSnapshot, readFields } from '../../protocol/proofs/proof.ts';
 import { type Query, type QueryContext, type QueryRequest } from '../queries/query.ts';
 import { acceptSnapshot, checkPinned, notRolledBack } from './accept-snapshot.ts';
-import { deadline, type AcceptedSnapshot, type VerifierSession } from './session.ts';
+import { deadline, type AcceptedSnapshot, type RecordedSession } from './session.ts';
 import { get, postJson } from './caller.ts';
 import { createPrefetcher } from './prefetch.ts';
 import { type SavedKind } from '../saved/replay.ts';
@@ -21,12 +21,12 @@ interface RunOptions {
   readonly pinned?: AcceptedSnapshot | undefined;
 }
 
-export function queryContext({ primitives, now, payloadsAsOf }: VerifierSession): QueryContext {
-  return { hash: primitives.hash, clock: () => ({ now: now(), asOf: payloadsAsOf?.getTime() }) };
+export function queryContext({ primitives, now, payloadsAsOf, record }: RecordedSession): QueryContext {
+  return { hash: primitives.hash, record, clock: () => ({ now: now(), asOf: payloadsAsOf?.getTime() }) };
 }
 
 export async function* runPages<Result, Page>(
-  session: VerifierSession,
+  session: RecordedSession,
   query: Query<Result, Page>,
   { pinned, signal }: RunOptions = {},
 ): AsyncGenerator<Page & Recorded, { readonly result: Result } & Recorded> {
@@ -42,16 +42,16 @@ export async function* runPages<Result, Page>(
       const { response, signed } =
         (await prefetcher.take(request)) ?? (await call(session, request, signal, until));
       await checkPinned(session, signed, pinned.signedSnapshot);
-      return record(response);
+      return keep(response);
     }
     return notRolledBack(session, async (attempt, since) => {
       const { response, signed } = await call(attempt, request, signal, until);
       pinned = await acceptSnapshot(attempt, signed, since, until);
-      return record(response);
+      return keep(response);
     });
   }
 
-  function record(response: object): object {
+  function keep(response: object): object {
     inputs.push({ response });
     return { ...response, signedSnapshot: formatSignedSnapshot(pinned!.signedSnapshot) };
   }
@@ -62,7 +62,8 @@ export async function* runPages<Result, Page>(
       const { value } = step;
       let answer: object | undefined;
       if ('request' in value) answer = await receive(value.request);
-      else if ('holds' in value) answer = await session.readHolds?.(value.holds, pinned!, signal);
+      else if ('holds' in value) answer = await session.holds?.startsOf(value.holds, pinned!, signal);
+      else if ('policies' in value) await session.holds?.crossCheck(value.policies, pinned!, signal);
       else if ('page' in value) yield { ...value.page, pinned: pinned!, inputs: inputs.splice(0) };
       else if ('further' in value)
         inputs.push({ further: await acceptSnapshot(session, value.further, -1, deadline(session)) });
@@ -80,12 +81,12 @@ export async function* runPages<Result, Page>(
 }
 
 /** Runs a query that has no pages. */
-export async function runQuery<Result>(session: VerifierSession, query: Query<Result>, options?: RunOptions) {
+export async function runQuery<Result>(session: RecordedSession, query: Query<Result>, options?: RunOptions) {
   return (await runPages(session, query, options).next()).value;
 }
 
 async function call(
-  { caller }: VerifierSession,
+  { caller }: RecordedSession,
   { path, body }: QueryRequest,
   signal: AbortSignal | undefined,
   until: number,

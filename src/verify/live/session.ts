@@ -6,11 +6,12 @@ import { type Primitives } from '../../protocol/proofs/verify.ts';
 import { type TrustRoot } from '../trust.ts';
 import { QedError } from '../../base/errors.ts';
 import { type Check } from '../checks.ts';
-import { type HoldStarts, type TenantReference } from '../queries/query.ts';
+import { type HoldStarts, type TenantReference, type ScannedPolicy } from '../queries/query.ts';
 import { type VerifiedHead } from './verified-head.ts';
 import { type QuorumTracker } from './witness-quorum.ts';
 import { type Tenant, type TenantKey } from '../../protocol/tenant.ts';
 import { type LogCaller } from './caller.ts';
+import { type ProofRecord } from '../proof-record.ts';
 
 export interface VerifierSession {
   readonly caller: LogCaller;
@@ -45,14 +46,29 @@ export interface VerifierSession {
     tenant?: TenantOption | null,
     options?: { readonly refetch: boolean },
   ) => Promise<Tenant | undefined>;
-  /** The legal holds in a snapshot. Undefined for a label token, which may not read policies. */
-  readonly readHolds:
-    | ((
-        tenants: readonly TenantReference[],
-        pinned: AcceptedSnapshot,
-        signal: AbortSignal | undefined,
-      ) => Promise<HoldStarts>)
-    | undefined;
+}
+
+/** The session of one call, from `withRecord`. */
+export interface RecordedSession extends VerifierSession {
+  readonly record: ProofRecord;
+  /** Undefined if the credential may not read retention policies. */
+  readonly holds: HoldReader | undefined;
+}
+
+/** Reads legal holds from the index, for one call. Policies of a scan may come before or after. */
+export interface HoldReader {
+  /** The holds that are in force in `pinned`. */
+  readonly startsOf: (
+    tenants: readonly TenantReference[],
+    pinned: AcceptedSnapshot,
+    signal: AbortSignal | undefined,
+  ) => Promise<HoldStarts>;
+  /** Once the call has used `startsOf`, either method throws if the index lacks such a policy. */
+  readonly crossCheck: (
+    policies: readonly ScannedPolicy[],
+    pinned: AcceptedSnapshot,
+    signal: AbortSignal | undefined,
+  ) => Promise<void>;
 }
 
 export interface AcceptedSnapshot {

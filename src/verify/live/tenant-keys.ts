@@ -7,6 +7,7 @@ import { checkTenantName, tenantFromKey } from '../../protocol/tenant.ts';
 import { NoTenantsError, labelPages } from './label-pages.ts';
 import { selectTenant, tenantName, type VerifierSession } from './session.ts';
 import { type LabelRequest } from '../queries/label-run.ts';
+import { withRecord } from './recorded-session.ts';
 
 const SECRET_QUERY: LabelRequest = {
   clauses: [['qed:tenant-secret']],
@@ -42,8 +43,9 @@ export function createTenantResolver(sessionOf: () => VerifierSession): Verifier
   };
 }
 
+/** The secret is read for the whole session. A scan checks it against the events that it reads. */
 export async function fetchSecret(session: VerifierSession): Promise<Uint8Array> {
-  for await (const { events, run, pinned } of labelPages(session, SECRET_QUERY)) {
+  for await (const { events, run, pinned } of labelPages(withRecord(session), SECRET_QUERY)) {
     if (run.count === 0) throw new NoTenantsError(pinned);
     return tenantSecretOf({ events, run });
   }

@@ -15,9 +15,11 @@ import {
 import { applyHolds } from './holds.ts';
 import { pagesAhead, type Query, type QueryContext, type QueryRequest } from './query.ts';
 
-export function* chainPage(query: ChainQuery, { hash, clock }: QueryContext): Query<VerifiedChain> {
+/** The only reader of chains. It records that the result relies on the log's index. */
+export function* chainPage(query: ChainQuery, context: QueryContext): Query<VerifiedChain> {
+  const { hash, clock, record } = context;
   const request = chainRequest(query);
-  resolveChainRequest(request);
+  for (const chain of resolveChainRequest(request).chains) record.readChain(chain);
   const signed = parseChain(yield { request: post(request) });
   const cursor = query.pin?.cursor;
   // A reader that continues with the largest pages is scanning.
@@ -30,7 +32,7 @@ export function* chainPage(query: ChainQuery, { hash, clock }: QueryContext): Qu
   }
   if (signed.proof.erasures) yield { further: signed.proof.erasures.signedSnapshot };
   const page = accountChain(signed, { ...query, ...clock() }, hash);
-  const events = yield* applyHolds(page.events, { hash, clock, owner: { tenant: query.tenant } });
+  const events = yield* applyHolds(page.events, { ...context, owner: { tenant: query.tenant } });
   if (events === page.events) return page;
   const matched = new Set(page.matches.map(({ version }) => version));
   return { ...page, events, matches: events.filter(({ version }) => matched.has(version)) };

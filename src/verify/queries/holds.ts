@@ -4,7 +4,7 @@ import { encodeHex } from '../../crypto/encoding.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { headerOf } from '../../protocol/proofs/listed-entry.ts';
 import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
-import { outlivesExpiry } from '../../protocol/system-events/retention.ts';
+import { outlivesExpiry, retentionEvent } from '../../protocol/system-events/retention.ts';
 import { tenantIdOf } from '../../protocol/tenant.ts';
 import { type HoldStarts, type Query, type QueryContext } from './query.ts';
 
@@ -13,7 +13,7 @@ const tenantOf = (event: VerifiedEvent): string => encodeHex(headerOf(event).ten
 /** Changes the status of an expired payload to `withheld` if a hold requires it. */
 export function* applyHolds(
   events: readonly VerifiedEvent[],
-  { clock, owner }: QueryContext,
+  { clock, owner, record }: QueryContext,
 ): Query<readonly VerifiedEvent[]> {
   // Only client events expire, so reading the policies never leads back here.
   const isExpired = ({ kind, status }: VerifiedEvent) => kind === KIND.client && status === 'expired';
@@ -25,10 +25,30 @@ export function* applyHolds(
     | HoldStarts
     | undefined;
   if (!starts) return events;
+  record.checkHolds();
   const { now } = clock();
   const isHeld = (event: VerifiedEvent) =>
     outlivesExpiry(headerOf(event).expiresAt, starts.get(tenantOf(event)) ?? null, now);
   return events.map((event) =>
     isExpired(event) && isHeld(event) ? { ...event, status: 'withheld' } : event,
   );
+}
+
+/** Like `applyHolds`, for events that were read by version. Their policies must be in the index. */
+export function* applyHoldsToRange(
+  events: readonly VerifiedEvent[],
+  context: QueryContext,
+): Query<readonly VerifiedEvent[]> {
+  const policies = events
+    .filter((event) => event.kind === KIND.retention && event.decodedHeader && mayApply(event, context))
+    // The copy does not retain the page.
+    .map(({ version, payload }) => ({ version, payload: payload?.slice() }));
+  if (policies.length > 0) yield { policies };
+  return yield* applyHolds(events, context);
+}
+
+/** False if the payload of a policy names another tenant than the reader's. */
+function mayApply({ payload }: VerifiedEvent, { owner }: QueryContext): boolean {
+  const name = payload && retentionEvent.decode(payload)?.tenant;
+  return !owner || typeof name !== 'string' || name === owner.tenant?.name;
 }

@@ -226,12 +226,10 @@ export class QueryRun {
     const owner = tenant ? `tenant ${JSON.stringify(tenant.name)}` : 'the default tenant';
     const labelled = `labelled ${describeQuery(clauses)}${hasTenant(clauses) ? ` in ${owner}` : ''}`;
     const subject = clauses.length === 0 ? `of ${owner}` : labelled;
-    if (limit > 0)
-      return passed('label', `all events ${subject} ${describeInterval(this.span())}`, 'completeness');
+    if (limit > 0) return passed('label', `all events ${subject} ${describeInterval(this.span())}`);
     return passed(
       'label',
       `a count of ${this.count!} for events ${subject} ${describeInterval({ from: this.#from, to: this.#to })}`,
-      'completeness',
     );
   }
 }

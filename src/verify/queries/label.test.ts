@@ -7,6 +7,7 @@ import { KIND } from '../../protocol/entry-kinds.ts';
 import { type ChainRequest } from '../../protocol/proofs/chain-query.ts';
 import { clausesOf, type LabelQuery } from './label-run.ts';
 import { labelQuery, tenantSecretOf, type LabelPage } from './label.ts';
+import { ProofRecord } from '../proof-record.ts';
 
 interface Log {
   readonly chain: (request: ChainRequest) => unknown;
@@ -15,7 +16,7 @@ interface Log {
 function firstPage(log: Log, labels: LabelQuery, limit: number): LabelPage {
   const query = labelQuery(
     { clauses: clausesOf(labels), tenant: undefined, interval: {}, order: 'desc', limit, payloads: true },
-    { hash: nativeHash, clock: () => ({ now: START }) },
+    { hash: nativeHash, record: new ProofRecord(), clock: () => ({ now: START }) },
   );
   for (let step = query.next(); step.done !== true;) {
     if ('page' in step.value) return step.value.page;

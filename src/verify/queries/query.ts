@@ -4,6 +4,7 @@ import { type Hash } from '../../crypto/hash.ts';
 import { type PayloadClock, type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
 import { type SignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { type Tenant } from '../../protocol/tenant.ts';
+import { type ProofRecord } from '../proof-record.ts';
 
 /** A POST if it has a body. */
 export interface QueryRequest {
@@ -18,6 +19,13 @@ export interface TenantReference {
   readonly tenant: Tenant | undefined;
 }
 
+/** A retention policy that was found among consecutive versions, without the index. */
+export interface ScannedPolicy {
+  readonly version: number;
+  /** Undefined if the log has withheld the payload. */
+  readonly payload: Uint8Array | undefined;
+}
+
 /** When the legal hold on each tenant began, by its ID in hex. Null without a hold. */
 export type HoldStarts = ReadonlyMap<string, number | null>;
 
@@ -29,6 +37,8 @@ export type HoldStarts = ReadonlyMap<string, number | null>;
  * - `ahead`: the requests that will probably follow. The driver may send them early.
  * - `holds`: these tenants have expired payloads. The driver returns their `HoldStarts`, or
  *   undefined if it cannot read policies, which the verdict then says.
+ * - `policies`: a range of versions has these retention policies. If the driver uses holds from the
+ *   index, it throws unless the index has them too.
  * - `page`: a verified part of the result.
  */
 export type Step<Page> =
@@ -36,6 +46,7 @@ export type Step<Page> =
   | { readonly further: SignedSnapshot }
   | { readonly ahead: readonly QueryRequest[] }
   | { readonly holds: readonly TenantReference[] }
+  | { readonly policies: readonly ScannedPolicy[] }
   | { readonly page: Page };
 
 export type Query<Result, Page = never> = Generator<Step<Page>, Result, unknown>;
@@ -47,6 +58,8 @@ export interface EventPage {
 export interface QueryContext {
   readonly hash: Hash;
   readonly clock: () => PayloadClock;
+  /** Queries record here what their result relies on. */
+  readonly record: ProofRecord;
   /** Set if the reader uses the events of only one tenant. Holds on others are then not checked. */
   readonly owner?: { readonly tenant: Tenant | undefined } | undefined;
 }

@@ -6,11 +6,12 @@ import { TRUST } from '../../../testutils/vectors/queries.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
 import { parseSignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { batchQuery, selectionQuery } from './range.ts';
+import { ProofRecord } from '../proof-record.ts';
 
 const log = sampleLog();
 const signedSnapshot = log.signedSnapshot();
 const { snapshot } = parseSignedSnapshot(signedSnapshot);
-const context = { hash: nativeHash, clock: () => ({ now: NOW }), snapshot };
+const context = { hash: nativeHash, record: new ProofRecord(), clock: () => ({ now: NOW }), snapshot };
 
 it('accepts only a non-empty prefix of the selected versions', () => {
   function respondWith(versions: readonly number[]): string {

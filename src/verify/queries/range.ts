@@ -16,7 +16,7 @@ import { malformed, readNumber, type Snapshot, object } from '../../protocol/pro
 import { rangeCheck } from '../checks.ts';
 import { countsCheck } from '../logged-event.ts';
 import { type SavedContext, type SavedEvents, type SavedQuery } from '../saved/kind.ts';
-import { applyHolds } from './holds.ts';
+import { applyHoldsToRange } from './holds.ts';
 import { pagesAhead, type EventPage, type Query, type QueryContext, type QueryRequest } from './query.ts';
 
 export interface PageRequest {
@@ -55,7 +55,7 @@ export function* pageQuery(
     signedSnapshot.snapshot,
     context.hash,
   );
-  return yield* applyHolds(events, context);
+  return yield* applyHoldsToRange(events, context);
 }
 
 const pinnedPath = (request: PageRequest, { snapshot }: PinnedContext): string =>
@@ -112,7 +112,7 @@ export function* selectionQuery(
   const events = checkListedEntries(hash, entries, history, snapshot);
   events.forEach(headerOf);
   const page = { events, erasures, snapshot, isRequested: ({ kind }: VerifiedEvent) => listsPayload(kind) };
-  return { events: yield* applyHolds(accountPayloads(page, clock(), hash), context), proof };
+  return { events: yield* applyHoldsToRange(accountPayloads(page, clock(), hash), context), proof };
 }
 
 /** The first version at or after a time, by binary search: entry times never decrease. */

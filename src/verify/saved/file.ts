@@ -26,6 +26,7 @@ import { FileHistory } from './history.ts';
 import { type Expected, type Statement } from './kind.ts';
 import { readHeader, replay, type LineReader, type SavedContent } from './replay.ts';
 import { checkTlogProof, parseTlogProof, TLOG_PROOF_MARK, type SavedTlogProof } from './tlog-proof.ts';
+import { ProofRecord } from '../proof-record.ts';
 
 export type FileContent =
   | SavedContent
@@ -43,6 +44,8 @@ export interface FileContext {
 export interface OpenedFile extends Statement<FileContent> {
   /** Undefined for evidence, whose heads contradict each other. */
   readonly history: FileHistory | undefined;
+  /** Undefined for evidence and tlog-proofs, which have no chains. */
+  readonly record?: ProofRecord;
 }
 
 export interface CheckedFile extends Checked {
@@ -76,7 +79,8 @@ function* readFile(context: FileContext): LineReader<OpenedFile> {
     const header = readHeader(text);
     const history = new FileHistory(trust, header.head, primitives);
     const clock = () => ({ now, asOf: expected.payloadsAsOf?.getTime() });
-    return { history, ...(yield* replay(header, { expected, history, hash, clock })) };
+    const record = new ProofRecord();
+    return { history, record, ...(yield* replay(header, { expected, history, hash, clock, record })) };
   }
   if (/^(?:"?version"?,|\{"version":)/i.test(text))
     throw new QedError('bad-request', 'the file has events, but no proof', {
@@ -121,7 +125,7 @@ function openEvidence(json: unknown, { trust, primitives }: FileContext): Opened
 const SEARCH_UNPROVEN = 'a file can prove only labels and exact indexed terms';
 
 export function concludeFile(
-  { content, checks, assumed, caveats: limits = [], history }: OpenedFile,
+  { content, checks, assumed, caveats: limits = [], history, record }: OpenedFile,
   { expected, trust }: FileContext,
 ): CheckedFile {
   const { by, quorumTime = null } = history?.authenticate() ?? {};
@@ -145,7 +149,7 @@ export function concludeFile(
   const caveats = assumed ? [`that this is your ${assumed} (none was specified)`] : [];
   caveats.push(...limits);
   if (content.kind === 'erasure') caveats.push('what the named versions contained', 'that no copy remains');
-  const checked = conclude({ trust: { policy } }, requested, results, caveats);
+  const checked = conclude({ trust: { policy }, record }, requested, results, caveats);
   return { content, heads: history?.heads ?? [], quorumTime, ...checked };
 }
 

@@ -251,6 +251,7 @@ function nodeOf(served: ServedState): Node {
       table: none,
       select: none,
       storedRange: none,
+      hasEventsWithoutRule: () => Promise.resolve(false),
       searchThreads: 1,
       searchPage: none,
       searchStats: none,

@@ -9,15 +9,22 @@ import {
   requireComplete,
   type Check,
   type Checked,
+  passed,
 } from '../../../verify/checks.ts';
 import { acceptEmptyLog, EMPTY_LOG_CHECKS } from '../empty-log.ts';
 import { type ProvenScope } from '../source.ts';
-import { strategyChecks } from '../strategy.ts';
 import { formatCursor, remainingVersions } from './cursor.ts';
 import { type QuickRequest } from './request.ts';
 import { CAUSES } from '../unsearched.ts';
-import { type VerifierSession } from '../../../verify/live/session.ts';
+import { type RecordedSession } from '../../../verify/live/session.ts';
 import { type InclusiveRange } from '../../../verify/queries/range.ts';
+import { authenticIn } from '../../../verify/proof-record.ts';
+
+const COMPLETENESS_UNCHECKED: Check = {
+  name: 'completeness',
+  status: 'partial',
+  message: 'a quick search relies on the node for its counts, and to return every match',
+};
 
 /** The read-only view of a run, from which the client words its status. */
 export type NodeResult = Readonly<
@@ -47,7 +54,7 @@ export class NodeProgress {
   last: Timed | undefined;
   /** False once a response names another version of the query language. */
   isSameLanguage = true;
-  readonly #session: VerifierSession;
+  readonly #session: RecordedSession;
   readonly request: QuickRequest;
   readonly unsearched = { ...NOTHING_UNSEARCHED };
   notes: SearchResponse['notes'] | undefined;
@@ -58,7 +65,7 @@ export class NodeProgress {
   isLogEmpty = false;
   #failure: Check | undefined;
 
-  constructor(session: VerifierSession, request: QuickRequest) {
+  constructor(session: RecordedSession, request: QuickRequest) {
     this.#session = session;
     this.request = request;
     this.last = request.cursor?.last;
@@ -126,12 +133,24 @@ export class NodeProgress {
   conclude(summary: string): Checked {
     const { scope } = this;
     const checks = scope
-      ? [...scope.pinned.checks, ...strategyChecks('node', summary), ...scope.checks, ...this.#payloadChecks]
+      ? [
+          ...scope.pinned.checks,
+          passed('search', summary),
+          COMPLETENESS_UNCHECKED,
+          ...scope.checks,
+          ...this.#payloadChecks,
+        ]
       : [];
     if (this.isLogEmpty) checks.push(...EMPTY_LOG_CHECKS);
     // The node only counts expired payloads, so their tenants and dates are unknown.
     const notChecked = this.unsearched.expired > 0 ? [HOLDS_NOT_CHECKED] : [];
-    return conclude(this.#session, ['search'], checks.concat(this.#failure ?? []), notChecked);
+    return conclude(
+      this.#session,
+      ['search'],
+      checks.concat(this.#failure ?? []),
+      notChecked,
+      authenticIn(this.at),
+    );
   }
 
   /** Where to continue. Undefined within a page, and after the last one. */

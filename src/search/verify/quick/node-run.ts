@@ -21,7 +21,7 @@ import {
   type Statistics,
 } from '../../wire.ts';
 import { acceptSnapshot, checkPinned, EmptyLogError } from '../../../verify/live/accept-snapshot.ts';
-import { deadline, type VerifierSession } from '../../../verify/live/session.ts';
+import { deadline } from '../../../verify/live/session.ts';
 import { postJson } from '../../../verify/live/caller.ts';
 import { type Match, matchOf } from '../match.ts';
 import { createOpener } from '../evaluate-pages.ts';
@@ -29,6 +29,8 @@ import { follows } from './cursor.ts';
 import { NodeProgress, type NodeResult } from './node-progress.ts';
 import { openNodeScope, type NodeScope } from './node-scope.ts';
 import { requireNodeCanAnswer, type QuickRequest } from './request.ts';
+import { type SearchSession } from '../source.ts';
+import { withRecord } from '../../../verify/live/recorded-session.ts';
 
 const mismatch = (finding: string) => new QedError('query-mismatch', `the node ${finding}`);
 
@@ -46,16 +48,16 @@ function emptyStats({ by = [], buckets }: StatsOptions): Statistics {
 
 /** One answer: call either method, once. An error is thrown, and also shows in the verdict. */
 export class NodeRun {
-  readonly #session: VerifierSession;
+  readonly #session: SearchSession;
   readonly #request: QuickRequest;
   readonly #progress: NodeProgress;
   /** The versions from a node that may date events differently, so their order is unknown. */
   readonly #unordered = new Set<number>();
 
-  constructor(session: VerifierSession, request: QuickRequest) {
-    this.#session = session;
+  constructor(session: Omit<SearchSession, 'record' | 'holds'>, request: QuickRequest) {
+    this.#session = withRecord(session);
     this.#request = request;
-    this.#progress = new NodeProgress(session, request);
+    this.#progress = new NodeProgress(this.#session, request);
   }
 
   get result(): NodeResult {

@@ -11,15 +11,14 @@ import { isUnscoped, tenantRequired } from '../../../verify/live/read-scope.ts';
 import { Heads, ruleChains } from '../heads.ts';
 import { checkEvent, ofAllTenants } from '../range-source.ts';
 import { describeScope, hasSuppliedKey, resolveScope, SECRET, withoutTenants } from '../scope.ts';
-import { type Owner, type ProvenScope, type SearchRequest } from '../source.ts';
-import { type VerifierSession } from '../../../verify/live/session.ts';
+import { type Owner, type ProvenScope, type SearchRequest, type SearchSession } from '../source.ts';
 
 export interface NodeScope extends ProvenScope {
   /** Returns the owner of each event. Throws unless all are client events of the scope. */
   readonly ownersOf: (events: readonly VerifiedEvent[]) => Promise<readonly Owner[]>;
 }
 
-export async function openNodeScope(session: VerifierSession, request: SearchRequest): Promise<NodeScope> {
+export async function openNodeScope(session: SearchSession, request: SearchRequest): Promise<NodeScope> {
   try {
     return await proveScope(session, request);
   } catch (error) {
@@ -28,7 +27,7 @@ export async function openNodeScope(session: VerifierSession, request: SearchReq
   }
 }
 
-async function proveScope(session: VerifierSession, request: SearchRequest): Promise<NodeScope> {
+async function proveScope(session: SearchSession, request: SearchRequest): Promise<NodeScope> {
   const { hash } = session.primitives;
   const scope = await resolveScope(session, request);
   const { tenant, chain, isWholeLog } = scope;
