@@ -64,7 +64,7 @@ describe('a token for one label, and the chains of events that its rule could no
   const bulk = JSON.stringify({ id: Array.from({ length: 17 }, (_, i) => i) });
   const refusal = { code: 'forbidden', message: 'the token is bound to another label' };
   const withToken = (work: (api: TestApi, token: string) => Promise<void>) =>
-    withLog(async (api) => {
+    withApi({ api: { access } }, async (api) => {
       await postAs(api, 'root', '/rules', { rules: [{ name: 'id', pointer: '/id', type: 'value' }] });
       await postAs(api, 'root', '/events', { event: '{"id":0}', tenant: 'acme' });
       await work(
@@ -125,6 +125,17 @@ describe('a token for one label, and the chains of events that its rule could no
         return chain(...args);
       });
       expect(await ask(api, token, { label: unindexed })).toMatchObject(refusal);
+    }));
+
+  it('is refused if the tenant has events from before the rule, which no chain marks', () =>
+    withLog(async (api) => {
+      await postAs(api, 'root', '/rules', { rules: [{ name: 'id', pointer: '/id', type: 'value' }] });
+      await postAs(api, 'root', '/events', { event: '{"id":0}', tenant: 'initech' });
+      const statusFor = async (tenant: string) => {
+        const { token } = (await issue(api, 'root', { tenant, label: own })).json<{ token: string }>();
+        return statusOf(api, token, { label: unindexed });
+      };
+      expect([await statusFor('acme'), await statusFor('initech')]).toEqual([403, 200]);
     }));
 
   it('may ask about no other empty chain', () =>
