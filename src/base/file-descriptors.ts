@@ -3,9 +3,15 @@
 import { readFileSync } from 'node:fs';
 import { type Logger } from './logger.ts';
 
-/** Twice the connections that all listeners of a node accept together. */
+/**
+ * The open files that a node needs: twice the connections that all listeners of a node accept
+ * together.
+ */
 const OPEN_FILES_NEEDED = 16_384;
-/** Enough for the peers of a cluster, or for probes and operators. */
+/**
+ * The lowest connection limit, which is enough for the peers of a cluster, or for probes and
+ * operators.
+ */
 const CONNECTIONS_MIN = 64;
 
 /** Scales down a listener's limit, if the process may open fewer than `OPEN_FILES_NEEDED` files. */
@@ -23,7 +29,10 @@ export function reportOpenFiles(logger: Pick<Logger, 'warn'>, openFiles = openFi
   );
 }
 
-/** The soft limit, which Node raises to the hard limit at startup. Known only on Linux. */
+/**
+ * The soft limit on open files, which Node raises to the hard limit at startup. Known only on
+ * Linux.
+ */
 export function openFilesMax(): number {
   try {
     const limits = readFileSync('/proc/self/limits', 'utf8');

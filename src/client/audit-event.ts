@@ -7,15 +7,15 @@ import { type TenantOption } from '../verify/live/session.ts';
 
 /** Optional fields that are null or empty are omitted from the payload. */
 export interface AuditEvent {
-  /** Not part of the payload. Default: the tenant of the client. */
+  /** The event's tenant, which is not part of the payload. Default: the tenant of the client. */
   readonly tenant?: TenantOption;
-  /** Such as `document.deleted`. */
+  /** What was done, such as `document.deleted`. */
   readonly action: string;
   readonly actor: Entity;
   readonly targets?: readonly Entity[] | undefined;
-  /** A date or an RFC 3339 timestamp. Default: now. */
+  /** When the action happened: a date or an RFC 3339 timestamp. Default: now. */
   readonly occurredAt?: Date | string | undefined;
-  /** Such as `success` or `denied`. */
+  /** The result, such as `success` or `denied`. */
   readonly outcome?: string | undefined;
   /** The origin of the request, such as `{ ip }`. */
   readonly context?: object | undefined;
@@ -27,7 +27,7 @@ export function auditPayload(event: AuditEvent, now: number): object {
   return salted(auditFields(event, now));
 }
 
-/** True for exactly the form that payloads have. */
+/** True if the text is a timestamp in exactly the form that payloads use. */
 export function isTimestamp(text: string): boolean {
   const time = parseTimestamp(text);
   return time !== undefined && new Date(time).toISOString() === text;

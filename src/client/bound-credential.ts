@@ -13,12 +13,19 @@ export interface BoundCredential {
   readonly tenant: TenantKey | undefined;
 }
 
-/** A logged key or a JWT, followed by a separator. Local keys are free text and may contain one. */
+/**
+ * Matches a logged API key or a JWT, followed by the separator `~`. Local keys are free text, and
+ * may contain that character.
+ */
 const ISSUED = /^(?:qed_[\w-]{43}|eyJ[\w-]+\.[\w-]+\.[\w-]+)~/;
 
-/** Returns an unbound credential unchanged, without a tenant. */
+/**
+ * Splits a credential into its secret and tenant. An unbound credential is returned unchanged,
+ * without a tenant.
+ */
 export function parseBoundCredential(text: string): BoundCredential {
-  // HTTP would strip it, so the node would accept a key that the client has not recognised.
+  // HTTP would strip the whitespace, so the node would accept a key that the client has not
+  // recognised.
   if (text !== text.trim()) throw new QedError('bad-request', 'the API key starts or ends with whitespace');
   const [, secret = '', encoded = '', hex = ''] = /^([^~]+)~([\w-]+)~([^~]+)$/.exec(text) ?? [];
   const [name, key] = [decodeUrlText(encoded), decodeHex(hex, TENANT_KEY_BYTES)];
@@ -29,7 +36,7 @@ export function parseBoundCredential(text: string): BoundCredential {
   });
 }
 
-/** True for a logged key or a token. Only these can be bound. */
+/** True for a logged API key or a token, the only credentials that can be bound. */
 export function isIssued(secret: string): boolean {
   return ISSUED.test(`${secret}~`);
 }
@@ -42,7 +49,10 @@ export function tokenClaims(secret: string): Readonly<Record<string, unknown>> {
   return 'iss' in fields ? {} : fields;
 }
 
-/** Undefined unless the secret is a viewer token. */
+/**
+ * The label that a viewer token is limited to, if any. Undefined unless the secret is a viewer
+ * token.
+ */
 export function tokenScope(secret = ''): { readonly label: string | undefined } | undefined {
   const claims = tokenClaims(secret);
   if (Object.keys(claims).length === 0) return undefined;

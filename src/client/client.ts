@@ -106,7 +106,9 @@ export interface ClientOptions {
   readonly attemptMs?: number | undefined;
   /** If false, only digests and labels are sent. Default: true. */
   readonly sendEvents?: boolean | undefined;
-  /** The tenant of appends and reads. Default: that of a bound credential. See `ReadScope`. */
+  /**
+   * The tenant of appends and reads. Default: the tenant of a bound credential. See `ReadScope`.
+   */
   readonly tenant?: TenantOption;
   /** The credential name that receipts must show. Default: not checked. */
   readonly writer?: string | undefined;
@@ -137,8 +139,8 @@ export interface Client {
   /** All events that match a query such as `actor:alice "not authorized"`, indexed or not. */
   readonly search: (query: string, options?: SearchOptions) => Search;
   /**
-   * Many times faster than a `search` that must scan, because the node answers. Each match is
-   * verified, but counts are not, nor that there are no other matches.
+   * A search that is many times faster than a `search` that must scan, because the node answers.
+   * Each match is verified, but counts are not, nor that there are no other matches.
    */
   readonly quickSearch: (query: string, options?: QuickSearchOptions) => QuickSearch;
   /** All events that carry the labels. It reads labels only: use `search` for payloads. */
@@ -264,7 +266,10 @@ const VIEWER_TOKEN: OptionNames<ViewerTokenOptions> = {
 
 const APPEND_HINT = 'The events may be logged. Request a membership proof before you add them again.';
 
-/** For calls that block a web request. A failover takes longest with etcd, whose lease is 4 s. */
+/**
+ * The default deadline of calls that block a web request. A failover takes longest with etcd, whose
+ * lease is 4 s.
+ */
 export const INTERACTIVE_DEADLINE_MS = 10_000;
 
 /** The calls that only read. A bundle with `createReadClient` has no code to append or erase. */

@@ -29,7 +29,7 @@ export interface FindOptions extends QueryOptions {
   readonly keepProof?: boolean | undefined;
 }
 
-/** The events that carry the labels. It says nothing about the payloads of other events. */
+/** The events that carry the labels. The result says nothing about the payloads of other events. */
 export interface LabelResult extends AsyncIterable<LoggedEvent> {
   /**
    * The version range for which the events yielded so far are proven complete. Undefined before the
@@ -37,8 +37,8 @@ export interface LabelResult extends AsyncIterable<LoggedEvent> {
    */
   readonly proven: InclusiveRange | undefined;
   /**
-   * The number of matches in the interval, regardless of the limit. For one label it is known from
-   * the first event on; for several, only after a full scan.
+   * The number of matches in the interval, regardless of the limit. For one label the count is
+   * known from the first event on; for several, only after a full scan.
    */
   readonly count: number | undefined;
   /**
@@ -47,8 +47,8 @@ export interface LabelResult extends AsyncIterable<LoggedEvent> {
    */
   readonly notes: readonly string[];
   /**
-   * Incomplete until the iteration has finished, and if a payload is withheld. Partial for a bound
-   * credential whose trail has no events yet.
+   * The verdict. It is incomplete until the iteration has finished, and if a payload is withheld.
+   * Partial for a bound credential whose trail has no events yet.
    */
   readonly verdict: ClientVerdict;
   /** The text of a saved proof for `verifyFile`. Requires `keepProof` and a finished iteration. */
@@ -57,7 +57,7 @@ export interface LabelResult extends AsyncIterable<LoggedEvent> {
 
 /** The part of a client that reads chains. */
 export interface LabelReader {
-  /** The name of the tenant that it is limited to. */
+  /** The name of the tenant that the client is limited to. */
   readonly tenant: string | undefined;
   readonly findByLabel: (query: LabelQuery, options?: FindOptions) => LabelResult;
 }
@@ -71,7 +71,7 @@ interface Progress {
   save?: () => Promise<string>;
 }
 
-/** Lazy: sends no request until iteration starts. */
+/** Finds the events that carry the labels. Sends no request until iteration starts. */
 export function findByLabel(session: Session, labels: LabelQuery, options: FindOptions = {}): LabelResult {
   let progress: Progress = { session: withRecord(session) };
   return {
@@ -132,7 +132,10 @@ async function explainEmpty(
   }
 }
 
-/** Any event that the credential may read confirms a tenant key that the caller has supplied. */
+/**
+ * Reports an unconfirmed tenant key after an empty result. Any event that the credential may read
+ * confirms a tenant key that the caller has supplied.
+ */
 async function checkTenantKey(
   session: RecordedSession,
   labels: LabelQuery,
@@ -164,7 +167,8 @@ async function* readEvents(
     if (needsScope) await requireScopeAt(session, 'findByLabel', options, page.pinned);
     needsScope = false;
     if (options.keepProof === true) pages.push(page);
-    // Before the events, because the caller may act on them, or leave the loop early.
+    // Check the payloads before yielding the events, because the caller may act on them, or leave
+    // the loop early.
     requireComplete(session, [countsCheck(countPayloads(page.events))]);
     for (const one of page.events) {
       const event = asLogged(one, isTrusted);

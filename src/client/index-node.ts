@@ -28,7 +28,7 @@ const PRIMITIVES: SearchPrimitives = {
 };
 
 export function createClient(given: ClientOptions): Client {
-  // Validated first, because the copy omits inherited options.
+  // Validate first, because the copy omits inherited options.
   const options = rejectUnknownOptions('createClient', given, CLIENT_OPTIONS);
   const { primitives = PRIMITIVES, defer = setImmediate } = options;
   return createPortableClient({ ...options, primitives, transport: transportOf(options), defer });

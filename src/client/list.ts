@@ -19,11 +19,11 @@ import { type RecordedSession } from '../verify/live/session.ts';
 import { authenticIn } from '../verify/proof-record.ts';
 
 /**
- * Without a tenant and a label, a read covers the whole log, including system events. With either,
- * completeness relies on the log's index.
+ * Selects the events of a read. Without a tenant and a label, a read covers the whole log,
+ * including system events. With either, completeness relies on the log's index.
  */
 export interface Selection extends ReadScope {
-  /** Required with a label-bound token. */
+  /** The labels to select. Required with a token that is bound to a label. */
   readonly label?: LabelQuery;
 }
 
@@ -40,7 +40,7 @@ function isSelective(session: RecordedSession, { tenant = session.tenant, label 
   return tenant !== undefined || label !== undefined;
 }
 
-/** A version identifies one event, so only a label needs a tenant. */
+/** Reads one event. A version identifies one event, so only a read by label needs a tenant. */
 export async function event(
   session: RecordedSession,
   version: number,
@@ -77,7 +77,7 @@ async function eventPage(session: RecordedSession, from: number) {
   return { events, pinned };
 }
 
-/** All events are proven in the latest snapshot at the time of the call. */
+/** Lists the events, each proven in the latest snapshot at the time of the call. */
 export async function* list(
   session: RecordedSession,
   options: ListOptions = {},

@@ -76,7 +76,7 @@ export async function membership(
   const given =
     'eventDigest' in target ? target.eventDigest : hash.digest(checkLookupPayload(bytesOf(target.event)));
   checkDigest(given);
-  // Read now, because the caller may reuse the query.
+  // Copy the query now, because the caller may reuse it.
   const [eventDigest, { version }] = [new Uint8Array(given), target];
   const orBlinded = 'orBlinded' in target && target.orBlinded === true;
   const resolved = await session.resolveTenant(tenant);
@@ -147,8 +147,9 @@ export async function memberships(
 }
 
 /**
- * A default-tenant writer can log any digest, so the entries must be in the tenant's chain. If the
- * query is denied, the verdict stays incomplete, because a proxy can forge the denial.
+ * Proves that the events belong to the tenant. A default-tenant writer can log any digest, so the
+ * entries must be in the tenant's chain. If the query is denied, the verdict stays incomplete,
+ * because a proxy can forge the denial.
  */
 async function checkTenant<Found extends Checked>(
   session: RecordedSession,

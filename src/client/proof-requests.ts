@@ -86,7 +86,10 @@ export async function snapshot(session: Session, version?: number): Promise<Snap
   return { ...signedSnapshot, save, ...conclude(session, [], [...checks, ...freshness, ...batch]) };
 }
 
-/** If the entry is denied, the check is incomplete, because a proxy can forge the denial. */
+/**
+ * Checks that the snapshot ends the batch of `version`. If access to the entry is denied, the check
+ * is incomplete, because a proxy can forge the denial.
+ */
 async function checkBatch(session: Session, version: number, pinned: AcceptedSnapshot): Promise<Check[]> {
   const last = pinned.signedSnapshot.snapshot;
   if (session.head === undefined || version === last.version) return [];
@@ -101,7 +104,10 @@ async function checkBatch(session: Session, version: number, pinned: AcceptedSna
   }
 }
 
-/** For a request about the past, a maximum age means that a recent state must extend the result. */
+/**
+ * Checks the maximum age. For a request about the past, a maximum age means that a recent state
+ * must extend the result.
+ */
 async function checkFreshness(session: Session, until: number): Promise<readonly Check[]> {
   if (session.maxAgeMs === undefined) return [];
   return (await fetchSnapshot(session, undefined, until)).checks.filter(({ name }) => name === 'freshness');

@@ -37,7 +37,7 @@ export interface QueryOptions extends ReadScope {
 export const wantsPayloads = ({ digestsOnly, limit }: QueryOptions): boolean =>
   digestsOnly !== true && limit !== 0;
 
-/** Yields at least one page. */
+/** Yields the pages of a label query, always at least one. */
 export async function* queryPages(
   session: RecordedSession,
   labels: LabelQuery,

@@ -8,7 +8,10 @@ import { type AcceptedSnapshot, type TenantOption, type VerifierSession } from '
 import { withRecord } from '../verify/live/recorded-session.ts';
 import { type LogCaller } from '../verify/live/caller.ts';
 
-/** For interfaces that show "all tenants" as their default. */
+/**
+ * Selects the tenant, or all tenants if none is given, for interfaces that show "all tenants" as
+ * their default.
+ */
 export function tenantOrAll(tenant: TenantOption | null | undefined): WideScope {
   return tenant === undefined ? { allTenants: true } : { tenant };
 }
@@ -21,7 +24,10 @@ export function checkScope(call: string, { tenant, allTenants }: WideScope): voi
 /** The root of the latest index in which each client has proven that there are no tenants. */
 const indexWithoutTenants = new WeakMap<LogCaller, Uint8Array>();
 
-/** An unscoped read costs one more request, because a log can get its first tenant at any time. */
+/**
+ * Throws if a read names no tenant although the log has tenants. An unscoped read costs one more
+ * request, because a log can get its first tenant at any time.
+ */
 export async function requireScope(
   session: VerifierSession,
   call: string,
@@ -36,7 +42,10 @@ export async function requireScope(
   }
 }
 
-/** For a read that has its snapshot. It costs no request while the log is unchanged. */
+/**
+ * Like `requireScope`, for a read that already has its snapshot. It costs no request while the log
+ * is unchanged.
+ */
 export async function requireScopeAt(
   session: VerifierSession,
   call: string,
@@ -48,8 +57,9 @@ export async function requireScopeAt(
 }
 
 /**
- * Only an absence depends on the guess: the event may be in another tenant. Membership proofs can
- * be public, and a caller who may not read the chain of the secret can look up no other tenant.
+ * Like `requireScope`, after a proof of absence. Only an absence depends on the guessed scope: the
+ * event may be in another tenant. Membership proofs can be public, and a caller who may not read
+ * the chain of the secret can look up no other tenant.
  */
 export async function requireScopeOfAbsence(
   session: VerifierSession,

@@ -42,8 +42,8 @@ export async function* proofLines(
     }
   }
   if (!largest) return;
-  // On a busy log, the snapshot of a result is rarely cosigned. A later one excludes a fork, and
-  // an earlier one dates the result.
+  // Add anchors: on a busy log, the snapshot of a result is rarely cosigned itself. A later
+  // cosigned snapshot excludes a fork, and an earlier one dates the result.
   for (const anchor of new Set([largest.cosigned, earlier]))
     if (anchor && anchor.checkpoint !== largest.signedSnapshot.checkpoint)
       yield await anchorLine(session, treeOf(largest.signedSnapshot), anchor);
@@ -64,7 +64,10 @@ export async function anchorLine(
   return formatLine({ anchor: formatSignedSnapshot(anchor), consistency: consistency.map(encodeHex) });
 }
 
-/** The format allows one checkpoint, so the proof in `tree` is extended to the anchor. */
+/**
+ * Formats a tlog-proof. The format allows one checkpoint, so the proof in `tree` is extended to the
+ * anchor.
+ */
 export async function anchorTlogProof(
   session: VerifierSession,
   proof: TlogProof,

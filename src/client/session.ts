@@ -18,12 +18,12 @@ export interface Session extends VerifierSession {
   readonly sendEvents: boolean;
 }
 
-/** Strings are encoded as UTF-8. */
+/** An event's payload. A string is encoded as UTF-8. */
 export type Event = Uint8Array | string;
 
 /**
- * Objects are encoded as canonical JSON (RFC 8785), so field order does not affect the digest.
- * `Date`, `toJSON` and `undefined` behave as in `JSON.stringify`.
+ * A payload, or an object. Objects are encoded as canonical JSON (RFC 8785), so field order does
+ * not affect the digest. `Date`, `toJSON` and `undefined` behave as in `JSON.stringify`.
  */
 export type Content = Event | object;
 
@@ -63,14 +63,17 @@ export function postBytes(path: string, body: Uint8Array, key: IdempotencyKey): 
   return post(path, 'application/octet-stream', body, key);
 }
 
-/** An idempotency key marks the request as a write. */
+/** Builds a POST request. An idempotency key marks the request as a write. */
 export function post(path: string, type: string, body: Uint8Array, key?: IdempotencyKey): ApiRequest {
   if (key === undefined) return { method: 'POST', path, headers: { 'content-type': type }, body };
   const headers = { 'content-type': type, 'idempotency-key': keyHeader(key) };
   return { method: 'POST', path, headers, body, isWrite: true };
 }
 
-/** Binary keys are sent as hex. Strings are sent as UTF-8, one header character per byte. */
+/**
+ * Formats the Idempotency-Key header. Binary keys are sent as hex. Strings are sent as UTF-8, one
+ * header character per byte.
+ */
 function keyHeader(key: IdempotencyKey): string {
   if (typeof key !== 'string') {
     if (key.length === IDEMPOTENCY_KEY_BYTES) return encodeHex(key);

@@ -40,8 +40,9 @@ export function readWholeCredential(apiKey: string | undefined, given: TenantOpt
 }
 
 /**
- * Without its suffix, a bound credential gets honest responses that fail verification. Only the
- * node can detect that before an event is appended.
+ * Wraps a transport, so that the node rejects a bound credential without its suffix. Without its
+ * suffix, a bound credential gets honest responses that fail verification. Only the node can detect
+ * that before an event is appended.
  */
 export function detectMissingSuffix(transport: Transport, secret = '', tenant?: TenantOption): Transport {
   if (typeof tenant === 'object' || !isIssued(secret)) return transport;

@@ -35,7 +35,7 @@ const OPTIONS: OptionNames<FileRequest> = {
 
 function readRequest(request: FileRequest) {
   const { now = Date.now(), ...expected } = rejectUnknownOptions('cannot verify the file', request, OPTIONS);
-  // Throws for a value of another type.
+  // `tenantName` throws if the tenant has the wrong type.
   tenantName(expected.tenant);
   checkPeriod(expected);
   return { expected: withLabelQuery(expected), now };

@@ -12,22 +12,22 @@ import { deadline, tenantName, type TenantOption } from '../verify/live/session.
 import { postJson } from '../verify/live/caller.ts';
 
 export interface ViewerTokenOptions {
-  /** Default: the client's tenant. */
+  /** The tenant whose events the token reads. Default: the client's tenant. */
   readonly tenant?: TenantOption;
   /** Restricts the token to the events with this label. */
   readonly label?: string;
-  /** At most 3,600. Default: 900. */
+  /** The token's lifetime in seconds, at most 3,600. Default: 900. */
   readonly ttlSeconds?: number | undefined;
   /** The node's URL as browsers reach it. Default: the first endpoint. */
   readonly consoleUrl?: string | undefined;
 }
 
 export interface ViewerToken {
-  /** Pass it as `apiKey`. It includes the tenant's name and key. */
+  /** The token, to pass as `apiKey`. It includes the tenant's name and key. */
   readonly token: string;
-  /** Opens the audit trail in the console. */
+  /** The link that opens the audit trail in the console. */
   readonly link: string;
-  /** Unix time in milliseconds. */
+  /** When the token expires, in Unix milliseconds. */
   readonly expiresAt: number;
 }
 
@@ -38,8 +38,9 @@ export interface ViewerLink {
 }
 
 /**
- * Prevents the server from attaching a tenant key or link parameters. Nodes reject a forged token
- * only if they recognise it, and otherwise treat the request as anonymous.
+ * The form of a token. Checking it prevents the server from attaching a tenant key or link
+ * parameters. Nodes reject a forged token only if they recognise it, and otherwise treat the
+ * request as anonymous.
  */
 const TOKEN = new RegExp(`^${TOKEN_PREFIX}[\\w-]*\\.[\\w-]+\\.[\\w-]+$`);
 
@@ -55,7 +56,7 @@ export async function createViewerToken(
   const { token: jwt, expiresAt } = fieldsOf(await session.caller.callJson(request, deadline(session)));
   if (typeof jwt !== 'string' || !TOKEN.test(jwt) || typeof expiresAt !== 'number')
     throw new QedError('server-failed', 'malformed response: expected a token and its expiry');
-  // After the request, which logs the tenant secret of a new log.
+  // Resolve the tenant after the request, which logs the tenant secret of a new log.
   const tenant = await session.resolveTenant(options.tenant, { refetch: true });
   // A proxy can alter the request. Nodes enforce the claims, and reject a token with altered ones.
   // Without a subject, the response is not a token: it could be this client's API key.
@@ -72,7 +73,10 @@ export async function createViewerToken(
   return { token, link: formatViewerLink(consoleUrl, token, vkey, label), expiresAt };
 }
 
-/** Undefined for other fragments. A missing vkey is empty. */
+/**
+ * Parses the fragment of a viewer link. Undefined for other fragments. A missing vkey is returned
+ * as an empty string.
+ */
 export function parseViewerLink(fragment: string): ViewerLink | undefined {
   const fields = new URLSearchParams(fragment.replace(/^#/, ''));
   const token = fields.get('token');

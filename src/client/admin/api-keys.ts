@@ -1,5 +1,5 @@
-// Reads and changes logged API keys. The tenant key of a bound one is derived here, from the proven
-// tenant secret.
+// Reads and changes logged API keys. The tenant key of a bound API key is derived here, from the
+// proven tenant secret.
 import { QedError } from '../../base/errors.ts';
 import { fieldOf } from '../../base/json.ts';
 import { encodeUtf8, equalBytes } from '../../crypto/encoding.ts';
@@ -18,7 +18,10 @@ import { type ApiRequest } from '../transport/request-retry.ts';
 import { readSettingHistory } from './setting-history.ts';
 import { readChangeResponse, unexpectedResponse, type Change, type ChangeResponse } from './submit.ts';
 
-/** Allows no suffix, with which the server would choose the tenant key. */
+/**
+ * The form of an API key's secret. It allows no tenant suffix, with which the server could choose
+ * the tenant key.
+ */
 const SECRET = /^qed_[\w-]{43}$/;
 
 export interface KeyRequest {
@@ -30,7 +33,7 @@ export interface KeyRequest {
 }
 
 export interface IssuedKey extends ChangeResponse {
-  /** What its holder needs: the secret, followed by the tenant of a bound API key. */
+  /** The whole credential: the secret, followed by the tenant of a bound API key. */
   readonly key: string;
   readonly secret: string;
 }
@@ -65,7 +68,10 @@ export function keyCreation(wanted: KeyRequest, scopes: readonly Scope[]): KeyCh
   );
 }
 
-/** Take the tenant from the verified log: a false one would disclose that tenant's key. */
+/**
+ * Rotates an API key. The caller must take the tenant from the verified log: a false tenant would
+ * get its key disclosed.
+ */
 export function keyRotation(wanted: KeyRequest): KeyChange<IssuedKey> {
   const request = postJson(`${pathOf(wanted.name)}/rotate`, { expiresAt: wanted.expiresAt });
   return issuing(wanted, request, ({ action }) => action === 'rotate');

@@ -11,17 +11,22 @@ import { type Session } from '../session.ts';
 import { deadline, type TenantOption } from '../../verify/live/session.ts';
 import { type ApiRequest } from '../transport/request-retry.ts';
 
-/** Returns the JSON of the response. Never repeats a POST that may have taken effect. */
+/**
+ * Sends an administrative request. Returns the JSON of the response. Never repeats a POST that may
+ * have taken effect.
+ */
 export type Send = (request: ApiRequest) => Promise<unknown>;
 
-/** `subject` and `hint` are for the error after a request whose outcome is unknown. */
+/**
+ * Creates a `Send`. `subject` and `hint` go into the error for a request whose outcome is unknown.
+ */
 export function senderOf(session: Session, subject: string, hint: string): Send {
   return async (request) => {
     const isWrite = request.method === 'POST';
     try {
       return await session.caller.callJson({ ...request, isWrite, atMostOnce: isWrite }, deadline(session));
     } catch (error) {
-      // Its message is about events and their idempotency key.
+      // Reword `outcome-unknown`, whose usual message is about events and their idempotency key.
       if (!(error instanceof QedError && error.code === 'outcome-unknown' && error.cause instanceof QedError))
         throw error;
       throw new QedError(error.code, `${error.cause.message}; ${subject} may or may not be logged`, {
@@ -32,7 +37,10 @@ export function senderOf(session: Session, subject: string, hint: string): Send 
   };
 }
 
-/** The log puts the nonce into the event's salt. A node of another origin rejects the request. */
+/**
+ * Adds a nonce and the expected origin to a request. The log puts the nonce into the event's salt.
+ * A node of another origin rejects the request.
+ */
 export function markChange(request: ApiRequest, nonce: string, origin: string | undefined): ApiRequest {
   return {
     ...request,
@@ -45,7 +53,7 @@ interface ReportedChange<Value> {
   readonly type: SystemEvent<Salted<Value>>;
   /** The tenant whose chain has the event. */
   readonly tenant: TenantOption | undefined;
-  /** Where the node claims to have logged it. */
+  /** The version at which the node claims to have logged the change. */
   readonly version: number;
   /** The random text that was passed to `markChange`. */
   readonly nonce: string;
@@ -53,7 +61,10 @@ interface ReportedChange<Value> {
   readonly matches: (logged: Value) => boolean | Promise<boolean>;
 }
 
-/** Always returns a check named `change`. Throws if the log cannot be read. */
+/**
+ * Checks that the verified log has the reported change. Always returns a check named `change`.
+ * Throws if the log cannot be read.
+ */
 export async function confirmChange<Value>(
   client: LabelReader,
   { type, tenant, version, nonce, matches }: ReportedChange<Value>,
@@ -71,7 +82,8 @@ export async function confirmChange<Value>(
   }
   if (logged === undefined || !(await matches(logged)))
     return [unconfirmed(`the log does not have this change at version ${version}`)];
-  // An identical earlier change may have been reverted since.
+  // The event must have this request's nonce, because an identical earlier change may have been
+  // reverted since.
   if (!attempts.delete(version))
     return [unconfirmed(`event ${version} precedes this request, or the request was altered`)];
   // A proxy can repeat the request. Each attempt of a key rotation has its own secret.

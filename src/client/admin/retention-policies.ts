@@ -5,7 +5,10 @@ import { minimumAgeAt, retentionEvent } from '../../protocol/system-events/reten
 import { type LoggedPolicy } from '../../protocol/system-events/log-view.ts';
 import { readSettingHistory } from './setting-history.ts';
 
-/** `client` must have no tenant of its own. `history` lists every policy ever in effect. */
+/**
+ * Reads a tenant's retention policies. `client` must have no tenant of its own. `history` lists
+ * every policy ever in effect.
+ */
 export async function readPolicies(client: LabelReader, tenant: TenantOption | undefined, now: number) {
   const { history, defaults, verdict } = await readSettingHistory(client, retentionEvent, tenant);
   const effective = history.reduce<LoggedPolicy | undefined>(

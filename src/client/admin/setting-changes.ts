@@ -10,17 +10,19 @@ import { readChangeResponse, unexpectedResponse, type Change, type ChangeRespons
 
 export type PolicySettings = Omit<RetentionPolicy, 'tenant'>;
 
-/** What applies until the first policy is logged. */
+/** The settings that apply until the first policy is logged. */
 export const NO_POLICY: PolicySettings = { lifetimeMs: 0, minimumAgeMs: 0, hold: false };
 const POLICY_FIELDS = ['lifetimeMs', 'minimumAgeMs', 'hold'] as const;
 const RULE_FIELDS = ['name', 'pointer', 'type'] as const;
 
 export interface SettingResponse extends ChangeResponse {
-  /** After a change for the default tenant: those that keep their own setting. Not verified. */
+  /**
+   * After a change for the default tenant: the tenants that keep their own setting. Not verified.
+   */
   readonly unaffectedTenants: readonly string[];
 }
 
-/** Omitted settings keep their values. */
+/** Changes a retention policy. Omitted settings keep their values. */
 export function retentionChange(
   tenant: string | undefined,
   wanted: { readonly [Name in keyof PolicySettings]?: PolicySettings[Name] | undefined },

@@ -9,7 +9,10 @@ interface WithSalt {
   readonly salt: unknown;
 }
 
-/** `client` must have no tenant of its own. `history` lists every value ever in effect. */
+/**
+ * Reads a setting's history. `client` must have no tenant of its own. `history` lists every value
+ * ever in effect.
+ */
 export async function readSettingHistory<Value extends WithSalt>(
   client: LabelReader,
   type: SystemEvent<Value>,

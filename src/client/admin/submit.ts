@@ -13,7 +13,10 @@ import { type TenantOption } from '../../verify/live/session.ts';
 import { confirmChange, markChange, unconfirmed, type Send } from './change.ts';
 
 export interface AdminConnection {
-  /** Verifies the changes. It has no tenant of its own, because tenants inherit settings. */
+  /**
+   * The client that verifies the changes. It has no tenant of its own, because tenants inherit
+   * settings.
+   */
   readonly client: Client;
   readonly send: Send;
   /** Opens a client like `client` with another API key. */
@@ -21,7 +24,7 @@ export interface AdminConnection {
 }
 
 export interface ChangeResponse {
-  /** Where the node claims to have logged the change. */
+  /** The version at which the node claims to have logged the change. */
   readonly version: number;
 }
 
@@ -29,7 +32,10 @@ export interface Change<Value, Response extends ChangeResponse> {
   readonly type: SystemEvent<Salted<Value>>;
   /** The tenant whose chain has the event. */
   readonly tenant?: TenantOption | undefined;
-  /** `submit` adds the nonce and the origin to the request, and sends it once. */
+  /**
+   * Sends the change and parses the response. `submit` adds the nonce and the origin to the
+   * request, and sends it once.
+   */
   readonly send: (submit: Send, client: Client) => Promise<Response>;
   /** The origin that the request refers to. Default: the current one. */
   readonly origin?: ((client: Client) => Promise<string>) | undefined;
@@ -48,8 +54,9 @@ export interface ChangeResult<Response extends ChangeResponse = ChangeResponse> 
 }
 
 /**
- * Throws if the request fails, but returns any verdict, because the change may be in effect. A
- * denied read is incomplete like any other failure to confirm, because a proxy can forge it.
+ * Submits and confirms a change. Throws if the request fails, but returns any verdict, because the
+ * change may be in effect. A denied read is incomplete like any other failure to confirm, because a
+ * proxy can forge it.
  */
 export async function applyChange<Value, Response extends ChangeResponse>(
   { client, send, reconnect }: AdminConnection,
@@ -80,7 +87,10 @@ export async function applyChange<Value, Response extends ChangeResponse>(
   return { response, verdict: { ...decideVerdict(['change'], checks), notChecked } };
 }
 
-/** Verifies the log if it may have been recovered, so that a loss is reported before the change. */
+/**
+ * The log's current origin. Verifies the log if it may have been recovered, so that a loss is
+ * reported before the change.
+ */
 async function currentOrigin(client: Client): Promise<string | undefined> {
   const { trust } = client;
   if (!trust || keysOf(trust).length === 1) return trust?.log.name;
@@ -92,7 +102,7 @@ async function currentOrigin(client: Client): Promise<string | undefined> {
   }
 }
 
-/** Validates the version, and keeps the other fields. */
+/** Parses the response to a change: validates its version, and keeps the other fields. */
 export function readChangeResponse(json: unknown): ChangeResponse {
   const fields = fieldsOf(json);
   const { version } = fields;

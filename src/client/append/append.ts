@@ -28,7 +28,10 @@ import {
   type Item,
 } from './send.ts';
 
-/** Larger events are sent alone, which bounds the size of a coalesced request. */
+/**
+ * Maximum size of an event to coalesce. Larger events are sent alone, which bounds the size of a
+ * coalesced request.
+ */
 export const COALESCED_BYTES_MAX = 16 * 1024;
 
 export interface AddOptions {
@@ -52,7 +55,7 @@ export interface BulkOptions extends Omit<AddOptions, 'labels'> {
   readonly tenants?: readonly (TenantOption | undefined)[] | undefined;
 }
 
-/** For the relay. The public client does not accept it. */
+/** The condition of an append, which only the relay uses. The public client does not accept it. */
 interface Condition {
   /** Fails with `digest-present` if the log has the event's digest. That refusal is not proven. */
   readonly ifAbsent?: boolean | undefined;
@@ -88,7 +91,8 @@ function sendOne(
   { idempotencyKey, labels, tenant, keyCreatedAt, ifAbsent }: AddOptions & Condition,
   reportsUnindexed: boolean,
 ) {
-  // Rest and spread syntax would take a twentieth of the call.
+  // The fields are listed, because rest and spread syntax would take a twentieth of the call's
+  // time.
   const options = {
     idempotencyKey,
     labels: labels && [labels],
@@ -122,7 +126,10 @@ function eventItems(session: Session, events: readonly Content[], options: CallO
   return itemsOf(session, digests, session.sendEvents ? payloads : [], options);
 }
 
-/** Takes the SHA-256 of each payload, also for a named tenant. */
+/**
+ * Appends events by their digests. Each digest is the plain SHA-256 of a payload, even for a named
+ * tenant.
+ */
 export async function addDigests(
   session: Session,
   digests: readonly Uint8Array[],
@@ -162,7 +169,7 @@ function itemsOf(
   }));
 }
 
-/** Uses a binary body if the events need no other fields. */
+/** Builds the request of an append. Uses a binary body if the events need no other fields. */
 function requestOf(items: readonly Item[], key: IdempotencyKey, itemsJson: () => string): ApiRequest {
   // The bulk routes take no condition.
   if (items[0]!.ifAbsent)
@@ -171,14 +178,14 @@ function requestOf(items: readonly Item[], key: IdempotencyKey, itemsJson: () =>
     const first = items[0]!.payload;
     if (!first)
       return postBytes('/events/bulk/digests', concatAll(items.map((item) => item.payloadDigest)), key);
-    // Copied, because the caller may reuse the event's buffer.
+    // Copy the payload, because the caller may reuse the event's buffer.
     if (items.length === 1 && first.length > 0) return postBytes('/events', new Uint8Array(first), key);
   }
   return post('/events/bulk', 'application/json', encodeUtf8(`{"events":${itemsJson()}}`), key);
 }
 
 function formatItem({ payload, payloadDigest, labels, tenant, ifAbsent }: Item): object {
-  // Spreading would cost as much as hashing the event.
+  // The fields are listed, because spreading would cost as much as hashing the event.
   const { event, eventBase64 } = payload ? formatPayload(payload) : {};
   return {
     event,
@@ -199,7 +206,7 @@ function callOf(session: Session, items: readonly Item[], options: CallOptions):
   const [request, until] = [requestOf(items, key, itemsJson), deadline(session)];
   const idempotencyKey =
     typeof key === 'string' ? idempotencyKeyFromText(session.primitives.hash, encodeUtf8(key)) : key;
-  // Encoded now, because the caller may reuse the event's buffer.
+  // Encode the item now, because the caller may reuse the event's buffer.
   const item =
     items.length === 1 && request.body!.length <= COALESCED_BYTES_MAX
       ? `{"idempotencyKey":"${encodeHex(idempotencyKey)}","event":${itemsJson().slice(1, -1)}}`

@@ -1,5 +1,5 @@
 // Makes the first attempt of concurrent single appends as one POST /events/multi, and verifies one
-// receipt for all that the log appended together.
+// receipt for all events that the log appended together.
 //
 // A call that does not succeed continues alone, with its own idempotency key, deadline and error.
 // A call waits only for the end of the current event loop turn, never for another request.
@@ -21,7 +21,10 @@ import {
 import { acceptReceipt, readResponse } from '../../verify/live/receipt.ts';
 
 const PATH = '/events/multi';
-/** Small enough that the client verifies one response while the node works on the next request. */
+/**
+ * Maximum calls per request: few enough that the client verifies one response while the node works
+ * on the next request.
+ */
 const CALLS_MAX = 32;
 
 export type Coalesce = (call: Call) => Promise<CallResult>;
@@ -106,7 +109,10 @@ export function createCoalescer(session: Session): Coalesce {
     });
 }
 
-/** A wrong or unavailable tenant key fails a whole receipt, so each source has its own group. */
+/**
+ * Identifies where a call's tenant key comes from. A wrong or unavailable tenant key fails a whole
+ * receipt, so each source has its own group.
+ */
 function keySourceOf({ items }: Call): string {
   const { tenant } = items[0]!;
   if (tenant === undefined) return 'none';
@@ -123,7 +129,7 @@ interface Result {
   readonly failure?: AttemptResult;
 }
 
-/** Assigns the results to their calls. None of them is verified yet. */
+/** Assigns the results to their calls. No result is verified yet. */
 function split(response: unknown, group: Group, url: string): readonly Result[] {
   const results = itemsOf(fieldOf(response, 'results'));
   const counts = results.map(countOf);

@@ -13,16 +13,16 @@ export interface GatewayClientOptions extends Pick<
   ClientOptions,
   'tenant' | 'deadlineMs' | 'fetch' | 'transport'
 > {
-  /** The URL of one gateway. Another one would not recognise a retry. */
+  /** The URL of one gateway. Another gateway would not recognise a retry. */
   readonly endpoint: string;
   /** The API key that the gateway was started with. */
   readonly apiKey?: string | undefined;
 }
 
-/** A gateway's word that the event is on its disk. It is no receipt, and proves nothing. */
+/** A gateway's statement that the event is on its disk. It is not a receipt, and proves nothing. */
 export interface Queued {
   readonly queued: true;
-  /** The number that identifies the gateway. Null until it has one. */
+  /** The number that identifies the gateway. Null until the gateway has one. */
   readonly range: number | null;
   /** The event's position in the gateway's spool, not in the log. */
   readonly offset: number;

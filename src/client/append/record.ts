@@ -13,8 +13,8 @@ import { type Added, type IndexReport } from './send.ts';
 
 export interface RecordOptions {
   /**
-   * Such as `order-4711/refund`. Calls with the same key, event and credential within ten minutes
-   * log it once, also from another process. Default: each call logs a new event.
+   * A key such as `order-4711/refund`. Calls with the same key, event and credential within ten
+   * minutes log the event once, also from another process. Default: each call logs a new event.
    */
   readonly idempotencyKey?: AddOptions['idempotencyKey'];
 }
@@ -53,7 +53,10 @@ export async function record(
   }
 }
 
-/** The caller lacks the salt and the random key, so it cannot send the same request again. */
+/**
+ * Replaces the hint of `outcome-unknown`. The caller lacks the salt and the random idempotency key,
+ * so it cannot send the same request again.
+ */
 function withRecordHint(error: QedError): QedError {
   if (error.code !== 'outcome-unknown') return error;
   return new QedError(error.code, error.message, { hint: RECORD_HINT, cause: error.cause });

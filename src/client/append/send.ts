@@ -60,23 +60,26 @@ export interface IndexReport {
 export type CallResult = AddedBulk & Partial<IndexReport>;
 
 export interface Item extends SentItem {
-  /** Only for the single event of a call. */
+  /** The condition of the append. Allowed only if the call has a single event. */
   readonly ifAbsent: true | undefined;
 }
 
 export interface Call extends SentAppend {
   readonly items: readonly Item[];
   readonly request: ApiRequest;
-  /** For one small event: its JSON in a coalesced request. */
+  /** The JSON of this call in a coalesced request. Set only for a single small event. */
   readonly item: string | undefined;
-  /** Asks which label rules could not index the event. Only for a call with one event. */
+  /** Whether to ask which label rules could not index the event. Only for a call with one event. */
   readonly reportsUnindexed: boolean;
 }
 
-/** What an earlier attempt of the call has found. */
+/** The results of an earlier attempt of the call. */
 export interface Progress {
   readonly first?: FirstAttempt | undefined;
-  /** A stale receipt causes a retry, which can fail although this version is logged. */
+  /**
+   * The last version that an earlier attempt logged. A stale receipt causes a retry, which can fail
+   * although the events are logged.
+   */
   readonly logged?: number | undefined;
 }
 
@@ -100,7 +103,10 @@ export function sendAlone(
   });
 }
 
-/** Names the verified head, so that the response can prove consistency with it. */
+/**
+ * Adds the headers of an append. They name the verified head, so that the response can prove
+ * consistency with it.
+ */
 export function withHeaders(
   request: ApiRequest,
   calls: readonly Call[],
@@ -120,7 +126,7 @@ export function resultOf(session: Session, accepted: AcceptedReceipt, call: Call
   const [from, to] = [own[0]!.version, own.at(-1)!.version];
   const { included, verified, verdict } = concludeAppend(session, accepted, call, start);
   return {
-    // Copied, because the digests of all calls share a buffer.
+    // Copy the digests, because those of all calls share a buffer.
     eventDigests: own.map(({ eventDigest }) => eventDigest.slice()),
     versions: own.map(({ version }) => version),
     versionFirst: from,
@@ -140,7 +146,8 @@ export function resultOf(session: Session, accepted: AcceptedReceipt, call: Call
     toJSON: addedBulkJson,
     verified,
     verdict,
-    // The response names the rules for all events of the receipt, so each header selects its own.
+    // The response names the rules for all events of the receipt, so each header selects the rules
+    // that failed for its event.
     ...(call.reportsUnindexed && {
       unindexed: unindexedAmong(
         session.primitives.hash,

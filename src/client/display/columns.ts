@@ -15,13 +15,13 @@ const DEFAULT_COLUMNS = 3;
 const [WIDTH_MIN, WIDTH_MAX] = [8, 24];
 /** Titles of the columns that the log fills, in the table and in exports. */
 const BUILT_IN = /^\s*(version|(event|log)?time|writer|message|payload|digest)(\s|$)/i;
-/** Who, what and the result, as common audit formats name them. */
+/** The names that common audit formats give the actor, the action and the outcome. */
 export const ROLES = [
   ['actor', 'actor.name', 'actor.id', 'user', 'user.name', 'user.username', 'userIdentity.arn'],
   ['action', 'event.action', 'eventName', 'verb', 'method'],
   ['outcome', 'event.outcome', 'errorCode', 'responseStatus.code', 'status', 'level'],
 ];
-/** The columns of the standard event, with their titles. */
+/** The columns of the standard audit event, with their titles. */
 const STANDARD = new Map([
   ['actor.name', 'Actor'],
   ['action', 'Action'],
@@ -29,14 +29,19 @@ const STANDARD = new Map([
 ]);
 const TITLES = new Map([...STANDARD, ['actor', 'Actor']]);
 
-/** Writers choose field names, so a name must not pass as a built-in column. */
+/**
+ * The title of a column. Writers choose field names, so a name must not pass as a built-in column.
+ */
 export const titleOf = (column: string): string =>
   TITLES.get(column) ?? revealControls(BUILT_IN.test(column) ? `${column} (field)` : column);
 
 /** The name `label` stands for whole labels, so a member of that name is written as a path. */
 const pathName = (name: string): string => (name === 'label' ? '.label' : name);
 
-/** `all` adds the pairs and JSON inside a log line to the payload's own members. */
+/**
+ * The fields of a payload. `all` adds the pairs and JSON inside a log line to the payload's own
+ * members.
+ */
 export function payloadFields(
   { event }: LoggedEvent,
   which: 'all' | 'members' = 'members',
@@ -54,7 +59,7 @@ export function labelField(label: string): Field {
 
 const labelFields = ({ labels = [] }: LoggedEvent): readonly Field[] => labels.map(labelField);
 
-/** By field. A label takes precedence over the members of the same name. */
+/** The event's values, by field. A label takes precedence over the members of the same name. */
 export function valuesOf(event: LoggedEvent): ReadonlyMap<string, ReadonlySet<string>> {
   const values = new Map<string, Set<string>>();
   const labels = labelFields(event);
@@ -67,7 +72,10 @@ export function valuesOf(event: LoggedEvent): ReadonlyMap<string, ReadonlySet<st
   return values;
 }
 
-/** An actor or target without a display name is shown by its identifier. */
+/**
+ * The fields that a cell shows. An actor or target without a display name is shown by its
+ * identifier.
+ */
 export function cellFields(event: LoggedEvent, column: string): readonly Field[] {
   const values = valuesOf(event);
   const fieldsNamed = (name: string) => [...(values.get(name) ?? [])].map((value) => ({ name, value }));
@@ -81,11 +89,17 @@ export function cellFields(event: LoggedEvent, column: string): readonly Field[]
 export const cellOf = (event: LoggedEvent, column: string): readonly string[] =>
   cellFields(event, column).map(({ value }) => value);
 
-/** An empty cell would claim that the event has no such label. */
+/**
+ * True if the cell's value is unknown, because the label names are missing. An empty cell would
+ * claim that the event has no such label.
+ */
 export const isUnknown = (event: LoggedEvent, column: string): boolean =>
   lacksLabels(event) && cellOf(event, column).length === 0;
 
-/** False if the payload or the names of the labels are absent, because they may have had it. */
+/**
+ * True if the event certainly lacks the field. False if its payload or label names are absent,
+ * because they may have had the field.
+ */
 export const lacksField = (event: LoggedEvent, name: string): boolean =>
   event.event !== undefined && !lacksLabels(event) && !valuesOf(event).has(name);
 
@@ -100,7 +114,7 @@ export interface FieldSummary extends Pick<ValueCounts, 'values'> {
   readonly events: number;
 }
 
-/** The most frequent fields first. */
+/** Summarizes the fields of a sample of the rows, the most frequent fields first. */
 export function summarizeFields(rows: readonly LoggedEvent[]): readonly FieldSummary[] {
   const fields = new Map<string, { events: number; readonly counts: Map<string, number> }>();
   for (const row of rows.slice(0, SAMPLE_ROWS)) {
@@ -128,7 +142,7 @@ export function withNames(
   return [...fields, ...[...further].map((name) => ({ name, events: 0, values: [] }))];
 }
 
-/** A field for each role, then the most frequent labels. */
+/** The default columns: a field for each role, then the most frequent labels. */
 export function defaultColumns(rows: readonly LoggedEvent[]): readonly string[] {
   const names = summarizeFields(rows).map(({ name }) => name);
   if (names.includes('actor.id') && names.includes('action') && !names.includes('actor'))
@@ -139,7 +153,7 @@ export function defaultColumns(rows: readonly LoggedEvent[]): readonly string[] 
   return [...new Set([...roles, ...labels])].slice(0, DEFAULT_COLUMNS);
 }
 
-/** The characters that fit the title and most values. */
+/** A column's width in characters, which fits its title and most values. */
 export function widthOf(rows: readonly LoggedEvent[], column: string): number {
   const lengths = rows.slice(0, 100).flatMap((row) => cellOf(row, column)[0]?.length ?? []);
   const typical = lengths.sort((a, b) => a - b)[Math.floor(0.9 * lengths.length)] ?? 0;

@@ -6,7 +6,7 @@ export interface Field {
   readonly value: string;
 }
 
-/** Ascending and disjoint. The end is exclusive. */
+/** Ranges of a text, ascending and disjoint. Each end is exclusive. */
 type Ranges = readonly (readonly [start: number, end: number])[];
 
 /** Finds the query's matches in a value of a field, or in a payload that is not JSON. */
@@ -16,14 +16,22 @@ const FIELDS_MAX = 8;
 const MARKS_MAX = 100;
 /** The characters that an excerpt keeps before its first match. */
 const LEAD_CHARS = 16;
-/** Resource names differ only after this, and would look equal in a narrow cell. */
+/**
+ * Matches the prefix of an ARN. Resource names differ only after it, and would otherwise look equal
+ * in a narrow cell.
+ */
 const ARN_PREFIX = /^arn:(?:[^:\s]*:){4}/;
-/** What a row cannot show as it is, or a search box cannot hold. */
+/**
+ * Matches runs of printable text. A row cannot show other characters as they are, or a search box
+ * cannot hold them.
+ */
 const PRINTABLE = /[^\p{Cc}\p{Cs}\p{Zl}\p{Zp}\p{Bidi_Control}\p{Default_Ignorable_Code_Point}]+/gu;
 const PROSE = /(?:message|msg|description|reason|^log|^text)$/i;
 const SUBJECT = /^(?:target|resource|object|metadata|details|request(?:Parameters|URI))/;
 const BOOKKEEPING = /(?:version|time|timestamp|date|salt|occurredAt|(?:request|event|audit)_?id)$/i;
-/** The standard event's columns make these redundant. They do not show metadata. */
+/**
+ * The fields that the standard event's columns make redundant. Those columns do not show metadata.
+ */
 const SUMMARIZED = /^(?:(?:actor|targets)\.(?!metadata\.)|salt$|occurredAt$)/;
 
 export const isProse = (name: string): boolean => name === 'outcome' || PROSE.test(name);
@@ -55,7 +63,9 @@ interface Piece {
   readonly isMatch: boolean;
 }
 
-/** At most `chars` characters. A late first match is moved into view. */
+/**
+ * The range of at most `chars` characters to show. It moves so that a late first match is in view.
+ */
 function windowOf(text: string, ranges: Ranges, chars: number): [start: number, end: number] {
   const prefix = chars === Infinity ? 0 : (ARN_PREFIX.exec(text)?.[0].length ?? 0);
   const first = ranges[0]?.[0] ?? prefix;
@@ -85,7 +95,7 @@ export function pairOf(
   // In quotes, a star is a wildcard only after a colon.
   const key = field + (part !== value && shown.startsWith('"') ? ':' : '=');
   const inPart = ranges.filter(([first, last]) => first < end && last > start);
-  // Escapes move the matches, so then all of the value is marked.
+  // Escaping shifts the positions of matches, so an escaped value is marked as a whole.
   const offset = shown.indexOf(part);
   const marks: Ranges =
     offset < 0

@@ -2,7 +2,7 @@
 
 /**
  * Escapes control, bidirectional and invisible characters, which could disguise the text. Emoji and
- * some scripts need invisible ones, so those that follow a non-ASCII character are kept.
+ * some scripts need invisible characters, so those that follow a non-ASCII character are kept.
  * Every kind of line ending becomes a line feed.
  */
 export function revealControls(text: string): string {

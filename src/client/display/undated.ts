@@ -4,7 +4,10 @@ import { KIND } from '../../protocol/entry-kinds.ts';
 import { parseDocument } from '../../search/document.ts';
 import { statedTime } from '../../search/event.ts';
 
-/** Equal times do not decide it: an application may state the very millisecond, or a later one. */
+/**
+ * True if the event states no time. Equal event and log times do not prove that: an application may
+ * state that very millisecond, or a later one.
+ */
 export function isUndated({ kind, text, time, eventTime }: Match): boolean {
   if (kind !== KIND.client || text === undefined || eventTime !== time) return false;
   return statedTime(text, parseDocument(text), { rules: [], current: [] }, time) === undefined;

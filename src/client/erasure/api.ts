@@ -5,16 +5,20 @@ import { type Plan } from './plan.ts';
 import { type QueryResult } from './run.ts';
 
 export interface ErasureProgress {
-  /** A preview has several searches. A run searches before and after it erases. */
+  /**
+   * The current phase. A preview has several searches. A run searches before and after it erases.
+   */
   readonly phase: 'searching' | 'erasing';
-  /** The events that the current search has read, or the payloads erased so far. */
+  /** The number of events that the current search has read, or the payloads erased so far. */
   readonly done: number;
   /** An upper bound of `done`. */
   readonly total: number;
 }
 
 export interface ErasureControl {
-  /** Rejects the call. A run that has begun to erase stops, and its result is incomplete. */
+  /**
+   * Aborting rejects the call. A run that has begun to erase stops, and its result is incomplete.
+   */
   readonly signal?: AbortSignal | undefined;
   readonly onProgress?: ((progress: ErasureProgress) => void) | undefined;
 }
@@ -22,15 +26,18 @@ export interface ErasureControl {
 export interface ErasurePreviewOptions extends WideScope, ErasureControl {}
 
 export interface ErasureOptions extends ErasureControl {
-  /** Logged permanently, so give a case number and no personal data. */
+  /**
+   * Why the events are erased. It is logged permanently, so give a case number and no personal
+   * data.
+   */
   readonly reason: string;
   /** How long to wait for the archive, if the log has one. At most 600. Default: 30. */
   readonly waitSeconds?: number | undefined;
 }
 
-/** What an erasure would remove. All but `run` is plain data. */
+/** What an erasure would remove. Everything except `run` is plain data. */
 export interface ErasurePreview extends Omit<Plan, 'matched'> {
-  /** What nearly matches, and would remain. */
+  /** The events that nearly match, and would remain. */
   readonly nearMisses: NearMisses;
   /**
    * Permanently erases the previewed events and no later ones, then searches again. It works once:

@@ -90,7 +90,10 @@ async function selectedTenant(session: Session, scope: WideScope): Promise<Selec
   return tenant === tenantName(session.tenant) ? session.tenant : tenant;
 }
 
-/** Shares the head, but can also read inherited policies. Each step judges its own verdicts. */
+/**
+ * A session for an erasure's reads. It shares the verified head, but has no tenant, so that it can
+ * read inherited policies. Each step judges its own verdicts.
+ */
 function readingSession(session: Session): Session {
   const resolveTenant = createTenantResolver(() => reading);
   const reading: Session = { ...session, tenant: undefined, allowIncomplete: true, resolveTenant };
@@ -149,7 +152,10 @@ async function run(target: Target, plan: Plan, options: ErasureOptions): Promise
   };
 }
 
-/** With `allowIncomplete`, even a failed check is returned: the caller must learn what is gone. */
+/**
+ * Throws unless the erasure is verified. With `allowIncomplete`, even a failed check is returned:
+ * the caller must learn what is gone.
+ */
 function requireErased(session: Session, result: ErasureResult): ErasureResult {
   const { checks } = result.verdict;
   const failed = checks.filter(({ status }) => status === 'failed');

@@ -6,7 +6,9 @@ import { decodeJson } from '../../crypto/encoding.ts';
 /** The shortest text that can hold 128 random bits, in Base64. */
 const SALT_CHARS_MIN = 22;
 
-/** False for a payload that cannot be read. */
+/**
+ * True if the payload has a `salt` that is long enough. False for a payload that cannot be read.
+ */
 export function hasSalt(payload: Uint8Array | undefined): boolean {
   const salt = payload && fieldOf(decodeJson(payload), 'salt');
   return typeof salt === 'string' && salt.length >= SALT_CHARS_MIN;

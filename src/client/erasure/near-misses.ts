@@ -1,4 +1,5 @@
-// Finds what an erasure leaves although it nearly matches. It may be the same person's data.
+// Finds the events that an erasure leaves although they nearly match. They may be the same person's
+// data.
 import { type CheckResult } from '../../base/verdict.ts';
 import { tenantOrAll } from '../read-scope.ts';
 import { type Match } from '../../search/verify/match.ts';
@@ -20,7 +21,7 @@ const LISTED_MAX = 20;
 const MISREADINGS: readonly NoteKind[] = ['pattern', 'regex', 'number'];
 
 export interface NearMisses {
-  /** The events that a search for the same query returns. */
+  /** The events that an ordinary search for the same query returns, but that the erasure spares. */
   readonly spared: Listed;
   /** Events that have a value of the query outside its field. Undefined if the query has none. */
   readonly elsewhere: Elsewhere | undefined;
@@ -34,16 +35,16 @@ export interface NearMisses {
 /** Events with a payload that the preview lists. */
 export interface Listed {
   readonly count: number;
-  /** The first ones. */
+  /** The versions of the first few events. */
   readonly versions: readonly number[];
   readonly samples: readonly Match[];
 }
 
 /** The events that have the value of a field term in another spelling or place. */
 interface Elsewhere extends Listed {
-  /** An erasure with this query also selects them. */
+  /** The query with which an erasure also selects these events. */
   readonly query: string;
-  /** False if there may be others. */
+  /** False if there may be more such events. */
   readonly isComplete: boolean;
 }
 
@@ -55,7 +56,7 @@ export interface DecidedByText extends Listed {
    */
   readonly kind: 'in-line' | 'literal';
   readonly isSelected: boolean;
-  /** An erasure with this query decides them the other way. */
+  /** The query with which an erasure decides these events the other way. */
   readonly query: string;
 }
 
@@ -86,7 +87,7 @@ function withoutField(term: Term): Query | undefined {
   return term.type === 'network' ? { type: 'address', range: term.range } : undefined;
 }
 
-/** Runs the query as an ordinary search. */
+/** Runs the query as an ordinary search, to find the matches that the erasure spares. */
 async function findSpared(selection: Selection, plan: Plan, terms: readonly Term[]) {
   // These terms have only one reading, and no notes.
   if (terms.every(({ type }) => type === 'label' || type === 'address')) return { spared: NONE, notes: [] };
@@ -96,7 +97,7 @@ async function findSpared(selection: Selection, plan: Plan, terms: readonly Term
   return { spared: found, notes };
 }
 
-/** Compares the erasure with one that has the query of a note. */
+/** Compares the erasure with an erasure for the query of a note. */
 async function findDecidedByText(
   selection: Selection,
   plan: Plan,
@@ -133,12 +134,15 @@ function hasOnlyInMessage(payload: Uint8Array, fields: readonly string[]): boole
   );
 }
 
-/** This scan may be incomplete where the erasure's own search, by the index, is not. */
+/**
+ * Finds the events that match the wider query. This scan may be incomplete even if the erasure's
+ * own search, which can use the index, is complete.
+ */
 async function findElsewhere(selection: Selection, plan: Plan, query: string): Promise<Elsewhere> {
   try {
     parseQuery(query);
   } catch (error) {
-    // Words have a lower limit than exact values.
+    // The wider query may be too long, because words have a lower length limit than exact values.
     if (error instanceof QueryError) return { ...NONE, query, isComplete: false };
     throw error;
   }
@@ -148,7 +152,10 @@ async function findElsewhere(selection: Selection, plan: Plan, query: string): P
 
 const isUnselected = (_: Match, isSelected: boolean): boolean => !isSelected;
 
-/** `keep` receives each match that has a payload, and whether the erasure selects it. */
+/**
+ * Lists the matches that `keep` accepts. `keep` receives each match that has a payload, and whether
+ * the erasure selects it.
+ */
 async function listMatches(
   { client, tenant, query }: Selection,
   { matched, status }: Plan,

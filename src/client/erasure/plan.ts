@@ -25,18 +25,21 @@ interface Reader extends LabelReader, Pick<Requirements, 'trust'> {
 }
 
 export interface Selection {
-  /** Must have no tenant of its own, because policies are inherited. */
+  /** The client to read with. It must have no tenant of its own, because policies are inherited. */
   readonly client: Reader;
-  /** Undefined for all tenants, and null for the default tenant. */
+  /** The tenant to erase from: undefined for all tenants, and null for the default tenant. */
   readonly tenant: TenantOption | null | undefined;
   readonly query: string;
   readonly now: number;
-  /** Ends the searches of `client` early, so it must be checked before their results are used. */
+  /**
+   * Aborting ends the searches of `client` early, so the signal must be checked before their
+   * results are used.
+   */
   readonly signal?: AbortSignal | undefined;
 }
 
 export interface ActorCounts extends ValueCounts {
-  /** The events that name no actor. */
+  /** The number of events that name no actor. */
   readonly missing: number;
 }
 

@@ -12,7 +12,10 @@ import { openSource } from '../../search/verify/chain-source.ts';
 import { readRequest } from '../search/request.ts';
 import { withRecord } from '../../verify/live/recorded-session.ts';
 
-/** Covers all tenants if none is given. Throws unless the proof has the `required` versions. */
+/**
+ * Yields the lines of the proof. Covers all tenants if none is given. Throws unless the proof has
+ * the `required` versions.
+ */
 export async function* erasureProof(
   session: Session,
   tenant: TenantOption | null | undefined,

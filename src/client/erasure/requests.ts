@@ -30,7 +30,7 @@ interface ErasureRequest extends Erasure {
   readonly tenant: string | undefined;
   /** Seconds to wait for the archive. */
   readonly wait: number;
-  /** Also reports the locks of the earlier erasures from this version. */
+  /** Asks the node to also report the locks of earlier erasures, from this version on. */
   readonly since?: number | undefined;
 }
 

@@ -14,8 +14,8 @@ export interface Eraser {
   readonly reason: string;
   /**
    * Logs one erasure, and confirms it through the selection's client, so the final search cannot
-   * precede it. Only the last one needs to wait for the archive, and it reports the locks for all
-   * erasures from the version `since`.
+   * precede it. Only the last erasure needs to wait for the archive, and it reports the locks for
+   * all erasures from the version `since`.
    */
   readonly submit: (
     tenant: string | undefined,
@@ -31,13 +31,16 @@ export interface Eraser {
 
 export interface QueryResult {
   readonly verdict: ScopedVerdict & IndexReliance;
-  /** The number of payloads. */
+  /** The number of erased payloads. */
   readonly erased: number;
-  /** How many of them were unsalted, and in the default tenant. */
+  /** How many of the erased payloads were unsalted, and in the default tenant. */
   readonly guessable: number;
   /** The versions of the confirmed erasure events. */
   readonly erasures: readonly number[];
-  /** Null without an archive; undefined if it was not checked. */
+  /**
+   * Whether the erasure has reached the archive. Null without an archive; undefined if it was not
+   * checked.
+   */
   readonly archived: boolean | null | undefined;
   readonly locked: Locked | undefined;
   readonly indexedFields: readonly string[];
@@ -74,7 +77,10 @@ interface Earlier {
   readonly last?: number;
 }
 
-/** No query finds the payloads of an earlier run any more, but the archive may still have them. */
+/**
+ * Finds the erasures of earlier runs. No query finds the payloads of an earlier run any more, but
+ * the archive may still have them.
+ */
 async function earlierErasures({ client, tenant, signal }: Selection, reason: string): Promise<Earlier> {
   const search = client.search('label:qed:erasure', { ...tenantOrAll(tenant), order: 'asc' });
   let earlier: Earlier = {};

@@ -5,7 +5,7 @@ import { parseQuery, termsOf, type Query, type Term } from '../../search/parse.t
 import { compilePattern, fits, readingsOf, type Literals, type Pattern } from '../../search/pattern.ts';
 
 const LETTER_OR_DIGIT = /[\p{L}\p{N}]/u;
-/** A case number or a year can equal such a value by chance. */
+/** Matches short numbers, which a case number or a year in the reason can equal by chance. */
 const SHORT_NUMBER = /^\d{1,4}$/;
 
 /** Returns the query to search with. `*` selects all events of a named tenant. */
@@ -20,7 +20,10 @@ export function readSelection(text: string, hasNamedTenant: boolean): string {
   );
 }
 
-/** The reason is logged permanently. `query` is the result of `readSelection`. */
+/**
+ * Throws if the reason repeats what the query selects, because the reason is logged permanently.
+ * `query` is the result of `readSelection`.
+ */
 export function checkReason(reason: string, query: string): void {
   const hint = 'Give a case number as the reason.';
   // JavaScript callers are not type-checked.
@@ -33,7 +36,7 @@ export function checkReason(reason: string, query: string): void {
     throw usage('the reason contains a value that the query selects, and can never be erased', { hint });
 }
 
-/** Omits negated terms, which name what is spared. */
+/** The terms that select events. Negated terms are omitted, because they name what is spared. */
 function selectingTerms(query: Query, isNegated = false): readonly Term[] {
   if (query.type === 'not') return selectingTerms(query.operand, !isNegated);
   if ('operands' in query) return query.operands.flatMap((operand) => selectingTerms(operand, isNegated));
@@ -78,7 +81,10 @@ export function wordOf(term: Term): readonly Pattern[] {
   return term.type === 'contains' ? [compilePattern([`${term.field}:${term.value}`], 'character')] : [];
 }
 
-/** An empty phrase matches everything, which an unset shell variable must not request. */
+/**
+ * True if the query names something to erase. An empty phrase matches everything, which an unset
+ * shell variable must not request.
+ */
 export function isSelective(query: Query): boolean {
   if (query.type === 'and') return query.operands.some(isSelective);
   if (query.type === 'or') return query.operands.every(isSelective);

@@ -31,7 +31,9 @@ export interface SearchBounds {
   readonly from?: number | undefined;
   /** The last version. */
   readonly to?: number | undefined;
-  /** Inclusive: a date, an age such as `1h`, a timestamp or a UTC day. */
+  /**
+   * The inclusive start of the time range: a date, an age such as `1h`, a timestamp or a UTC day.
+   */
   readonly since?: string | Date | undefined;
   readonly until?: string | Date | undefined;
 }
@@ -40,8 +42,8 @@ export interface SearchOptions extends SearchBounds, WideScope {
   /** Includes system events, which match `label:qed:<type>`. Default: if the query names one. */
   readonly system?: boolean | undefined;
   /**
-   * Selects what `qed erase` does: the matches in which each word is a whole identifier, and each
-   * `name:text` a whole value.
+   * Selects the same events as `qed erase`: the matches in which each word is a whole identifier,
+   * and each `name:text` a whole value.
    */
   readonly strict?: boolean | undefined;
   /**
@@ -50,8 +52,8 @@ export interface SearchOptions extends SearchBounds, WideScope {
    */
   readonly time?: 'event' | 'log' | undefined;
   /**
-   * What to order by. With `time`, iteration reads all matches before it yields the first `limit`
-   * of them, and `status.matches` counts them all. Default: `version`.
+   * The sort key. With `time`, iteration reads all matches before it yields the first `limit` of
+   * them, and `status.matches` counts them all. Default: `version`.
    */
   readonly sort?: 'version' | 'time' | undefined;
   /** The direction of the sort. Default: `desc`, newest first. */
@@ -68,15 +70,18 @@ export interface SearchOptions extends SearchBounds, WideScope {
   readonly onProgress?: ((status: SearchStatus) => void) | undefined;
 }
 
-/** A search that stops early is verified for the versions in `searched`. */
+/** The status of a search. A search that stops early is verified for the versions in `searched`. */
 export interface SearchStatus extends Checked, Required<Brief> {
   /** How the matches were found. */
   readonly strategy: Exclude<Strategy, 'node'>;
-  /** A lower bound while `next` is set. */
+  /** The number of matches, which is a lower bound while `next` is set. */
   readonly matches: number;
-  /** Of the events read, those that match by their labels but have no payload. Nodes omit them. */
+  /**
+   * The number of events read that match by their labels but have no payload. A node's search omits
+   * them.
+   */
   readonly unreadableMatches: number;
-  /** Events that may match, but lack the data to decide. */
+  /** The number of events that may match, but lack the data to decide. */
   readonly unknown: number;
   /**
    * With a range or order by event time: the events read that satisfy the query, but state no
@@ -85,17 +90,22 @@ export interface SearchStatus extends Checked, Required<Brief> {
   readonly placedAtLogTime: number;
   /** After `histogram` by event time: the charted matches that state no time at all. */
   readonly undated: number;
-  /** Events read so far. */
+  /** The number of events read so far. */
   readonly read: number;
   /** An upper bound of `read`. */
   readonly total: number;
   /** The versions whose matches were all returned. Empty if `from` exceeds `to`. */
   readonly searched: { readonly from: number; readonly to: number };
-  /** Add these to the options to continue. Undefined once all is searched. */
+  /**
+   * The bounds to add to the options in order to continue. Undefined once everything is searched.
+   */
   readonly next: SearchBounds | undefined;
   /** True if the log's index has no events in the scope, and the search has read none. */
   readonly isScopeEmpty: boolean;
-  /** In full: matches, scope, kind of time, rules, unknown events and reliance on the index. */
+  /**
+   * The full description of the result: matches, scope, kind of time, rules, unknown events and
+   * reliance on the index.
+   */
   readonly summary: string;
   /** What the file proves, once `save` has finished. With `inclusion`, the verdict is `partial`. */
   readonly saved?: 'completeness' | 'inclusion' | undefined;
@@ -116,19 +126,19 @@ export interface SearchStatus extends Checked, Required<Brief> {
 }
 
 export interface FieldCounts extends ValueCounts {
-  /** The matches without a value of the field. */
+  /** The number of matches without a value of the field. */
   readonly missing: number;
-  /** The matches without a known value, whose payload is absent or truncated. */
+  /** The number of matches without a known value, whose payload is absent or truncated. */
   readonly unreadable: number;
 }
 
-/** Lazy: each iteration or method call runs the search in the latest snapshot. */
+/** A lazy search: each iteration or method call runs the search in the latest snapshot. */
 export interface Search extends AsyncIterable<Match> {
   /** Describes the latest run, up to its last match. Plain data. */
   readonly status: SearchStatus;
   readonly count: () => Promise<number>;
   readonly countBy: (field: string) => Promise<FieldCounts>;
-  /** By event time, it omits erased and expired events. */
+  /** Counts the matches over time. By event time, it omits erased and expired events. */
   readonly histogram: (bucketsMax?: number) => Promise<TimeCounts>;
   /**
    * Streams a file for `verifyFile`. It proves completeness if a label query or a range has the
@@ -146,7 +156,7 @@ export interface Search extends AsyncIterable<Match> {
 }
 
 export interface QuickSearchOptions extends Omit<SearchOptions, 'sort' | 'budget' | 'notes' | 'onProgress'> {
-  /** By position in the log, or by time. Default: `version`. */
+  /** The sort key: position in the log, or time. Default: `version`. */
   readonly sort?: 'version' | 'time' | undefined;
   /** Continues in the same snapshot, from the `status.cursor` of a search with the same options. */
   readonly cursor?: string | undefined;
@@ -154,7 +164,7 @@ export interface QuickSearchOptions extends Omit<SearchOptions, 'sort' | 'budget
   readonly onProgress?: ((status: QuickStatus) => void) | undefined;
 }
 
-/** The verdict is at best `partial`, so `verified` is false. */
+/** The status of a quick search. The verdict is at best `partial`, so `verified` is false. */
 export interface QuickStatus
   extends Checked, Required<Brief>, Pick<SearchStatus, 'summary' | 'rules' | 'hints'> {
   readonly strategy: 'node';
@@ -171,7 +181,7 @@ export interface QuickStatus
   readonly snapshotVersion: number;
   /**
    * False if the node has another version of the query language. Events that do not match in the
-   * client's version are then dropped, and are no sign of tampering.
+   * client's version are then dropped, and are not a sign of tampering.
    */
   readonly isSameLanguage: boolean;
   /** The events that could not be searched, according to the node. */
@@ -186,9 +196,10 @@ export interface QuickStats extends Statistics {
 }
 
 /**
- * Lazy, like `Search`. Each match is in the log and the scope, satisfies the query and is returned
- * once. There may be others, so it can neither be saved nor followed. System events, `strict` and
- * `payloadsAsOf` need a complete search, and fail with `search-unsupported`.
+ * A quick search, which is lazy like `Search`. Each match is in the log and the scope, satisfies
+ * the query and is returned once. There may be other matches, so the search can neither be saved
+ * nor followed. System events, `strict` and `payloadsAsOf` need a complete search, and fail with
+ * `search-unsupported`.
  */
 export interface QuickSearch extends AsyncIterable<Match> {
   /** Describes the latest run. Plain data. */

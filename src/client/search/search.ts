@@ -87,7 +87,10 @@ function requireLogOrder({ sort }: SearchRequest, operation: string): void {
     throw new QedError('bad-request', `cannot ${operation} a search that is sorted by time`);
 }
 
-/** Yields nothing once aborted, because the first of some matches would pass for those of all. */
+/**
+ * Yields the first `limit` matches by time. After an abort it yields nothing, because the first of
+ * the matches read so far would pass for the first of all.
+ */
 async function* sortMatches(run: SearchRun, limit: number): AsyncGenerator<Match, void> {
   const { order, signal } = run.result.request;
   const top = new TopByTime<Match>(order, limit);
@@ -143,7 +146,10 @@ function reportRetryable(error: unknown, onError: ((error: QedError) => void) | 
   onError?.(error);
 }
 
-/** The response is only a signal. For one tenant, it would also come for the events of others. */
+/**
+ * Waits until there may be new events. The long poll's response is only a signal. A search of one
+ * tenant sleeps instead, because the events of other tenants would end the poll too.
+ */
 async function waitForEvents(session: Session, request: SearchRequest, from: number): Promise<void> {
   const { signal } = request;
   if (!isWholeLog(session, request)) return session.sleep(POLL_MS, signal);

@@ -1,5 +1,5 @@
-// Words the status of a complete search, and gathers advice while it runs. The verdict, and whether
-// the result may be called complete, come from src/search/verify.
+// Describes the status of a complete search, and gathers advice while it runs. The verdict, and
+// whether the result may be called complete, come from src/search/verify.
 import { decisiveLabels } from '../../search/evaluate.ts';
 import { describeRules, fasterForms } from '../../search/explain.ts';
 import { type SearchedEvent } from '../../search/event.ts';
@@ -32,7 +32,10 @@ const LONG_SCAN_EVENTS = 100_000;
 /** Maximum number of label rules that a status names. Each tenant can have its own. */
 const RULES_NAMED_MAX = 8;
 
-/** The digests of labels depend on the name of their tenant, which is stored with the payload. */
+/**
+ * The hint for a search across tenants. The digests of labels depend on the name of their tenant,
+ * which is stored with the payload.
+ */
 const TENANT_HINT =
   'An event without a payload is found by its labels only within its tenant: search with --tenant.';
 

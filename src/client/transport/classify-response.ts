@@ -20,7 +20,7 @@ export type AttemptResult = AttemptSuccess | Failure;
 export interface AttemptSuccess {
   readonly kind: 'success';
   readonly response: TransportResponse;
-  /** Undefined unless JSON was requested. */
+  /** The parsed response. Undefined unless JSON was requested. */
   readonly json: unknown;
 }
 
@@ -37,7 +37,7 @@ export interface Failure {
   readonly maybeDone: boolean;
   /** The delay from the Retry-After header. */
   readonly retryAfterMs?: number;
-  /** A rate limit applies to the caller, so the delay also holds for other nodes. */
+  /** True for a rate limit. It applies to the caller, so the delay also holds for other nodes. */
   readonly isRateLimit?: boolean;
   readonly isTimeout?: boolean;
   /** The status of a permanent rejection. */
@@ -54,7 +54,8 @@ export function classifyResponse(
 ): AttemptResult {
   const { status } = response;
   if (status === 202 && !isForGateway) {
-    // Not `maybeDone`, which advises a retry: nodes do not know a gateway's idempotency keys.
+    // Do not set `maybeDone`, which advises a retry: nodes do not know a gateway's idempotency
+    // keys.
     const hint =
       'If the endpoint is a gateway, it delivers the events. Sending them to a node logs them twice.';
     const error = new QedError('outcome-unknown', `${url} accepted the request without a proof`, { hint });
@@ -93,7 +94,7 @@ export function isRejection(error: unknown): error is QedError {
   return hasCode(error, 'bad-request', 'body-too-large', 'batch-too-large', 'digest-malformed');
 }
 
-/** Accepts only delay-seconds. An HTTP date would be subject to clock skew. */
+/** Parses Retry-After. Accepts only delay-seconds. An HTTP date would be subject to clock skew. */
 function retryAfterMs(text: string | undefined): number | undefined {
   if (text === undefined || !/^[0-9]{1,6}$/.test(text)) return undefined;
   return Number(text) * 1000;
@@ -139,7 +140,7 @@ function printable(text: string): string {
   return text.slice(0, MESSAGE_CHARS_MAX).replace(/\p{Control}/gu, ' ');
 }
 
-/** Undefined if the response is not JSON. */
+/** Parses the response's JSON. Undefined if the response is not JSON. */
 export function readJson({ headers, bytes }: TransportResponse): unknown {
   return /^application\/json(?:;|$)/i.test((headers['content-type'] ?? '').trim())
     ? decodeResponse(bytes)
@@ -191,7 +192,10 @@ export function classifyFailure(cause: unknown, url: string, timedOut: boolean):
   return { kind: 'lost', error, maybeDone: code === undefined || !NEVER_SENT.has(code), isTimeout: timedOut };
 }
 
-/** Browsers do not distinguish a network failure from a CORS rejection. */
+/**
+ * A hint for a cross-origin request. Browsers do not distinguish a network failure from a CORS
+ * rejection.
+ */
 function corsHint(url: string): string | undefined {
   const { location } = globalThis as { readonly location?: { readonly origin: string } };
   if (location === undefined || location.origin === new URL(url).origin) return undefined;

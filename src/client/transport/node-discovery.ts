@@ -2,7 +2,10 @@
 // second request, because one-shot clients do not need it.
 import { type KnownNode, type NodePool } from './node-pool.ts';
 
-/** `soon` means that something failed, so the list may be out of date. */
+/**
+ * Refreshes the list of nodes if that is due. `soon` means that something failed, so the list may
+ * be out of date.
+ */
 export type Discover = (when: 'when old' | 'soon') => void;
 
 /** Resolves with the JSON response, or undefined on failure. */
@@ -11,7 +14,7 @@ type FetchJson = (node: KnownNode, path: string, timeoutMs: number) => Promise<u
 const RETRY_INTERVAL_MS = 500;
 const REFRESH_INTERVAL_MS = 60_000;
 const TIMEOUT_MS = 2_000;
-/** One response is enough, but some nodes may be down or partitioned. */
+/** Maximum nodes to ask. One response is enough, but some nodes may be down or partitioned. */
 const PROBES_MAX = 3;
 const SHARDS = '/info/shards';
 
@@ -19,7 +22,10 @@ export function createDiscovery(nodes: NodePool, fetchJson: FetchJson, now: () =
   let requests = 0;
   let isInFlight = false;
   let lastRunAt = -Infinity;
-  /** Backs off until a node responds: a client without the list cannot survive its only node. */
+  /**
+   * The interval starts short, and grows until a node responds: a client without the list cannot
+   * survive the failure of its only node.
+   */
   let refreshMs = RETRY_INTERVAL_MS;
 
   async function probe(node: KnownNode): Promise<void> {

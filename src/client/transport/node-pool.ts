@@ -1,7 +1,8 @@
 // Tracks configured and discovered nodes and their recent failures, and orders them for each
 // request. Does no I/O.
 //
-// Discovered addresses are only routing hints, because all proofs are verified. For the API key:
+// Discovered addresses are only routing hints, because all proofs are verified. These rules protect
+// the API key:
 // - A node reached over TLS cannot direct the client to a plaintext address.
 // - A remote node cannot direct it to a loopback address.
 // - A node gains nothing by advertising a third party, because it already has the key.
@@ -20,7 +21,7 @@ export type ReadFrom = 'any' | 'leader' | 'stay';
 export interface KnownNode {
   readonly url: string;
   readonly isConfigured: boolean;
-  /** Undefined until discovered. */
+  /** The node's ID. Undefined until it is discovered. */
   nodeId: string | undefined;
   /** The number of failures since the last success. */
   failures: number;
@@ -117,7 +118,7 @@ interface Shards {
   readonly nodeId: string;
   readonly leaderId: string;
   readonly scheme: string;
-  /** By node id. */
+  /** The HTTP addresses, by node ID. */
   readonly addresses: ReadonlyMap<string, string>;
 }
 

@@ -22,7 +22,10 @@ import { type LogCaller, type LogRequest } from '../../verify/live/caller.ts';
 export interface ApiRequest extends LogRequest {
   /** True for a write, which can take effect even if its response is lost. */
   readonly isWrite?: boolean;
-  /** For a write without an idempotency key: retried only if it certainly had no effect. */
+  /**
+   * Set for a write without an idempotency key, which is retried only if it certainly had no
+   * effect.
+   */
   readonly atMostOnce?: boolean;
   /** True if status 202, which has no receipt, is a success. */
   readonly isForGateway?: boolean;
@@ -30,12 +33,12 @@ export interface ApiRequest extends LogRequest {
   readonly once?: boolean;
   /** True for an append of small events, which a healthy node completes quickly. */
   readonly isSmall?: boolean;
-  /** Continues after this attempt, which the request shared with others. */
+  /** A first attempt that the request shared with others. Retries continue from its result. */
   readonly first?: FirstAttempt | undefined;
 }
 
 export interface FirstAttempt {
-  /** The first round, beginning with the node that was tried. */
+  /** The nodes of the first round, beginning with the node that was tried. */
   readonly nodes: readonly KnownNode[];
   readonly result: AttemptResult;
 }
@@ -45,7 +48,7 @@ export interface RetryDependencies {
   readonly transport: Transport;
   /** Unix time in milliseconds. */
   readonly now: () => number;
-  /** From 0 (inclusive) to 1 (exclusive). */
+  /** Returns a random number from 0 (inclusive) to 1 (exclusive). */
   readonly jitter: () => number;
   /** Resolves after that time, or at once when the signal is aborted. Never rejects. */
   readonly sleep: (milliseconds: number, signal?: AbortSignal) => Promise<void>;
@@ -151,7 +154,7 @@ export function createCaller(options: CallerOptions): Caller {
       nodes.failed(node, result.retryAfterMs);
   }
 
-  /** For discovery requests, whose success does not change the preferred node. */
+  /** Sends a discovery request, whose success does not change the preferred node. */
   async function fetchJson(node: KnownNode, path: string, timeoutMs: number): Promise<unknown> {
     const result = await attempt(node, { method: 'GET', path }, timeoutMs, true);
     if (result.kind === 'success') return result.json;
@@ -203,7 +206,10 @@ function timerOf(sleep: RetryDependencies['sleep']): Clock['after'] {
   };
 }
 
-/** Without a majority some nodes are down, but only a running one reports the cause and remedy. */
+/**
+ * True if this failure would hide an earlier `no-leader`. Without a majority some nodes are down,
+ * but only a running node reports the cause and remedy.
+ */
 function hidesOutage({ error }: Failure, earlier: QedError, { isWrite }: ApiRequest): boolean {
   return !isWrite && error.code === 'unreachable' && earlier.code === 'no-leader';
 }
@@ -232,7 +238,10 @@ function authorization(apiKey: string | undefined): Record<string, string> {
   return apiKey === undefined ? {} : { 'api-key': apiKey };
 }
 
-/** A call ends when its next wait would pass the deadline, so a short one needs short waits. */
+/**
+ * The backoff for a call with this much time. A call ends when its next wait would pass the
+ * deadline, so a short one needs short waits.
+ */
 function backoffWithin(totalMs: number) {
   return { initialMs: 50, maxMs: Math.min(Math.max(totalMs / 6, 1_000), 5_000) };
 }

@@ -23,16 +23,17 @@ export interface NodeTransportOptions {
   readonly insecure?: boolean | undefined;
 }
 
-/** Limits connecting and idle connections. Only its signal limits a request. */
+/** The timeout for connecting and for idle connections. A request is limited only by its signal. */
 const SOCKET_TIMEOUT_MS = 10_000;
 
-/** Uses Node's global agents. */
+/** The transport that uses Node's global agents. */
 export const httpTransport = directTransport({ agents: {}, bytesMax: responseBytesMax });
 
-/** Has its own connection pool and TLS settings. */
+/** Creates a transport with its own connection pool and TLS settings. */
 export function nodeTransport({ connections = 16, ca, insecure }: NodeTransportOptions = {}): NodeTransport {
   const pool = { keepAlive: true, maxSockets: connections, timeout: SOCKET_TIMEOUT_MS };
-  // Given `ca` itself, each connection would parse all certificates again, and keep a copy.
+  // Share one context: given `ca` directly, each connection would parse all certificates again, and
+  // keep a copy.
   const secureContext = ca === undefined ? undefined : createSecureContext({ ca });
   const agents = {
     http: new http.Agent(pool),

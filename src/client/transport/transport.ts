@@ -4,9 +4,15 @@ import { RESPONSE_BYTES_MAX, responseTooLarge, type Transport } from '../../base
 
 export type { Transport, TransportResponse } from '../../base/http/transport.ts';
 
-/** Covers the receipt of 10,000 events with the most labels that rules can derive. */
+/**
+ * Maximum size of a bulk receipt. It covers the receipt of 10,000 events with the most labels that
+ * rules can derive.
+ */
 const BULK_RECEIPT_BYTES_MAX = 128 * 1024 * 1024;
-/** A chunk may end with a 1 MiB payload that each of 15 label rules repeats in its label names. */
+/**
+ * Maximum size of a chunk of payloads. A chunk may end with a 1 MiB payload that each of 15 label
+ * rules repeats in its label names.
+ */
 const PAYLOAD_CHUNK_BYTES_MAX = 20 * 1024 * 1024;
 
 export function responseBytesMax(url: string): number {

@@ -19,7 +19,7 @@ export type HostMessage =
   | { readonly type: 'qed:token'; readonly token: string }
   | { readonly type: 'qed:answer'; readonly serial: number; readonly captions?: readonly Caption[] };
 
-/** The most identifiers in one question. */
+/** Maximum number of identifiers in one question. */
 export const IDS_MAX = 100;
-/** The longest identifier or typed text in a question. */
+/** Maximum length of an identifier or typed text in a question. */
 export const QUESTION_CHARS_MAX = 256;

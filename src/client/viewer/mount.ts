@@ -25,7 +25,7 @@ export interface ViewerOptions {
   readonly title?: string | undefined;
   /** The colour of buttons and links, as `#rrggbb`. */
   readonly accent?: string | undefined;
-  /** Default: the browser's. */
+  /** The colour scheme. Default: the browser's. */
   readonly theme?: 'light' | 'dark' | undefined;
   /** Receives the errors of `link`, `names` and `people`. Default: the browser's console. */
   readonly onError?: ((error: unknown) => void) | undefined;
@@ -36,7 +36,10 @@ export interface MountedViewer {
   readonly unmount: () => void;
 }
 
-/** An `Element`. The package must also compile in projects that have no DOM types. */
+/**
+ * A DOM `Element`, declared here because the package must also compile in projects that have no DOM
+ * types.
+ */
 export interface ViewerContainer {
   readonly ownerDocument: object;
   readonly append: (child: never) => void;
@@ -150,7 +153,10 @@ async function replyTo(
   return { type: 'qed:answer', serial, ...(captions && { captions }) };
 }
 
-/** Passes on only the text that was asked for, whatever else the application's records hold. */
+/**
+ * Answers a question of the viewer. Passes on only the text that was asked for, whatever else the
+ * application's records hold.
+ */
 async function answer(question: unknown, { names, people, actions }: ViewerOptions): Promise<Caption[]> {
   const { about, ids, text } = fieldsOf(question);
   let pairs: readonly (readonly unknown[])[] = [];

@@ -4,8 +4,9 @@
 //   rest = salt[32] ‖ link ‖ (n[1] ‖ (labelDigest[16] ‖ link) × n) × 2
 //   link = varint(position) ‖ varint(version - previous), the latter only if position > 0
 //
-// Bit i of `flags` marks shared field i as present. H(header) is recomputed. Storage does not judge
-// headers: one that this form cannot reproduce sets VERBATIM, and `rest` is its length and bytes.
+// Bit i of `flags` marks shared field i as present. H(header) is recomputed. Headers are not
+// validated here: a header that this form cannot reproduce sets VERBATIM, and `rest` is its length
+// and bytes.
 import {
   ByteWriter,
   copyWords,
@@ -244,7 +245,7 @@ export function skipEvent(reader: ByteReader, bytes: Uint8Array): number {
 }
 
 /**
- * The next offset at which a block of valid events can begin, or -1. Its first event has all
+ * The next offset at which a block of valid events can begin, or -1. A block's first event has all
  * shared fields, and the first two bytes of its time are zero until the year 10889.
  */
 export function findBlockStart(bytes: Uint8Array, from: number): number {
@@ -274,7 +275,10 @@ const SLAB_BYTES = 16 * 1024;
 let slab = new DataView(new ArrayBuffer(0));
 let slabUsed = 0;
 
-/** Headers share a buffer, because allocating one costs as much as unpacking a header. */
+/**
+ * Reserves space in the shared buffer, and returns its offset. Headers share a buffer, because
+ * allocating one costs as much as unpacking a header.
+ */
 function allocate(size: number): number {
   if (slabUsed + size > slab.byteLength)
     [slab, slabUsed] = [new DataView(new ArrayBuffer(Math.max(size, SLAB_BYTES))), 0];
@@ -287,10 +291,13 @@ export function allocateEntry(): Uint8Array {
   return new Uint8Array(slab.buffer, start, ENTRY_BYTES);
 }
 
-/** A page reads each header twice: for the digest in its entry, and for itself. */
+/**
+ * The last header that was unpacked. A page reads each header twice: for the digest in its entry,
+ * and for itself.
+ */
 let lastHeader: { readonly run: PackedRun; readonly version: number; readonly bytes: Uint8Array } | undefined;
 
-/** Scans a block once, then unpacks single events on demand. */
+/** Packed events. Scans a block once, then unpacks single events on demand. */
 export class PackedRun {
   readonly first: number;
   readonly end: number;
@@ -329,7 +336,7 @@ export class PackedRun {
     reader.end();
   }
 
-  /** Approximate, including the objects. */
+  /** The approximate memory use, including the objects. */
   get memoryBytes(): number {
     return this.bytes.length + this.#table.byteLength + 512;
   }

@@ -14,12 +14,18 @@ import { readVersions, writeVersions } from './version-list.ts';
 import { type RawBlock } from './raw-block.ts';
 import { EVENT_BYTES_MAX } from '../limits.ts';
 
-/** Above the largest event with its names. Bounds the memory that a forged block can claim. */
+/**
+ * Maximum uncompressed size of a block, above that of the largest event with its names. It bounds
+ * the memory that a forged block can claim.
+ */
 export const PLAIN_BYTES_MAX = 4 * EVENT_BYTES_MAX;
 export const RANGE_EVENTS_MAX = 4_096;
-/** For all payload blocks together. Bounds the work and memory that a forged response can cause. */
+/**
+ * Maximum uncompressed size of all payload blocks together. It bounds the work and memory that a
+ * forged response can cause.
+ */
 export const RANGE_PLAIN_BYTES_MAX = 16 * 1024 * 1024;
-/** Two paths in a tree of 2^53 entries. */
+/** Maximum hashes in a proof: two paths in a tree of 2^53 entries. */
 const PROOF_HASHES_MAX = 106;
 
 export interface StoredRange {

@@ -6,7 +6,10 @@ import { labelDigest } from '../labels.ts';
 import { type TenantKey } from '../tenant.ts';
 import { unindexedLabel, UNPARSED_LABEL } from './derive.ts';
 
-/** An append with this request header also returns `unindexed`, if a rule could not index it. */
+/**
+ * The request header with which an append also returns `unindexed`, the rules that could not index
+ * its events.
+ */
 export const REPORT_UNINDEXED_HEADER = 'qed-report-unindexed';
 
 /**

@@ -26,7 +26,10 @@ import { describeScope, hasSuppliedKey, resolveScope, SECRET, withoutTenants, ty
 import { type SearchRequest, type Source, type SearchSession } from './source.ts';
 import { checkLabelGaps } from './label-gaps.ts';
 
-/** `wantsEvents` is false if the first response need not have any. */
+/**
+ * Opens the source of a search's events. `wantsEvents` is false if the first response need not have
+ * any.
+ */
 export async function openSource(
   session: SearchSession,
   request: SearchRequest,
@@ -46,7 +49,10 @@ export async function openSource(
     : chainSource(session, request, scope, heads);
 }
 
-/** Proves all heads, and reads the chain that the plan will probably start with. */
+/**
+ * The first query of a search. It proves all heads, and reads the chain that the plan will probably
+ * start with.
+ */
 function firstQuery(request: SearchRequest, scope: Scope, wantsEvents: boolean): ChainQuery {
   const { query, bounds, order } = request;
   const fixed = [
@@ -95,7 +101,8 @@ async function chainSource(
   const clauses = planned.steps.every(({ isExact }, i) => isExact || sizes[i] === 0)
     ? planned.clauses
     : undefined;
-  // Only what is read changes. The plan still decides whether a saved file proves completeness.
+  // Widening changes only which events are read. The plan still decides whether a saved file proves
+  // completeness.
   const isWidened =
     !isScan &&
     wantsScan(
@@ -146,13 +153,16 @@ async function chainSource(
   return { ...byChains, isScan: true, total: range.total, pages: range.pages };
 }
 
-/** Labels have no near misses, so a query of only these always uses the index. */
+/**
+ * True if a small scope should be scanned despite the index, to find near misses. Labels have no
+ * near misses, so a query of only labels always uses the index.
+ */
 function wantsScan({ notes, query, budget }: SearchRequest, scopeSize: number): boolean {
   const isSmall = scopeSize <= Math.min(SMALL_SCOPE_EVENTS, budget);
   return notes && isSmall && termsOf(query).some(({ type }) => type !== 'label');
 }
 
-/** Reads the chain of the scope, because its events can be few among many versions. */
+/** Plans a scan along the chain of the scope, whose events can be few among many versions. */
 async function scanOf(request: SearchRequest, index: Index, heads: Heads) {
   const { steps } = plan({ ...request, query: parseQuery('') }, index);
   const sizes = await mapConcurrently(steps, (step) => sizeOf(heads, step, index.scope));
@@ -176,7 +186,7 @@ function isFirstRead(heads: Heads, { interval }: Step, chain: ChainSelector): bo
   );
 }
 
-/** An upper bound. Only a scan is worth a request for its exact size. */
+/** An upper bound on the events of a step. Only a scan is worth a request for its exact size. */
 async function sizeOf(heads: Heads, step: Step, scope: ChainSelector): Promise<number> {
   const { interval } = step;
   let size = 0;
@@ -195,7 +205,8 @@ async function* readChain(
   const { first, query } = heads;
   // The pages of all chains are in memory together.
   const limit = Math.ceil(PAGE_EVENTS_MAX / step.chains.length);
-  // Elsewhere, an event without the labels can match by its payload.
+  // Filter by labels only in an exact step. Elsewhere, an event without the labels can match by its
+  // payload.
   const match = step.isExact ? query.match : undefined;
   if (query.limit !== 0 && match === query.match && isFirstRead(heads, step, chain)) {
     yield first;
@@ -217,8 +228,8 @@ function createCounter(heads: Heads, { bounds }: SearchRequest, label: string | 
 }
 
 /**
- * Its snapshot can be later than the plan's. A file is whole only with the matches in between, but
- * they must not use up a limit.
+ * The pages of the label query that a saved file holds. Their snapshot can be later than the
+ * plan's. A file is complete only with the matches in between, but those must not use up a limit.
  */
 function labelProof(session: SearchSession, request: SearchRequest, clauses: Clauses, heads: Heads) {
   const { bounds, order, limit, signal } = request;

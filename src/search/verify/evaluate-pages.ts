@@ -19,7 +19,10 @@ export interface Hit {
 }
 
 export interface HitPage extends Pick<SourcePage, 'proofs'> {
-  /** Evaluated on demand, so that the progress never passes a match that the caller lacks. */
+  /**
+   * The matches. They are evaluated on demand, so that the progress never passes a match that the
+   * caller has not received.
+   */
   readonly hits: Iterable<Hit>;
   /** The events that may match but could not be searched. Grows as `hits` is read. */
   readonly unknown: readonly VerifiedEvent[];
@@ -76,7 +79,10 @@ export async function* evaluatePages(source: Source, progress: Progress): AsyncG
   progress.observer.report();
 }
 
-/** `at` is the version of the snapshot, if the owners' rules can be from a later one. */
+/**
+ * Returns a function that prepares an event for evaluation. `at` is the version of the snapshot, if
+ * the owners' rules can be from a later one.
+ */
 export function createOpener(hash: Hash, at = Infinity) {
   const digesters = new WeakMap<Owner, (label: string) => Uint8Array>();
   return (event: VerifiedEvent, owner: Owner): SearchedEvent => {

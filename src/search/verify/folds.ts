@@ -7,7 +7,7 @@ import { type Progress } from './progress.ts';
 import { type Source } from './source.ts';
 import { timeOfHit } from './match.ts';
 
-/** Reading this many events costs about as much as one request. */
+/** The number of events that cost about as much to read as one request. */
 const EVENTS_PER_REQUEST = 20;
 
 export async function forEachHit(
@@ -47,7 +47,8 @@ export async function fillHistogram(
   const ranges = [];
   for (let start = first - (first % width); start <= last; start += width)
     ranges.push({ since: Math.max(start, first), until: Math.min(start + width - 1, last) });
-  // The outermost events determine the width, so each bucket adds both of its own.
+  // The outermost events determine the histogram's width, so each bucket adds the times of its
+  // first and last event.
   for (const { count: size, times } of await mapConcurrently(ranges, count)) {
     if (size > 0) histogram.add(times[0]!);
     if (size > 1) histogram.add(times[1]!, size - 1);

@@ -1,5 +1,5 @@
-// A quick search lets the node answer, and verifies each match but not that there are no others.
-// It is no `Source`, so erasures, feeds and saved proofs cannot build on the node's answer.
+// A quick search lets the node answer, and verifies each match but not that there are no others. It
+// is not a `Source`, so erasures, feeds and saved proofs cannot build on the node's answer.
 import { QedError } from '../../../base/errors.ts';
 import { isSize } from '../../../crypto/encoding.ts';
 import { rejectUnknownOptions, SWITCH, type OptionNames } from '../../../base/options.ts';

@@ -1,4 +1,4 @@
-// Words the status of a quick search. Its verdict comes from src/search/verify/quick.
+// Describes the status of a quick search. Its verdict comes from src/search/verify/quick.
 import { describeRules } from '../../../search/explain.ts';
 import { EMPTY_LOG } from '../../../search/verify/empty-log.ts';
 import { type NodeResult } from '../../../search/verify/quick/node-progress.ts';
@@ -9,7 +9,7 @@ import { describeUnsearched } from '../unsearched.ts';
 const OTHER_LANGUAGE_HINT =
   'The node has another version of the query language, so a complete search can give another result.';
 
-/** `isTrusted` is false if the client verifies nothing. */
+/** The status of a quick search. `isTrusted` is false if the client verifies nothing. */
 export function quickStatusOf(result: NodeResult, isTrusted: boolean): QuickStatus {
   const { request, scope, matches, isSameLanguage, unsearched } = result;
   const withoutScope = result.isLogEmpty ? EMPTY_LOG : 'nothing was searched';
