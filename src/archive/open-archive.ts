@@ -27,7 +27,7 @@ export interface ArchiveFiles extends Files {
   readonly store: ObjectStore;
   /** With `onDamage`, unreadable payloads are reported and left out, so they count as withheld. */
   readonly readers: (onDamage?: (error: DamageError) => void) => PrivateReaders;
-  /** A count for the first `size` versions, which falls when the archive deletes expired payloads. */
+  /** A count for the first `size` versions, which falls when expired payloads are deleted. */
   readonly countUnexpired: (size: number) => Promise<number>;
 }
 
