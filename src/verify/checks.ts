@@ -55,14 +55,17 @@ export function needsQuorum(policy: Policy | undefined): boolean {
   return policy !== undefined && policy.quorum.kind !== 'none';
 }
 
-/** Listed in `notChecked` unless the caller requests them. */
+/** The checks that are listed in `notChecked` unless the caller requests them. */
 export const OPTIONAL_CHECKS = { quorum: 'witness quorum', freshness: 'freshness' } as const;
 
 export const TENANT_KEY_NOT_CHECKED = 'tenant key';
 
 export const HOLDS_NOT_CHECKED = 'legal holds on expired payloads';
 
-/** For a trail without events, under a tenant key that does not derive from the proven secret. */
+/**
+ * The check for an audit trail without events, under a tenant key that does not derive from the
+ * proven secret.
+ */
 export const UNCONFIRMED_KEY: Check = {
   name: 'tenant',
   status: 'partial',
@@ -141,8 +144,9 @@ export function inclusionCheck(eventDigest: Uint8Array, version: number): Check 
 }
 
 /**
- * Only a header names the tenant, and a default-tenant writer can log a tenant's digest. A proof of
- * presence alone therefore leaves the tenant check incomplete.
+ * The tenant check of a membership proof. Only a header names the tenant, and a default-tenant
+ * writer can log a tenant's digest. A proof of presence alone therefore leaves the tenant check
+ * incomplete.
  */
 export function unprovenTenant(isPresent: boolean, tenant: unknown): readonly Check[] {
   if (!isPresent || tenant === undefined) return [];
@@ -175,7 +179,10 @@ export function appendCheck({ from, to }: Interval): Check {
   return passed('append', `the request is logged at ${describeVersions(from, to)}`);
 }
 
-/** A class, because a server can send any code, and a stream must not retry past this error. */
+/**
+ * The error for a check that did not pass. It is a class, because a server can send any code, and a
+ * stream must not retry past this error.
+ */
 export class IncompleteError extends QedError {}
 
 /** Throws for a check that did not pass, unless the caller opted in or disabled verification. */

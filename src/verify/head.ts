@@ -48,7 +48,10 @@ export function openHead(
   return head;
 }
 
-/** For files that name their key, such as evidence and cursors. */
+/**
+ * The trusted key with this vkey, if any. For files that name their key, such as evidence and
+ * cursors.
+ */
 export function listedKey(trust: TrustRoot, vkey: unknown): Verifier | undefined {
   return keysOf(trust).find((key) => formatVkey(key) === vkey);
 }
@@ -64,7 +67,10 @@ export interface RequiredPrefix extends TreeHead {
 
 export interface Continuity {
   readonly prefixes: readonly RequiredPrefix[];
-  /** The stored head is beyond this cut. Set it aside, report that once, and rewind cursors. */
+  /**
+   * The recovery's cut, if the stored head is beyond it. The caller must set the head aside, report
+   * that once, and rewind cursors.
+   */
   readonly lostAfter: PastKey | undefined;
 }
 

@@ -1,9 +1,12 @@
 // The words for a result that relies on an index: the chains, or the hyper tree.
 //
 // A proof shows what the log's signed index contains, but only a replay shows that the index
-// matches the events. A log that holds its key can therefore hide an event from such a result.
+// matches the events. A log that holds its signing key can therefore hide an event from such a
+// result.
 
-/** The part of a result that is false if the index is. Inclusion never is. */
+/**
+ * The part of a result that is false if the index is wrong. Inclusion never depends on the index.
+ */
 export type IndexClaim =
   | 'completeness'
   | 'absence'
@@ -18,13 +21,13 @@ export interface IndexReliance {
 
 export const RELIES_ON_INDEX = "relies on the log's index";
 
-/** The same in a headline. */
+/** The short form of `RELIES_ON_INDEX`, for a headline. */
 export const BY_INDEX = 'by the index';
 
-/** Listed in `notChecked`. */
+/** The entry in `notChecked` for a result that relies on the index. */
 export const INDEX_NOT_CHECKED = "that the log's index matches its events (an audit checks this)";
 
-/** Empty if the result does not rely on an index. */
+/** The notes on a result's reliance on the index. Empty if it does not rely on one. */
 export function indexNotes({ reliesOnIndex }: IndexReliance): readonly string[] {
   return reliesOnIndex === undefined ? [] : [`${reliesOnIndex} ${RELIES_ON_INDEX}`];
 }

@@ -12,10 +12,10 @@ import {
 } from '../protocol/proofs/payloads.ts';
 import { type Check } from './checks.ts';
 
-/** `JSON.stringify` gives the format of `qed search --json`. */
+/** A logged event. `JSON.stringify` gives the format of `qed search --json`. */
 export interface LoggedEvent {
   readonly version: number;
-  /** Unix time in milliseconds, by the log's clock. */
+  /** When the event was logged: Unix time in milliseconds, by the log's clock. */
   readonly time: number;
   /** 0 for a client event, otherwise the type of system event. */
   readonly kind: number;
@@ -48,7 +48,10 @@ export interface LoggedEvent {
   readonly verified: boolean;
 }
 
-/** Copies the bytes, so that a retained event does not retain its page. */
+/**
+ * Converts a verified event to its public form. Copies the bytes, so that a retained event does not
+ * retain its page.
+ */
 export function asLogged(event: VerifiedEvent, isTrusted: boolean): LoggedEvent {
   const { version, time, kind, eventDigest, payload, status, erasure, decodedHeader: header } = event;
   const logged: LoggedEvent = {
@@ -76,11 +79,11 @@ export function asLogged(event: VerifiedEvent, isTrusted: boolean): LoggedEvent 
     expiresAt: header?.expiresAt,
     verified: isTrusted && status !== 'withheld',
   };
-  // Not enumerable, because a function cannot be sent to a worker.
+  // `toJSON` is not enumerable, because a function cannot be sent to a worker.
   return Object.defineProperty(logged, 'toJSON', { value: toJSON });
 }
 
-/** Keeps the fields that `search` and `event` add. */
+/** The JSON form of an event. It keeps the fields that `search` and `event` add. */
 function toJSON(this: LoggedEvent & { readonly eventTime?: number; readonly verdict?: object }): object {
   return { ...eventJson(this), eventTime: this.eventTime, verified: this.verified, verdict: this.verdict };
 }

@@ -79,7 +79,7 @@ export class ProofRecord {
   }
 
   /**
-   * The part of a result that is false if the index is. Without a claim, any chain counts.
+   * The part of a result that is false if the index is wrong. Without a claim, any chain counts.
    * `hasExpired` is true if the result accepts that a payload has expired.
    */
   reliance(claim: Claim | undefined, hasExpired: boolean): IndexClaim | undefined {

@@ -24,7 +24,7 @@ export function openSnapshot(
   return { ...head, signed };
 }
 
-/** The snapshot must have passed `checkSignedSnapshot`. */
+/** The head of a snapshot, which must have passed `checkSignedSnapshot`. */
 export function headOf(log: Verifier, signed: SignedSnapshot): SnapshotHead {
   const { version, historyDigest } = signed.snapshot;
   return { origin: log.name, size: version + 1, root: historyDigest, signed };

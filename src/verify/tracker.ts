@@ -102,13 +102,16 @@ function applyHead<Head extends Checkpoint>(state: HeadState<Head>, offer: Offer
     return forked(state, { older: rival, newer: head, startRoot: head.root, hashes: [] });
   if (known || !verified || (head.size > verified.size && isSameTree(verified, prefix)))
     return accepted(state, head);
-  // A repeat must not postpone the deadline.
+  // A repeated head must not postpone the time at which it becomes overdue.
   if (rival) return { state, outcome: 'pending' };
   if (pending.length >= state.capacity) return { state, outcome: 'refused' };
   return { state: { ...state, pending: [...pending, { head, since: offer.at }] }, outcome: 'pending' };
 }
 
-/** Any two heads can prove a fork: a log that was rolled back has no proof for the verified one. */
+/**
+ * Applies a consistency proof. Any two heads can prove a fork, because a log that was rolled back
+ * has no proof for the verified head.
+ */
 function applyProof<Head extends Checkpoint>(
   state: HeadState<Head>,
   proof: Proof<Head>,
@@ -120,7 +123,7 @@ function applyProof<Head extends Checkpoint>(
   if (!equalBytes(startRoot, older.root)) return forked(state, proof);
   if (isSameTree(older, state.verified)) return accepted(state, newer);
   if (isSameTree(newer, state.verified)) return accepted(state, older);
-  // Both branches of a fork extend an earlier verified head.
+  // The proof settles nothing: both branches of a fork can extend an earlier verified head.
   return { state, outcome: 'unrelated' };
 }
 

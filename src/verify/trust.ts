@@ -92,7 +92,7 @@ function checked(trust: TrustRoot): TrustRoot {
   }
   if (past.some(({ size }, at) => size < (past[at + 1]?.size ?? 0)))
     throw malformed('past lines must be ordered by size, largest first');
-  // Witnesses would cosign two histories under two origins.
+  // With a standby key, witnesses would cosign two histories under two origins.
   if (next && policy && policy.quorum.kind !== 'none') throw malformed('a next line requires "quorum none"');
   return Object.freeze({ ...trust, past: Object.freeze(past) });
 }

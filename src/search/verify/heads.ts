@@ -35,7 +35,9 @@ interface Cache {
   readonly counts: Lru<string, { readonly count: number }>;
 }
 
-/** One cache for each client. Its calls have their own sessions, but share the caller. */
+/**
+ * The cache of each client, keyed by its `LogCaller`, which the sessions of all its calls share.
+ */
 const caches = new WeakMap<LogCaller, Cache>();
 
 export class Heads {
@@ -65,7 +67,7 @@ export class Heads {
     return new Heads(session, query, { ...result, ...recorded }, signal);
   }
 
-  /** Undefined if the head was not requested. */
+  /** The number of events in a chain. Undefined if its head was not requested. */
   length(chain: ChainSelector): number | undefined {
     const index = this.indexOf(chain);
     return index < 0 ? undefined : (this.first.heads[index]?.position ?? -1) + 1;
@@ -77,26 +79,26 @@ export class Heads {
     );
   }
 
-  /** Undefined if the chain is empty. */
+  /** The query that reads a chain in the proven snapshot. Undefined if the chain is empty. */
   select(chain: ChainSelector, options: ChainQuery) {
     const { tenant, chains } = this.query;
     return pinnedQuery({ ...options, tenant, chains }, this.first, this.indexOf(chain));
   }
 
-  /** `limit` applies from the second page on. */
+  /** Yields the pages of a query. `limit` applies from the second page on. */
   pages(query: ChainQuery | undefined, limit = PAGE_EVENTS_MAX): AsyncGenerator<ChainPage, unknown> {
     const options = { pinned: this.first.pinned, signal: this.#signal };
     return runPages(this.#session, chainPages(query, limit, queryContext(this.#session)), options);
   }
 
-  /** A page with only the bounds and the count. */
+  /** Fetches a page with only the bounds and the count of a chain's events in the interval. */
   async measure(chain: ChainSelector, interval: Interval): Promise<ChainPage | undefined> {
     for await (const page of this.pages(this.select(chain, { ...interval, limit: 0, payloads: false })))
       return page;
     return undefined;
   }
 
-  /** `to` must be in the snapshot. */
+  /** The number of a chain's events in the interval. `to` must be in the snapshot. */
   async count(chain: ChainSelector, interval: Interval & { readonly to: number }): Promise<number> {
     const key = this.#keyOf(this.query, [chain, interval]);
     const known = this.#cache.counts.peek(key) ?? (await this.measure(chain, interval));
@@ -123,7 +125,10 @@ export class Heads {
     return changes;
   }
 
-  /** A recovery can reuse versions, but changes the origin. */
+  /**
+   * The cache key. It includes the origin, because a recovery can reuse versions but changes the
+   * origin.
+   */
   #keyOf({ tenant }: ChainQuery, subject: object): string {
     const [origin] = this.first.pinned.signedSnapshot.checkpoint.split('\n', 1);
     return JSON.stringify([origin, encodeHex(tenantIdOf(tenant)), subject]);

@@ -1,6 +1,6 @@
 // Decides whether the chain of one label is the whole history of its object. A rule leaves an event
-// without that label if it has too many values, is not JSON, or precedes the rule. Other searches
-// read such events too, but a token for one label may only learn that there are none.
+// without that label if the event has too many values, is not JSON, or precedes the rule. Other
+// searches read such events too, but a token for one label may only learn that there are none.
 import { hasCode } from '../../base/errors.ts';
 import { gapLabels, ruleNameOf } from '../../protocol/label-rules/derive.ts';
 import { type Check } from '../../verify/checks.ts';
@@ -8,7 +8,7 @@ import { versionsWithoutRule } from '../rule-history.ts';
 import { Heads } from './heads.ts';
 import { type Owner, type ProvenScope, type SearchSession } from './source.ts';
 
-/** `last` is the version of the search's snapshot. */
+/** Checks that the label's chain has no gaps. `last` is the version of the search's snapshot. */
 export async function checkLabelGaps(
   session: SearchSession,
   label: string | undefined,
@@ -23,14 +23,15 @@ export async function checkLabelGaps(
   const hasOlder = versionsWithoutRule(name, history, last).length > 0;
   const chains = gapLabels(name).map((gap) => ({ label: gap }));
   try {
-    // Chains only grow, so an absence in a later snapshot also holds in that of the search.
+    // Chains only grow, so an absence in a later snapshot also holds in the search's snapshot.
     const heads = await Heads.prove(session, { tenant, chains, limit: 0 }, signal);
     if (chains.some((chain) => heads.length(chain) !== 0)) return { checks: [mayBeMissing(name, hasOlder)] };
   } catch (error) {
     if (!hasCode(error, 'forbidden')) throw error;
     return { checks: [mayBeMissing(name, hasOlder)] };
   }
-  // An honest node refuses if the tenant has events there, but nothing proves that it has none.
+  // An honest node refuses if the tenant has events from before the rule, but nothing proves that
+  // it has none.
   const notChecked = hasOlder ? [`that the tenant has no events ${beforeRule(name)}`] : [];
   return { checks: [], notChecked };
 }

@@ -21,7 +21,10 @@ export function matchOf({ trust }: VerifierSession, hit: Hit, request: SearchReq
   });
 }
 
-/** An erasure removes the name, but the header keeps the ID of a tenant that the caller named. */
+/**
+ * The name of a match's tenant. An erasure removes the name, but the header keeps the tenant's ID,
+ * which identifies a tenant that the caller named.
+ */
 function tenantOf({ event, owner: { tenant } }: Hit): string | undefined {
   if (event.tenant) return event.tenant.name;
   return tenant && equalBytes(headerOf(event).tenantId, tenant.id) ? tenant.name : undefined;

@@ -21,7 +21,7 @@ export async function* mergePages<Page extends EventPage>(
       await mapConcurrently(readers, refill);
       readers = readers.filter(({ events }) => events.length > 0);
       if (readers.length === 0) return;
-      // No further page can have an event before this one.
+      // The horizon: no later page can have an event that comes before it.
       const horizon = Math.min(...readers.map(({ events }) => rank(events.at(-1)!)));
       const due = readers.filter(({ events }) => rank(events[0]!) <= horizon);
       const events = due

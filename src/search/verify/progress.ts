@@ -25,25 +25,25 @@ export interface SearchObserver {
   readonly report: () => void;
 }
 
-/** The read-only view of a run, from which the client words its status. */
+/** The read-only view of a run, from which the client builds its status. */
 export interface SearchResult {
   readonly request: SearchRequest;
   /** The latest source. Undefined until the search is planned, and for an empty log. */
   readonly source: Source | undefined;
-  /** `chains` once any part of the result comes from chains. */
+  /** How the matches were found: `chains` once any part of the result comes from chains. */
   readonly strategy: 'scan' | 'chains';
   readonly matches: number;
-  /** The matches without a payload, among the events read. */
+  /** The number of matches without a payload, among the events read. */
   readonly unreadableMatches: number;
-  /** The events that may match, but lack the data to decide. */
+  /** The counts of the events that may match, but lack the data to decide. */
   readonly unsearched: Readonly<Unsearched>;
   /** True once an event could not be searched whose tenant is unknown. */
   readonly hasUnknownTenant: boolean;
-  /** The events that a range or order by event time has placed at their log time. */
+  /** The number of events that a range or order by event time has placed at their log time. */
   readonly placedAtLogTime: number;
-  /** The matches that a histogram by event time shows at their log time. */
+  /** The number of matches that a histogram by event time shows at their log time. */
   readonly chartedAtLogTime: number;
-  /** The matches in a histogram by event time that state no time. */
+  /** The number of matches in a histogram by event time that state no time. */
   readonly undated: number;
   /** The number of events read so far. */
   readonly read: number;
@@ -76,7 +76,10 @@ export interface SearchConclusion extends Checked {
   readonly isComplete: boolean;
 }
 
-/** Only the files of this folder may change a `Progress`. Others get it as a `SearchResult`. */
+/**
+ * The mutable state of a run. Only the files of this folder may change a `Progress`. Others get it
+ * as a `SearchResult`.
+ */
 export class Progress implements SearchResult {
   readonly session: SearchSession;
   readonly request: SearchRequest;
@@ -115,13 +118,16 @@ export class Progress implements SearchResult {
     this.observer.report();
   }
 
-  /** Throws for a withheld payload, before the search passes it. */
+  /** Counts an event's payload. Throws for a withheld one, before the search moves past it. */
   countPayload(event: VerifiedEvent): void {
     if (event.status) countPayload(this.#payloads, event.status, labelsOf(event));
     if (event.status === 'withheld') requireComplete(this.session, [countsCheck(this.#payloads)]);
   }
 
-  /** Reads an event's time only where it decides the result, because that parses the payload. */
+  /**
+   * Counts an event that is placed at its log time. Reads the time only where it decides the
+   * result, because that parses the payload.
+   */
   countTime(event: SearchedEvent): void {
     const { request } = this;
     const isDecisive = isByEventTime(request) || (request.sort === 'time' && request.time === 'event');
@@ -180,7 +186,10 @@ export class Progress implements SearchResult {
     return rest.from > rest.to ? undefined : rest;
   }
 
-  /** A scan by version can find events that the index lacks. */
+  /**
+   * True if neither the index nor the search found an event in the scope. A scan by version can
+   * find events that the index lacks.
+   */
   get isScopeEmpty(): boolean {
     if (this.isLogEmpty) return true;
     return this.source?.isScopeEmpty === true && Object.values(this.#payloads).every((count) => count === 0);

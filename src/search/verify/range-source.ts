@@ -31,17 +31,20 @@ import {
   type SearchSession,
 } from './source.ts';
 
-/** Up to this size, reading every event is fast, and gives notes what labels or a sieve skip. */
+/**
+ * Maximum size of a scope that is read in full. That is fast, and lets the notes count events that
+ * labels or a sieve would skip.
+ */
 export const SMALL_SCOPE_EVENTS = 5_000;
 const TENANTS_CACHED_MAX = 100_000;
 
-/** The name of a tenant is deleted with the payload. */
+/** The owner of an event whose tenant's name was deleted with the payload. */
 const UNKNOWN_OWNER: Owner = { tenant: undefined, history: [], isUnknown: true };
 
 /** Restricts a scan to one tenant. */
 interface OneTenant {
   readonly owner: Owner;
-  /** The rules of the default tenant, for a named one. */
+  /** The rules of the default tenant, if the scan is of a named tenant. */
   readonly inherited: RuleHistory;
   /** True if the caller chose the tenant key, so the log is not at fault if it is wrong. */
   readonly isKeySupplied: boolean;
@@ -50,7 +53,10 @@ interface OneTenant {
 /** Checks the events of a page, and returns their owners: undefined for another tenant's event. */
 type OpenPage = (events: readonly VerifiedEvent[]) => Promise<SourcePage['ownerOf']>;
 
-/** `heads` are those of `only`, or else of the default tenant. */
+/**
+ * Opens a source that reads by version. `heads` are the chain heads of the tenant `only`, or else
+ * of the default tenant.
+ */
 export async function rangeSource(
   session: SearchSession,
   request: SearchRequest,
@@ -73,7 +79,9 @@ export async function rangeSource(
   const read = (range: InclusiveRange, direction?: 'asc' | 'desc') =>
     runPages(session, rangeQuery({ ...range, order: direction }, context), { pinned, signal });
 
-  /** Takes consecutive versions, in either order. */
+  /**
+   * Records that these events were scanned. Their versions must be consecutive, in either order.
+   */
   function recordScan(events: readonly { readonly version: number }[]): void {
     const ends = [events[0]!.version, events.at(-1)!.version];
     session.record.scan({ from: Math.min(...ends), to: Math.max(...ends) });
@@ -127,7 +135,10 @@ export async function rangeSource(
   };
 }
 
-/** Undefined if the query has no sieve. `owner` is undefined for the whole log. */
+/**
+ * The filter for a sieved scan. Undefined if the query has no sieve. `owner` is undefined for the
+ * whole log.
+ */
 async function filterOf(
   session: SearchSession,
   { query }: SearchRequest,
@@ -136,7 +147,7 @@ async function filterOf(
 ): Promise<Filter | undefined> {
   if (!sieveOf(query, () => false)) return undefined;
   const mayHaveTenants = heads.length({ kind: KIND['tenant-secret'] }) !== 0;
-  // Across tenants, the rules of each are known only once one of its events is read.
+  // Across tenants, each tenant's rules are known only once one of its events is read.
   const history = owner?.history ?? (mayHaveTenants ? undefined : await heads.rules(OWN_RULES));
   const sieve = sieveOf(query, (field) => mayHaveDateRule(history, field));
   if (!sieve) return undefined;
@@ -144,7 +155,10 @@ async function filterOf(
   return { sieve, secret, tenant: owner && (owner.tenant?.name ?? '') };
 }
 
-/** Nothing relies on it: with a wrong secret, the sieve excludes no event of a named tenant. */
+/**
+ * The tenant secret for the sieve, if there is one. No verdict relies on it: with a wrong secret,
+ * the sieve excludes no event of a named tenant.
+ */
 async function secretIfAny(session: SearchSession): Promise<Uint8Array | undefined> {
   try {
     return await fetchSecret(session);

@@ -16,8 +16,9 @@ import { type SearchRequest, type SearchSession, type Source } from './source.ts
 import { withRecord } from '../../verify/live/recorded-session.ts';
 
 /**
- * Call one method, once; only `poll` may be repeated. An error is thrown, and also shows in the
- * verdict. An aborted signal ends a run without an error, except while it is saved.
+ * A run of a search. Call one method, once; only `poll` may be repeated. An error is thrown, and
+ * also shows in the verdict. An aborted signal ends a run without an error, except while it is
+ * saved.
  */
 export class SearchRun {
   readonly #progress: Progress;
@@ -122,7 +123,7 @@ export class SearchRun {
     }
   }
 
-  /** Cancellation throws here, because it leaves the file unusable. */
+  /** Yields the parts of a file. Cancellation throws here, because it leaves the file unusable. */
   async *#save<Result>(
     parts: (source: Source, progress: Progress) => AsyncGenerator<SavedPart, Result>,
   ): AsyncGenerator<SavedPart, Result> {

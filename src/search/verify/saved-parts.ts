@@ -9,7 +9,10 @@ import { evaluatePages } from './evaluate-pages.ts';
 import { type Progress } from './progress.ts';
 import { type ProofPages, type Source } from './source.ts';
 
-/** Yields nothing, and returns the difference, if the label query disagrees with the search. */
+/**
+ * Yields the parts of a saved search. Yields nothing, and returns the difference, if the label
+ * query disagrees with the search.
+ */
 export async function* savedParts(
   source: Source,
   progress: Progress,
@@ -48,8 +51,9 @@ async function* equivalentParts(proof: ProofPages, source: Source, progress: Pro
 }
 
 /**
- * Runs the search beside the label query. Undefined if that has exactly the matches, and the events
- * that may match but have lost their payloads: an erasure must not prevent a complete export.
+ * Runs the search beside the label query. Returns their first difference, or undefined if the label
+ * query has exactly the matches and the events that may match but have lost their payloads: an
+ * erasure must not prevent a complete export.
  */
 async function firstDifference(
   proof: ProofPages,
@@ -80,12 +84,18 @@ async function firstDifference(
   }
 }
 
-/** The proof can have a later snapshot than the search. */
+/**
+ * Yields the proof's events up to version `last`. The proof can have a later snapshot than the
+ * search.
+ */
 async function* eventsOf(proof: ProofPages, last: number): AsyncGenerator<VerifiedEvent, void> {
   for await (const { events } of proof) yield* events.filter(({ version }) => version <= last);
 }
 
-/** The search has counted its events already, but the log could withhold a payload only now. */
+/**
+ * Yields the pages of a label query that equals the search. The search has counted its events
+ * already, but the log could withhold a payload only now.
+ */
 async function* comparedParts(proof: ProofPages, progress: Progress) {
   progress.session.record.discardScan();
   for await (const page of proof) {

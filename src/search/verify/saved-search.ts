@@ -15,7 +15,10 @@ export function checkPeriod({ since, until }: Expected): void {
   });
 }
 
-/** Any other search stays unproven, because no file has all payloads. */
+/**
+ * Replaces the expected search with its label query, if it has one. Any other search stays
+ * unproven, because no file has all payloads.
+ */
 export function withLabelQuery(expected: Expected): Expected {
   if (expected.query === undefined || expected.label !== undefined) return expected;
   const query = parseQuery(expected.query);

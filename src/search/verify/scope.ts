@@ -37,7 +37,10 @@ export async function resolveScope(session: VerifierSession, request: SearchRequ
   return { tenant, chain: { label }, system, isWholeLog: isAll, scansByVersion };
 }
 
-/** One page of a tenant's events is a lookup. By version, it could cost the whole log. */
+/**
+ * True for a request of one page of a tenant's events. Its chain answers that directly, whereas a
+ * scan by version could read the whole log.
+ */
 function isBrowsing({ query, limit, budget }: SearchRequest): boolean {
   return labelClauses(query)?.length === 0 && Math.min(limit, budget) !== Infinity;
 }

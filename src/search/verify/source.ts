@@ -23,7 +23,7 @@ export interface SearchPrimitives extends Primitives {
   readonly scanBlocks?: ScanBlocks | undefined;
 }
 
-/** Validated options. */
+/** The validated options of a search. */
 export interface SearchRequest extends PlanRequest, WideScope {
   readonly signal: AbortSignal | undefined;
   readonly text: string;
@@ -57,26 +57,26 @@ export interface Exclusion {
 }
 
 export interface SourcePage extends EventPage {
-  /** The events with the exclusions between them, if there are any. */
+  /** The events and the sieve's exclusions, in order. Unset if the page was not sieved. */
   readonly steps?: readonly (VerifiedEvent | Exclusion)[];
-  /** Undefined for an event outside the scope. */
+  /** Returns the owner of an event, or undefined for an event outside the scope. */
   readonly ownerOf: (event: VerifiedEvent) => Owner | undefined;
-  /** Together they contain the events. */
+  /** Returns the proofs that together contain the page's events. */
   readonly proofs: () => readonly PageProof[];
 }
 
 /** Whose events a search covers, in one snapshot. */
 export interface ProvenScope {
   readonly pinned: AcceptedSnapshot;
-  /** Completes "3 matches in". */
+  /** The scope in words, which complete "3 matches in". */
   readonly scope: string;
-  /** According to the index. */
+  /** True if the scope has no events according to the index. */
   readonly isScopeEmpty: boolean;
   /** The checks that make the verdict partial. */
   readonly checks: readonly Check[];
-  /** What the verdict must not be taken to say of this scope. */
+  /** The properties of this scope that the verdict does not cover. */
   readonly notChecked?: readonly string[];
-  /** Undefined across tenants. */
+  /** The tenant and its rules. Undefined for a search across tenants. */
   readonly owner: Owner | undefined;
 }
 
@@ -87,15 +87,18 @@ export interface Source extends ProvenScope {
   readonly isNarrowed?: boolean;
   /** The length of a label's chain, if its head was proven. */
   readonly lengthOf?: (label: string) => number | undefined;
-  /** At least the number of events in `pages`. */
+  /** An upper bound on the number of events in `pages`. */
   readonly total: number;
-  /** Every event that does not evaluate to false, once, in the requested order. */
+  /** Yields every event that does not evaluate to false, once, in the requested order. */
   readonly pages: () => AsyncIterable<SourcePage> | Iterable<SourcePage>;
   /** Set if one chain has exactly the matches. Counts them, optionally in a range of log time. */
   readonly count?: ((times?: Pick<Interval, 'since' | 'until'>) => Promise<Counted>) | undefined;
   /** Set if a saved proof of another kind has exactly the matches. */
   readonly equivalent?: (() => ProofPages) | undefined;
-  /** Set if a label query may have exactly the matches. Only running both shows whether it has. */
+  /**
+   * Set if a label query may have exactly the matches. Only running the label query and the
+   * search shows whether it has.
+   */
   readonly candidate?: (() => ProofPages) | undefined;
 }
 

@@ -45,7 +45,10 @@ import { type PrunedTree } from '../../trees/hyper/multiproof.ts';
 
 export const EVIDENCE_FORMAT = 'qed-evidence/v2';
 export const EVIDENCE_BYTES_MAX = 64 * 1024 * 1024;
-/** Enough for a full batch whose keys each share 100 bits with another. */
+/**
+ * Maximum items in the pruned tree of a document, enough for a full batch whose keys each share 100
+ * bits with another.
+ */
 export const PRUNED_ITEMS_MAX = 2_000_001;
 
 /** An encoded entry. Entries with an invalid time cannot be represented otherwise. */
@@ -97,8 +100,8 @@ export interface PrefixProof {
 }
 
 /**
- * With a `startRoot`, the hashes prove that the newer tree extends it. Without one, they only
- * record the log's response.
+ * Evidence that one checkpoint does not extend another. With a `startRoot`, the hashes prove that
+ * the newer tree extends it. Without one, they only record the log's response.
  */
 export function inconsistent(
   log: Verifier,
@@ -178,7 +181,10 @@ export function falseBatch(
   };
 }
 
-/** `entries` are the last of the `inner` checkpoint and the next, both proven in `later`. */
+/**
+ * Evidence for a checkpoint inside a batch. `entries` are the last entry of the `inner` checkpoint
+ * and the next entry, both proven in `later`.
+ */
 export function falseCheckpoint(log: Verifier, inner: string, later: string, entries: readonly RawEntry[]) {
   const fields = { notes: [inner, later] as const, entries: entries.map(formatRawEntry) };
   return { ...header(log, 'false-checkpoint'), ...fields };

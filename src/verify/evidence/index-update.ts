@@ -33,7 +33,10 @@ export function indexUpdates(hash: Hash, events: readonly IndexedEvent[]): Hyper
   return [...latest.values()];
 }
 
-/** `tree` must have passed `checkPruned` for all keys of `updates`, which must be distinct. */
+/**
+ * The root of the tree after the updates. `tree` must have passed `checkPruned` for all keys of
+ * `updates`, which must be distinct.
+ */
 export function updatedRoot(hash: Hash, tree: PrunedTree, updates: readonly HyperLeaf[]): Uint8Array {
   type Visit = (leaves: readonly HyperLeaf[], depth: number) => Uint8Array;
   let next = 0;

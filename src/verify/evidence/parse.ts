@@ -54,7 +54,10 @@ export type EvidenceOf<Kind extends EvidenceKind> = Parsed<(typeof FIELDS)[Kind]
 /** An evidence document, parsed but not verified. */
 export type ParsedEvidence = { [Kind in EvidenceKind]: EvidenceOf<Kind> }[EvidenceKind];
 
-/** Accepts any result of JSON.parse. Throws `proof-malformed` unless it has the documented form. */
+/**
+ * Parses evidence from any result of JSON.parse. Throws `proof-malformed` unless it has the
+ * documented form.
+ */
 export function parseEvidence(json: unknown): ParsedEvidence {
   return guarded(() => {
     const { kind, format } = fieldsOf(json);

@@ -46,13 +46,16 @@ export interface CheckedEvidence extends Finding {
   readonly kind: EvidenceKind;
 }
 
-/** Throws if the document is malformed, is not signed by the log, or does not support its claim. */
+/**
+ * Verifies evidence. Throws if the document is malformed, is not signed by the log, or does not
+ * support its claim.
+ */
 export function verifyEvidence(
   json: unknown,
   trust: Trust,
   primitives: Primitives = PORTABLE,
 ): CheckedEvidence {
-  // The log's signature alone convicts it, so the policy does not apply.
+  // The log's signature alone proves its misbehaviour, so the witness policy does not apply.
   const { log } = checkTrust(trust);
   const evidence = parseEvidence(json);
   const found = verifyByKind(evidence, {
@@ -177,8 +180,8 @@ function checkBatchPosition(
 }
 
 /**
- * Needs no consistency proof: if the later tree does not extend the inner one, the log has signed
- * two histories instead.
+ * Verifies that a checkpoint is inside a batch. This needs no consistency proof: if the later tree
+ * does not extend the inner one, the log has signed two histories instead.
  */
 function verifyFalseCheckpoint(
   { notes, entries: [last, next] }: EvidenceOf<'false-checkpoint'>,

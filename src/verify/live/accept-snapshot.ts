@@ -11,7 +11,10 @@ import { PUBLISHED_MAX, type Quorum } from './witness-quorum.ts';
 import { get, postJson, type LogCaller } from './caller.ts';
 import { type AcceptedSnapshot, deadline, type VerifierSession } from './session.ts';
 
-/** Attempts before a stale response is reported as a rollback rather than replication lag. */
+/**
+ * The number of attempts before a stale response is reported as a rollback rather than replication
+ * lag.
+ */
 const ROLLBACK_TRIES = 5;
 
 const ROLLBACK_BACKOFF = { initialMs: 50, maxMs: 5_000 };
@@ -98,7 +101,7 @@ export async function acceptSnapshot(
   return { signedSnapshot: signed, cosigned: quorum?.cosigned, earlier: quorum?.earlier, checks };
 }
 
-/** Throws unless a further page is from the pinned snapshot. A fork yields evidence. */
+/** Throws unless a later page is from the pinned snapshot. A fork yields evidence. */
 export async function checkPinned(
   session: VerifierSession,
   received: SignedSnapshot,
@@ -113,7 +116,7 @@ export async function checkPinned(
 }
 
 /**
- * Stop waiting for a quorum this long before the deadline, so that the error reports missing
+ * How long before the deadline to stop waiting for a quorum, so that the error reports missing
  * cosignatures rather than a timeout.
  */
 const QUORUM_MARGIN_MS = 200;
@@ -125,8 +128,9 @@ function readPublished(json: unknown): readonly unknown[] {
 }
 
 /**
- * With a policy only the quorum's time counts, because the log can date its entries as it likes.
- * The head of an idle log stays fresh, because it is cosigned again every few seconds.
+ * Checks the snapshot's age. With a policy only the quorum's time counts, because the log can date
+ * its entries as it likes. The head of an idle log stays fresh, because it is cosigned again every
+ * few seconds.
  *
  * On a busy log, the first response often precedes every cosigned snapshot that the client knows.
  * `notRolledBack` then retries, and the snapshot that covered the first response dates the second.
@@ -146,7 +150,7 @@ function checkAge(
   }
   const age = now() - time;
   const clock = quorum ? 'the quorum' : 'the log itself';
-  // Such a snapshot could be replayed until its date.
+  // A snapshot that is dated in the future could be replayed as fresh until that date.
   if (age < -SKEW_MS) {
     throw new QedError(
       'head-stale',

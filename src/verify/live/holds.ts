@@ -45,7 +45,8 @@ export function createHoldReader(sessionOf: () => RecordedSession): HoldReader {
           `the retention policy of version ${policy.version} is missing from its chain`,
         );
     });
-    // A follower retries after an outage, and must then compare the same policies.
+    // Clear the list only after success: a search that follows the log retries after an outage, and
+    // must then compare the same policies.
     unchecked.length = 0;
   }
 
@@ -70,7 +71,10 @@ export function createHoldReader(sessionOf: () => RecordedSession): HoldReader {
   };
 }
 
-/** The tenant that the payload names, because the log could file a hold under another ID. */
+/**
+ * The tenant that a policy's payload names. The header is not used, because the log could file a
+ * hold under another ID.
+ */
 async function tenantOfPolicy(session: RecordedSession, policy: ScannedPolicy): Promise<TenantReference> {
   const { tenant: name } = decodePolicy(policy);
   if (name === null) return DEFAULT_TENANT;
@@ -78,7 +82,10 @@ async function tenantOfPolicy(session: RecordedSession, policy: ScannedPolicy): 
   return { id: encodeHex(tenantIdOf(tenant)), tenant };
 }
 
-/** A bound credential may not select by ID, but it always has the name. */
+/**
+ * The query for a tenant's retention policies. A bound credential may not select by ID, but it
+ * always has the name.
+ */
 function policyChain({ id, tenant }: TenantReference): ChainQuery {
   if (tenant || id === DEFAULT_TENANT.id) return { tenant, chains: [{ kind: KIND.retention }] };
   return { chains: [{ kind: KIND.retention, tenantId: id }] };
@@ -94,7 +101,7 @@ async function readChain(
   try {
     for await (const { events } of runPages(session, query, { signal })) policies.push(...events);
   } catch (cause) {
-    // The caller did not write this request, so a refusal is no mistake of theirs.
+    // The caller did not write this request, so a refusal is not their mistake.
     if (!hasCode(cause, 'bad-request', 'forbidden')) throw cause;
     throw new QedError(
       'result-incomplete',

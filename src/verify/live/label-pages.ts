@@ -7,7 +7,10 @@ import { type AcceptedSnapshot, type RecordedSession } from './session.ts';
 
 export type QueryPage = LabelPage & SavedPart;
 
-/** The chain of the tenant secret is proven empty in `pinned`, so no named tenant has events. */
+/**
+ * Thrown if the chain of the tenant secret is proven empty in `pinned`, so no named tenant has
+ * events.
+ */
 export class NoTenantsError extends QedError {
   readonly pinned: AcceptedSnapshot;
 

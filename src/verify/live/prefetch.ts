@@ -32,7 +32,10 @@ export function createPrefetcher<Request, Response>(
       }
       for (const [key, request] of wanted) if (!pending.has(key)) pending.set(key, start(request));
     },
-    /** Undefined if it was not expected or failed, perhaps long ago: the caller then sends it. */
+    /**
+     * The prefetched response. Undefined if the request was not expected or failed, perhaps long
+     * ago: the caller then sends it.
+     */
     async take(request: Request) {
       if (pending.size === 0 || signal?.aborted) return undefined;
       const key = JSON.stringify(request);

@@ -5,8 +5,8 @@ import { QedError } from '../../base/errors.ts';
 
 export interface ReadScope {
   /**
-   * `null` is the default tenant. Default: the tenant of the client or its credential. Without
-   * either, a log with tenants requires it.
+   * The tenant to read. `null` is the default tenant. Default: the tenant of the client or its
+   * credential. Without either, a log with tenants requires it.
    */
   readonly tenant?: TenantOption | null;
 }
@@ -21,7 +21,9 @@ export function isUnscoped(session: VerifierSession, { tenant, allTenants }: Wid
   return tenant === undefined && allTenants !== true && session.tenant === undefined && !session.isBound;
 }
 
-/** `canReadAll` is whether the call takes `allTenants`. */
+/**
+ * The error for a read that names no tenant. `canReadAll` is whether the call takes `allTenants`.
+ */
 export function tenantRequired(call: string, canReadAll: boolean): QedError {
   const all = canReadAll ? ', or { allTenants: true }' : '';
   return new QedError('tenant-required', `${call}: the log has tenants, but none was specified`, {

@@ -70,7 +70,10 @@ export async function acceptReceipt(
   return { response, sent, events, pinned, now: query.now };
 }
 
-/** Runs after the append, because the first event of a tenant creates the tenant secret. */
+/**
+ * Resolves the tenants of the sent events. This runs after the append, because the first event of a
+ * tenant creates the tenant secret.
+ */
 async function sentEvents(
   session: VerifierSession,
   items: readonly SentItem[],

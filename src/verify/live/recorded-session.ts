@@ -3,7 +3,10 @@ import { ProofRecord } from '../proof-record.ts';
 import { createHoldReader } from './holds.ts';
 import { type RecordedSession, type VerifierSession } from './session.ts';
 
-/** Pass the result to `conclude`, which derives from the record what the verdict relies on. */
+/**
+ * Returns a session with a new record. Pass it to `conclude`, which derives from the record what
+ * the verdict relies on.
+ */
 export function withRecord<S extends VerifierSession>(session: S): S & RecordedSession {
   const recorded: S & RecordedSession = {
     ...session,

@@ -12,7 +12,7 @@ export type Input = { readonly response: object } | { readonly further: Accepted
 
 export interface Recorded {
   readonly pinned: AcceptedSnapshot;
-  /** Since the previous page. */
+  /** The inputs since the previous page. */
   readonly inputs: readonly Input[];
 }
 
@@ -96,7 +96,7 @@ async function call(
   return { response, signed: parseSignedSnapshot(signedSnapshot) };
 }
 
-/** The header is taken from the first part. */
+/** A part of a saved proof. The file's header is taken from the first part. */
 export interface SavedPart extends Recorded {
   readonly kind: SavedKind;
   readonly request: object;

@@ -55,7 +55,10 @@ export interface RecordedSession extends VerifierSession {
   readonly holds: HoldReader | undefined;
 }
 
-/** Reads legal holds from the index, for one call. Policies of a scan may come before or after. */
+/**
+ * Reads legal holds from the index, for one call. A scan may report its policies before or after
+ * the holds are read.
+ */
 export interface HoldReader {
   /** The holds that are in force in `pinned`. */
   readonly startsOf: (
@@ -63,7 +66,10 @@ export interface HoldReader {
     pinned: AcceptedSnapshot,
     signal: AbortSignal | undefined,
   ) => Promise<HoldStarts>;
-  /** Once the call has used `startsOf`, either method throws if the index lacks such a policy. */
+  /**
+   * Reports the policies that a scan has found. Once the call has used `startsOf`, both methods
+   * throw if the index lacks one of these policies.
+   */
   readonly crossCheck: (
     policies: readonly ScannedPolicy[],
     pinned: AcceptedSnapshot,
@@ -73,18 +79,26 @@ export interface HoldReader {
 
 export interface AcceptedSnapshot {
   readonly signedSnapshot: SignedSnapshot;
-  /** The same state or an extension of it, with the quorum that the policy requires. */
+  /**
+   * A snapshot that equals or extends `signedSnapshot`, with the quorum that the policy requires.
+   */
   readonly cosigned: SignedSnapshot | undefined;
-  /** The same state or a prefix of it, whose quorum supplies the time. */
+  /** A snapshot that equals or precedes `signedSnapshot`, whose quorum supplies the time. */
   readonly earlier?: SignedSnapshot | undefined;
   /** The checks that ran. */
   readonly checks: readonly Check[];
 }
 
-/** A name requires an unbound credential, which can fetch the tenant secret. */
+/**
+ * A tenant's name, or its name and key. A name alone requires an unbound credential, which can
+ * fetch the tenant secret.
+ */
 export type TenantOption = string | TenantKey;
 
-/** JavaScript callers are not type-checked, and any other value would select the default tenant. */
+/**
+ * The name of a tenant. Throws for a value of another type: JavaScript callers are not
+ * type-checked, and such a value would select the default tenant.
+ */
 export function tenantName(tenant: TenantOption | undefined): string | undefined {
   if (tenant === undefined || typeof tenant === 'string') return tenant;
   const name = fieldOf(tenant, 'name');

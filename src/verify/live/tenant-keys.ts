@@ -43,7 +43,10 @@ export function createTenantResolver(sessionOf: () => VerifierSession): Verifier
   };
 }
 
-/** The secret is read for the whole session. A scan checks it against the events that it reads. */
+/**
+ * Fetches and proves the tenant secret. It serves the whole session, so the read has its own
+ * record. A scan checks the secret against the events that it reads.
+ */
 export async function fetchSecret(session: VerifierSession): Promise<Uint8Array> {
   for await (const { events, run, pinned } of labelPages(withRecord(session), SECRET_QUERY)) {
     if (run.count === 0) throw new NoTenantsError(pinned);

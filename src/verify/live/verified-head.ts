@@ -42,7 +42,10 @@ export interface HeadStore {
   readonly setAside?: ((head: SignedSnapshotJson) => Promise<void>) | undefined;
 }
 
-/** Thrown once. The client then follows the recovered log. */
+/**
+ * Reports that a recovery lost the verified head. It is thrown once. The client then follows the
+ * recovered log.
+ */
 export class HistoryLostError extends QedError {
   /** The earlier head: evidence that the log had signed the lost versions. */
   readonly lost: SignedSnapshotJson;
@@ -88,7 +91,10 @@ export function isSameState(one: Prefix, other: Prefix): boolean {
   return one.version === other.version && equalBytes(one.historyDigest, other.historyDigest);
 }
 
-/** The latest snapshot that a client has verified. All that it accepts are mutually consistent. */
+/**
+ * The latest snapshot that a client has verified. All snapshots that it accepts are mutually
+ * consistent.
+ */
 export interface VerifiedHead {
   /** The last surviving version of the head, or -1 if there is none yet. */
   readonly version: () => Promise<number>;
@@ -124,7 +130,9 @@ export function createVerifiedHead({ trust, primitives, store, onEvidence }: Hea
   /** Whether the log is proven to extend the newest `past` root. */
   let hasPastRoot = trust.past.length === 0;
   let opened: Promise<void> | undefined;
-  /** Responses repeat a checkpoint until the next append. */
+  /**
+   * The last live snapshot that was opened. Responses repeat a checkpoint until the next append.
+   */
   let lastLive: OpenedSnapshot | undefined;
   /** Serialises the actions, because each must see the head left by the previous one. */
   const mutex = new Mutex();

@@ -46,10 +46,13 @@ export interface QuorumTracker {
   readonly waitForQuorum: (signed: SignedSnapshot, source: QuorumSource) => Promise<Quorum | null>;
 }
 
-/** Published snapshots to fetch per request. The first usually has a quorum. */
+/** The number of published snapshots to fetch per request. The first usually has a quorum. */
 export const PUBLISHED_MAX = 8;
 const WAIT_MS = 50;
-/** Concurrent responses arrive out of order, so the newest quorum time alone is not enough. */
+/**
+ * Maximum number of quorum times to keep. Concurrent responses arrive out of order, so the newest
+ * quorum time alone is not enough.
+ */
 const TIMES_MAX = 64;
 
 export function createQuorumTracker({ trust, primitives, sleep, now }: QuorumTrackerOptions): QuorumTracker {
@@ -58,7 +61,7 @@ export function createQuorumTracker({ trust, primitives, sleep, now }: QuorumTra
 
   function record(signed: SignedSnapshot, time: number): SignedSnapshot {
     const { version } = signed.snapshot;
-    // A future time would hide the correct ones that follow it.
+    // Drop times in the future, which would hide the correct ones that follow it.
     for (const [key, known] of times) if (known.time * 1000 > now() + SKEW_MS) times.delete(key);
     if (version >= (newest?.snapshot.version ?? 0)) newest = signed;
     if (time >= (times.get(version)?.time ?? 0)) times.set(version, { time, signed });
@@ -73,7 +76,10 @@ export function createQuorumTracker({ trust, primitives, sleep, now }: QuorumTra
     return { cosigned, time: latest?.time, earlier: latest?.signed };
   }
 
-  /** Undefined if the snapshot has no quorum yet. */
+  /**
+   * When the quorum cosigned the snapshot. Undefined if it has no quorum yet, and null if none is
+   * required.
+   */
   function quorumTimeOf(signed: SignedSnapshot): number | null | undefined {
     const { note, key } = openSnapshot(trust, signed, 'live', primitives);
     const check = () => checkCosignatures(note, { log: key, policy: trust.policy }, primitives.verify);
@@ -91,7 +97,7 @@ export function createQuorumTracker({ trust, primitives, sleep, now }: QuorumTra
         await source.accept(signed);
         return time === null ? null : quorumFor(version, record(signed, time));
       }
-      // Snapshots from a witness outage never get a quorum.
+      // Move past a full page: snapshots from a witness outage never get a quorum.
       if (list.length === PUBLISHED_MAX) from = list.at(-1)!.snapshot.version;
       if (Math.min(left, until - now()) < WAIT_MS) {
         throw new QedError(

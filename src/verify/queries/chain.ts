@@ -15,14 +15,17 @@ import {
 import { applyHolds } from './holds.ts';
 import { pagesAhead, type Query, type QueryContext, type QueryRequest } from './query.ts';
 
-/** The only reader of chains. It records that the result relies on the log's index. */
+/**
+ * Reads one page of a chain. This is the only reader of chains. It records that the result relies
+ * on the log's index.
+ */
 export function* chainPage(query: ChainQuery, context: QueryContext): Query<VerifiedChain> {
   const { hash, clock, record } = context;
   const request = chainRequest(query);
   for (const chain of resolveChainRequest(request).chains) record.readChain(chain);
   const signed = parseChain(yield { request: post(request) });
   const cursor = query.pin?.cursor;
-  // A reader that continues with the largest pages is scanning.
+  // A reader that continues with the largest pages is scanning, so predict its next requests.
   if (cursor && query.limit === PAGE_EVENTS_MAX) {
     const { start, step, available } = pageSpan(query, cursor.bounds);
     const pages = pagesAhead(signed.proof.events.length, available, PAGE_EVENTS_MAX);
@@ -38,7 +41,7 @@ export function* chainPage(query: ChainQuery, context: QueryContext): Query<Veri
   return { ...page, events, matches: events.filter(({ version }) => matched.has(version)) };
 }
 
-/** `limit` applies from the second page on. */
+/** Yields the pages of a chain. `limit` applies from the second page on. */
 export function* chainPages(
   first: ChainQuery | undefined,
   limit: number,

@@ -11,7 +11,7 @@ import { includedPages } from './matches.ts';
 
 export interface SavedErasure extends SavedEvents {
   readonly kind: 'erasure';
-  /** The sum of the versions that each erasure names. */
+  /** The total number of versions that the erasures name. */
   readonly versionCount: number;
 }
 

@@ -41,7 +41,7 @@ export function* applyHoldsToRange(
 ): Query<readonly VerifiedEvent[]> {
   const policies = events
     .filter((event) => event.kind === KIND.retention && event.decodedHeader && mayApply(event, context))
-    // The copy does not retain the page.
+    // Copy the payload, so that it does not retain the page.
     .map(({ version, payload }) => ({ version, payload: payload?.slice() }));
   if (policies.length > 0) yield { policies };
   return yield* applyHolds(events, context);

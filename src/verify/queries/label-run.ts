@@ -45,7 +45,7 @@ export interface LabelRequest {
   readonly payloads: boolean;
 }
 
-/** A misspelled system label would verify as an empty chain. */
+/** Throws for a misspelled system label, which would otherwise verify as an empty chain. */
 function checkLabel(label: string): string {
   const isDerived = label === UNPARSED_LABEL || label.startsWith(unindexedLabel(''));
   if (!label.startsWith('qed:') || isDerived || kindOfChainName(label) !== undefined) return label;
@@ -70,7 +70,7 @@ export function clausesOf(query: LabelQuery): Clauses {
   );
 }
 
-/** False for the system chains that exist once per log. */
+/** True if the query applies to a tenant. False for the system chains that exist once per log. */
 export function hasTenant(clauses: Clauses): boolean {
   return clauses.flat().every((label) => isTenantKind(kindOfChainName(label) ?? 0));
 }
@@ -94,7 +94,7 @@ function selectorsOf(clauses: Clauses): readonly ChainSelector[] {
 }
 
 interface ChainReader {
-  /** Reversed: the next event is last. */
+  /** The events that are not merged yet, in reverse: the next event is last. */
   buffered: VerifiedEvent[];
   next: ChainQuery | undefined;
 }
@@ -103,7 +103,10 @@ const needsPage = ({ buffered, next }: ChainReader): boolean => buffered.length 
 
 export class QueryRun {
   readonly #query: LabelRequest;
-  /** The bounds of a single chain prove the count. Other queries need a scan. */
+  /**
+   * True if the query is a single chain, whose bounds prove the count. Other queries must read all
+   * matches to count them.
+   */
   readonly #isSingle: boolean;
   readonly #hasAlternatives: boolean;
   #readers: readonly ChainReader[];

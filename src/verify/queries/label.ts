@@ -46,7 +46,10 @@ export function* labelQuery(request: LabelRequest, context: QueryContext): Query
   return run;
 }
 
-/** A wrong secret proves any chain empty, so it must be alone in its chain. */
+/**
+ * The tenant secret in a page. A wrong secret proves any chain empty, so the secret must be alone
+ * in its chain.
+ */
 export function tenantSecretOf({ events, run }: LabelPage): Uint8Array {
   const payload = events[0]?.payload;
   if (!payload) throw new QedError('payload-withheld', 'the log withheld the tenant secret');
@@ -84,7 +87,8 @@ export function* savedLabel(json: unknown, context: SavedContext): SavedQuery<Sa
   const bounds = { interval, order, limit };
   const derived = context.derivedNames();
   const isRequested = (expected.label ?? expected.since) !== undefined;
-  // Without a request, the events show which names are rules. An empty period relies on all.
+  // Without a request, the events show which names are rules. An empty period has no events, so
+  // every name counts as a rule.
   const isEmptyPeriod = period !== undefined && tally.eventCount === 0;
   const fields =
     expected.label === undefined
@@ -123,26 +127,35 @@ export function* savedLabel(json: unknown, context: SavedContext): SavedQuery<Sa
   };
 }
 
-/** What a search can find beyond the file. Undefined if the query relies on no rule. */
+/** Describes what a search can find beyond the file. Undefined if the query relies on no rule. */
 export function describeUncovered({ rules }: Pick<SavedLabel, 'rules'>): string | undefined {
   if (rules.length === 0) return undefined;
   const [were, they] = rules.length === 1 ? ['was', 'it'] : ['were', 'they'];
   return `Matching events without these labels: those logged while ${describeRules(rules)} ${were} not in force, or with a value that ${they} could not index. To see when rules were in force, run qed rules show.`;
 }
 
-/** Anyone can narrow the bounds or the limit of a file, and cut off the pages beyond them. */
+/**
+ * The message for a file with only a part of the result. Anyone can narrow the bounds or the limit
+ * of a file, and cut off the pages beyond them.
+ */
 function partialResult({ message }: Check): string {
   return `the file proves only a part of the result: ${message}; to verify that part, name no query or label`;
 }
 
-/** An export of fewer days is just as valid, so only the caller can choose the period. */
+/**
+ * The message for a file whose period differs from the request, if it does. An export of fewer days
+ * is just as valid, so only the caller can choose the period.
+ */
 function otherPeriod(period: Period | undefined, { since, until }: Expected): string | undefined {
   if (period?.since === since && period?.until === until) return undefined;
   if (!period) return 'the file does not select whole UTC days by event time; to verify it, name no days';
   return `the file covers only ${describePeriod(period)}; if you expect those, specify them, as with --since ${period.since} --until ${period.until}`;
 }
 
-/** For a field without a rule, the empty result of its label is valid whatever the events say. */
+/**
+ * The message for rules that no event of the file shows to exist. For a field without a rule, the
+ * empty result of its label is valid whatever the events contain.
+ */
 function unseenRules(names: readonly string[]): string | undefined {
   if (names.length === 0) return undefined;
   return `no event in the file has a label from ${describeRules(names)}, which may not exist; to verify only the labels, name no query or days`;
@@ -153,7 +166,7 @@ export function describeRules(names: readonly string[]): string {
   return `the ${names.length === 1 ? 'rule' : 'rules'} ${list}`;
 }
 
-/** The prefixes that a rule can have derived. */
+/** The label prefixes that a rule can have derived. */
 function namesOf(clauses: Clauses): readonly string[] {
   return clauses.flat().flatMap((label) => ruleNameOf(label) ?? []);
 }
@@ -185,7 +198,10 @@ const parseRequest = object('request', {
   limit: bound,
 });
 
-/** Always requests payloads, so that a file cannot remove that check. */
+/**
+ * Parses the request of a label file. Always requests payloads, so that a file cannot remove that
+ * check.
+ */
 function readRequest(
   hash: Hash,
   json: unknown,

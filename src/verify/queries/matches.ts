@@ -27,7 +27,7 @@ import { type EventPage, type Query } from './query.ts';
 
 export interface SavedMatches extends SavedEvents {
   readonly kind: 'matches';
-  /** According to the file. It is not verified. */
+  /** The query, according to the file. It is not verified. */
   readonly query: string;
 }
 
@@ -40,7 +40,10 @@ export interface PageProof {
 export const COMPLETENESS_HINT =
   'For a complete export, search one tenant by an indexed field and for whole UTC days, or save all events.';
 
-/** Anyone can delete events from such a file, so its verdict is at best `partial`. */
+/**
+ * The check of a file that proves only inclusion. Anyone can delete events from such a file, so its
+ * verdict is at best `partial`.
+ */
 export const INCLUSION_ONLY: Check = {
   name: 'completeness',
   status: 'partial',
@@ -56,7 +59,9 @@ export const END_OF_MATCHES = { matches: [], history: [] };
 
 const GROUP_BYTES = 1024 * 1024;
 
-/** The events of merged pages can exceed the size of one line. */
+/**
+ * Splits matches into groups, because the events of merged pages can exceed the size of one line.
+ */
 export function* splitMatches(matches: readonly ListedEntry[]): Generator<readonly ListedEntry[], void> {
   let [start, bytes] = [0, 0];
   for (const [i, { payload }] of matches.entries()) {

@@ -38,7 +38,7 @@ export interface ProvenMembership extends SignedMembership {
   readonly queryVersion: number;
 }
 
-/** `'unverified'` serves a client that has disabled verification. */
+/** The hash to verify with, or `'unverified'` for a client that has disabled verification. */
 type Checker = Hash | 'unverified';
 
 export function* membershipQuery(

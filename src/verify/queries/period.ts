@@ -15,13 +15,16 @@ const DATE_LABEL = new RegExp(`^${PERIOD_RULE}:(\\d{4}-\\d\\d)(-\\d\\d)?$`);
 
 const dayOf = (time: number): string => new Date(time).toISOString().slice(0, 10);
 
-/** The first instant of a day. Undefined unless the text is one, as YYYY-MM-DD. */
+/** The first instant of a day. Undefined unless the text is a valid day, as YYYY-MM-DD. */
 export function parseDay(text: string): number | undefined {
   const time = Date.parse(`${text}T00:00:00Z`);
   return Number.isNaN(time) || dayOf(time) !== text ? undefined : time;
 }
 
-/** Undefined unless the labels are consecutive days and months: a gap would hide events. */
+/**
+ * The period that a clause selects. Undefined unless its labels are consecutive days and months,
+ * because a gap would hide events.
+ */
 export function periodOf(clause: readonly string[] = []): Period | undefined {
   let covered: { readonly start: number; readonly end: number } | undefined;
   for (const label of clause) {

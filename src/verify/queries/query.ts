@@ -1,21 +1,21 @@
 // A query is a generator that requests responses and verifies them. It does no I/O, so the same
-// code verifies a live result (client/run-query.ts) and a saved one (saved/replay.ts).
+// code verifies a live result (live/run-query.ts) and a saved one (saved/replay.ts).
 import { type Hash } from '../../crypto/hash.ts';
 import { type PayloadClock, type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
 import { type SignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { type Tenant } from '../../protocol/tenant.ts';
 import { type ProofRecord } from '../proof-record.ts';
 
-/** A POST if it has a body. */
+/** A request of a query. It is a POST if it has a body. */
 export interface QueryRequest {
   readonly path: string;
   readonly body?: object;
 }
 
 export interface TenantReference {
-  /** In hex. */
+  /** The tenant's ID, in hex. */
   readonly id: string;
-  /** Undefined for the default tenant, and if only the ID is known. */
+  /** The tenant with its key. Undefined for the default tenant, and if only the ID is known. */
   readonly tenant: Tenant | undefined;
 }
 
@@ -58,9 +58,12 @@ export interface EventPage {
 export interface QueryContext {
   readonly hash: Hash;
   readonly clock: () => PayloadClock;
-  /** Queries record here what their result relies on. */
+  /** The record in which queries note what their result relies on. */
   readonly record: ProofRecord;
-  /** Set if the reader uses the events of only one tenant. Holds on others are then not checked. */
+  /**
+   * Set if the reader uses the events of only one tenant. Holds on other tenants are then not
+   * checked.
+   */
   readonly owner?: { readonly tenant: Tenant | undefined } | undefined;
 }
 

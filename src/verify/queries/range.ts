@@ -26,7 +26,7 @@ export interface PageRequest {
   readonly order?: 'asc' | 'desc' | undefined;
 }
 
-/** Inclusive versions. */
+/** A range of versions, with both ends included. */
 export interface InclusiveRange {
   readonly from: number;
   readonly to: number;
@@ -39,7 +39,7 @@ interface PinnedContext extends QueryContext {
 export const listPath = ({ from, limit, detail, order }: PageRequest): string =>
   `/events?from=${from}&limit=${limit}&detail=${detail}&encoding=compact${order === 'desc' ? '&order=desc' : ''}`;
 
-/** The result is empty only past the end of the log. */
+/** Reads one page of consecutive events. The result is empty only past the end of the log. */
 export function* pageQuery(
   path: string,
   request: PageRequest,
@@ -85,7 +85,7 @@ export function* rangeQuery(
     }));
   while (done < count) {
     const request = requestAt(done, Math.min(LIST_ENTRIES_MAX, count - done));
-    // Many readers stop after the first page.
+    // Predict only from the second page on, because many readers stop after the first.
     const events = yield* pageQuery(
       pinnedPath(request, context),
       request,
@@ -127,7 +127,10 @@ export function* timeQuery(time: number, context: PinnedContext): Query<number> 
   return from;
 }
 
-/** Any later snapshot covers a version too, but only that of its batch has its index digest. */
+/**
+ * Throws unless the snapshot ends the batch of `version`. Any later snapshot covers the version
+ * too, but only the batch's own snapshot has the same index digest.
+ */
 export function* batchQuery(version: number, context: PinnedContext): Query<void> {
   const [entry] = yield* pinnedPage({ from: version, limit: 1, detail: 'entries' }, context);
   if (!entry || !equalBytes(entry.indexDigest, context.snapshot.indexDigest))

@@ -154,8 +154,9 @@ function isExpected(sent: Sent, { eventDigest, tenant }: Expected): boolean {
 }
 
 /**
- * Without an event, a label requests all of its events, which a receipt does not prove. Nor does it
- * prove a period, which is by the time in the payload.
+ * Checks that the expected event has the expected labels. Without an event, a label requests all of
+ * its events, which a receipt does not prove. Nor does a receipt prove a period, which is by the
+ * time in the payload.
  */
 function givenLabelChecks(events: SavedReceipt['events'], { eventDigest, label, since }: Expected): Check[] {
   if (!eventDigest || label === undefined || since !== undefined) return [];

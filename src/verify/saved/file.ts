@@ -40,11 +40,14 @@ export interface FileContext {
   readonly now: number;
 }
 
-/** Not authenticated yet: pass it to `concludeFile`. */
+/** A file that is read but not authenticated yet: pass it to `concludeFile`. */
 export interface OpenedFile extends Statement<FileContent> {
-  /** Undefined for evidence, whose heads contradict each other. */
+  /** The file's signed heads. Undefined for evidence, whose heads contradict each other. */
   readonly history: FileHistory | undefined;
-  /** Undefined for evidence and tlog-proofs, which have no chains. */
+  /**
+   * The record of what the file's query has read. Undefined for evidence and tlog-proofs, which
+   * have no chains.
+   */
   readonly record?: ProofRecord;
 }
 
@@ -56,7 +59,7 @@ export interface CheckedFile extends Checked {
   readonly quorumTime: number | null;
 }
 
-/** Push each line, then call `end`. */
+/** Starts reading a file. Push each line, then call `end`. */
 export function openFile(context: FileContext) {
   if (context.expected.eventDigest) checkDigest(context.expected.eventDigest);
   const reader = readFile(context);
@@ -67,7 +70,7 @@ export function openFile(context: FileContext) {
   };
 }
 
-/** An origin, a size and a root hash, each on its own line. */
+/** Matches the start of a checkpoint: an origin, a size and a root hash, each on its own line. */
 const START_OF_CHECKPOINT = /^\S+\r?\n\d+\r?\n[A-Za-z\d+/]{43}=\r?\n/;
 
 function* readFile(context: FileContext): LineReader<OpenedFile> {

@@ -20,7 +20,7 @@ export function readLine(line: string | undefined, names: readonly string[]): Fi
   if (line?.endsWith('\n') !== true) throw malformed('the file', 'is truncated');
   const json = decodeJson(line);
   const fields = readObject(json, 'a line', names);
-  // Another parser could read the value that was not verified.
+  // Refuse a repeated member: another parser could read the value that was not verified.
   if (countQuotes(line) !== countQuotes(guarded(() => JSON.stringify(json))))
     throw malformed('a line', 'repeats a member');
   return fields;
@@ -35,7 +35,7 @@ function countQuotes(json: string): number {
   return count;
 }
 
-/** A regular expression could overflow its stack on a long line. */
+/** Splits a text into lines. A regular expression could overflow its stack on a long line. */
 function* splitAfterNewlines(text: string): Generator<string, void> {
   for (let start = 0; start < text.length;) {
     const newline = text.indexOf('\n', start);
@@ -45,7 +45,7 @@ function* splitAfterNewlines(text: string): Generator<string, void> {
   }
 }
 
-/** Yields the lines with their terminators. Only the last one can lack it. */
+/** Yields the lines with their terminators. Only the last one can lack its terminator. */
 export async function* splitLines(file: ProofFile): AsyncGenerator<string, void> {
   // A lenient decoder would accept any invalid bytes in place of a logged U+FFFD.
   const decoder = new TextDecoder('utf-8', { fatal: true });

@@ -1,5 +1,5 @@
-// The signed heads of one file. All that the result uses are prefixes of the largest, so one head
-// of at least that size, with an unrevoked key and a quorum, authenticates the whole file.
+// The signed heads of one file. All heads that the result uses are prefixes of the largest, so one
+// head of at least that size, with an unrevoked key and a quorum, authenticates the whole file.
 import { unless } from '../../base/errors.ts';
 import { type SignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { checkCosignatures, notExtended, type Primitives } from '../../protocol/proofs/verify.ts';
@@ -41,7 +41,10 @@ export class FileHistory {
     if (head.size > this.#largest.size) this.#largest = head;
   }
 
-  /** Call it after the last `use`. The result can survive a recovery that lost an anchor. */
+  /**
+   * Adds an anchor, a further snapshot that can authenticate the file. Call this after the last
+   * `use`. The result can survive a recovery that lost an anchor.
+   */
   anchor(signed: SignedSnapshot, consistency: Hashes): void {
     const stored = openSnapshot(this.#trust, signed, 'stored', this.#primitives);
     checkLinked(this.#largest, stored, consistency, this.#primitives);
@@ -49,7 +52,10 @@ export class FileHistory {
     if (head) this.#anchors.push(head);
   }
 
-  /** Until this returns, the thief of a revoked key could have forged the file. */
+  /**
+   * Finds the head that authenticates the file, or throws. Until this returns, the thief of a
+   * revoked key could have forged the file.
+   */
   authenticate(): { readonly by: Head; readonly quorumTime: number | null } {
     const trusted = [...new Set([this.head, this.#largest, ...this.#anchors])]
       .filter((head) => pastOf(this.#trust, head)?.isRevoked !== true)
@@ -68,7 +74,7 @@ export class FileHistory {
     return { head, time: checkCosignatures(head.note, trust, this.#primitives.verify).quorumTime };
   }
 
-  /** Leaves the revocation check to `authenticate`. */
+  /** Opens a head, but leaves the revocation check to `authenticate`. */
   #open(signed: SignedSnapshot | string): Head {
     const open = (use: 'saved' | 'stored'): Head =>
       typeof signed === 'string'

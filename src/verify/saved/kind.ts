@@ -11,7 +11,7 @@ import { type LoggedEvent } from '../logged-event.ts';
 import { type LabelQuery } from '../queries/label-run.ts';
 import { type EventPage, type Query, type QueryContext } from '../queries/query.ts';
 
-/** The caller's own request. An attacker can edit the one in a file. */
+/** The caller's own request. An attacker can edit the request in a file. */
 export interface Expected {
   /** SHA-256 of the expected payload. Default: taken from the file. */
   readonly eventDigest?: Uint8Array | undefined;
@@ -33,7 +33,10 @@ export interface Expected {
 }
 
 export interface SavedEvents {
-  /** Undefined if they take more than 32 MiB, because a file can be larger than memory. */
+  /**
+   * The file's events. Undefined if they take more than 32 MiB, because a file can be larger than
+   * memory.
+   */
   readonly events: readonly LoggedEvent[] | undefined;
   readonly eventCount: number;
   readonly payloads: PayloadCounts;
@@ -67,7 +70,10 @@ export function readTenant(hash: Hash, json: unknown): Tenant | undefined {
   return json === null ? undefined : tenantFromKey(hash, readTenantKey(json));
 }
 
-/** An intact file of a named tenant neither proves nor contradicts a request without a tenant. */
+/**
+ * The error for a file of a named tenant, if the request names none. An intact file of a named
+ * tenant neither proves nor contradicts a request without a tenant.
+ */
 export function tenantOmitted({ name }: Pick<Tenant, 'name'>): QedError {
   return new QedError(
     'tenant-unproven',
@@ -116,7 +122,10 @@ export function presenceCheck(
   };
 }
 
-/** Any invented key yields empty chains, so the key in a file cannot prove an empty result. */
+/**
+ * The tenant check of a file. Any invented key yields empty chains, so the key in a file cannot
+ * prove an empty result.
+ */
 export function tenantChecks(
   tenant: Tenant | undefined,
   hasEvents: boolean,

@@ -48,7 +48,7 @@ export interface ProofHeader {
   readonly head: SignedSnapshot;
 }
 
-/** The line must have passed `startsProof`. */
+/** Parses the first line of a proof, which must have passed `startsProof`. */
 export function readHeader(line: string): ProofHeader {
   const { kind, request, head } = readLine(line, ['format', 'kind', 'vkey', 'request', 'head']);
   if (typeof kind !== 'string' || !Object.hasOwn(KINDS, kind)) throw malformed('its kind', 'is unknown');

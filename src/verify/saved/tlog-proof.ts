@@ -33,7 +33,10 @@ import { alreadyBlinded, expectedDigest, presenceCheck, type Expected, type Stat
 
 export const TLOG_PROOF_MARK = 'c2sp.org/tlog-proof@v1';
 
-/** The checkpoint, 64 hashes of 45 characters each, and a few short lines. */
+/**
+ * Maximum length of a tlog-proof: the checkpoint, 64 hashes of 45 characters each, and a few short
+ * lines.
+ */
 const TEXT_CHARS_MAX = NOTE_BYTES_MAX + 4096;
 const HASHES_MAX = 64;
 const NO_DIGEST = new Uint8Array(DIGEST_BYTES);

@@ -1,4 +1,4 @@
-// What the node has answered so far in a quick search, and the verdict on that.
+// What the node has answered so far in a quick search, and the resulting verdict.
 import { QedError } from '../../../base/errors.ts';
 import { checkFromError } from '../../../base/verdict.ts';
 import { type Timed } from '../../time-order.ts';
@@ -26,7 +26,7 @@ const COMPLETENESS_UNCHECKED: Check = {
   message: 'a quick search relies on the node for its counts, and to return every match',
 };
 
-/** The read-only view of a run, from which the client words its status. */
+/** The read-only view of a run, from which the client builds its status. */
 export type NodeResult = Readonly<
   Pick<
     NodeProgress,
@@ -46,7 +46,7 @@ export type NodeResult = Readonly<
 >;
 
 export class NodeProgress {
-  /** The matches that were returned, or the node's count. */
+  /** The number of matches that were returned, or the node's count. */
   matches = 0;
   /** The version of the snapshot. */
   at = -1;
@@ -80,7 +80,7 @@ export class NodeProgress {
     const latest = scope.pinned.signedSnapshot.snapshot.version;
     this.scope = scope;
     this.at = this.request.cursor?.at ?? latest;
-    // The rules are proven only up to there.
+    // The rules are proven only up to the latest version.
     if (this.at > latest)
       throw new QedError(
         'version-unknown',
@@ -88,11 +88,14 @@ export class NodeProgress {
       );
   }
 
-  /** Throws for a withheld payload, before the search passes it. */
+  /**
+   * Records the node's report on a page. Throws for a withheld payload, before the search moves
+   * past it.
+   */
   receive({ language, notes, unsearched }: SearchResponse): void {
     this.isSameLanguage &&= language === LANGUAGE_VERSION;
     this.notes ??= notes;
-    // Every page by time covers the whole scope.
+    // Sorted by time, every page covers the whole scope, so the counts must not be added.
     const combine = this.request.sort === 'time' ? Math.max : (a: number, b: number) => a + b;
     for (const cause of CAUSES) this.unsearched[cause] = combine(this.unsearched[cause], unsearched[cause]);
     requireComplete(this.#session, this.#payloadChecks);

@@ -46,12 +46,18 @@ function emptyStats({ by = [], buckets }: StatsOptions): Statistics {
   };
 }
 
-/** One answer: call either method, once. An error is thrown, and also shows in the verdict. */
+/**
+ * One run of a quick search. Call either `matches` or `stats`, once. An error is thrown, and also
+ * shows in the verdict.
+ */
 export class NodeRun {
   readonly #session: SearchSession;
   readonly #request: QuickRequest;
   readonly #progress: NodeProgress;
-  /** The versions from a node that may date events differently, so their order is unknown. */
+  /**
+   * The versions returned by a node that may date events differently. Their order cannot be
+   * checked, so this set detects repeats.
+   */
   readonly #unordered = new Set<number>();
 
   constructor(session: Omit<SearchSession, 'record' | 'holds'>, request: QuickRequest) {
@@ -64,7 +70,7 @@ export class NodeRun {
     return this.#progress;
   }
 
-  /** Ends without an error once the signal is aborted. */
+  /** Yields the verified matches. Ends without an error once the signal is aborted. */
   async *matches(): AsyncGenerator<Match, void> {
     try {
       yield* this.#readPages();
@@ -76,7 +82,7 @@ export class NodeRun {
     }
   }
 
-  /** Never resolves with the figures of only some matches. */
+  /** Fetches the node's statistics. Never resolves with figures that cover only some matches. */
   async stats(options: StatsOptions): Promise<Statistics> {
     try {
       const scope = await this.#open();
@@ -91,8 +97,8 @@ export class NodeRun {
   }
 
   /**
-   * Undefined if there is nothing to search. A scope can also look empty under a wrong tenant key,
-   * and the node's honest answer would then look forged.
+   * Proves the scope. Undefined if there is nothing to search. A scope can also look empty under a
+   * wrong tenant key, and the node's honest answer would then look forged.
    */
   async #open(): Promise<NodeScope | undefined> {
     requireNodeCanAnswer(this.#session, this.#request);
@@ -158,11 +164,11 @@ export class NodeRun {
     return page;
   }
 
-  /** The query travels in the body, so that no proxy logs it. */
+  /** Sends a search request. The query travels in the body, so that no proxy logs it. */
   #ask(path: string, { owner }: NodeScope, own: PageParameters & StatsParameters): Promise<unknown> {
     const { caller, deadlineMs } = this.#session;
     const { text: q, bounds, time, signal } = this.#request;
-    // The other half is for failing over.
+    // Wait for half of the deadline, and keep the other half for failing over.
     const waitMs = Math.min(Math.ceil(deadlineMs / 2), TIMEOUT_MS_MAX);
     const timeoutMs = Math.max(waitMs, TIMEOUT_MS_DEFAULT);
     const tenant = owner && (owner.tenant?.name ?? '');
@@ -170,7 +176,7 @@ export class NodeRun {
     return caller.callJson({ ...postJson(path, body), waitMs, signal }, deadline(this.#session));
   }
 
-  /** Checks the whole page before any of it is returned. */
+  /** Verifies a whole page before any of its matches is returned. */
   async #verify(scope: NodeScope, page: SignedList): Promise<readonly Match[]> {
     const [session, request, progress] = [this.#session, this.#request, this.#progress];
     const events = await this.#proveInclusion(scope, page);

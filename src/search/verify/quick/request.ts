@@ -5,7 +5,7 @@ import { type SearchRequest } from '../source.ts';
 import { type Cursor } from './cursor.ts';
 import { type VerifierSession } from '../../../verify/live/session.ts';
 
-/** Validated options. */
+/** The validated options of a quick search. */
 export interface QuickRequest extends SearchRequest {
   /** The time that ages in the options refer to. */
   readonly now: number;
@@ -15,7 +15,7 @@ export interface QuickRequest extends SearchRequest {
   readonly report: () => void;
 }
 
-/** The node would not learn of these options, and so would answer another question. */
+/** Throws for options that the node would not receive, and so would answer another question. */
 export function requireNodeCanAnswer(
   { payloadsAsOf }: VerifierSession,
   { query, system, strict }: QuickRequest,

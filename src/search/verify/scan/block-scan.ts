@@ -26,13 +26,13 @@ import { leafHashesTo } from '../../../trees/history/merkle.ts';
 import { checkInclusions } from '../../../trees/history/verify.ts';
 import { isStrings } from '../../../base/json.ts';
 
-/** Plain data, so that a thread can take it. */
+/** The input of a scan. It is plain data, so that it can be sent to a thread. */
 export interface ScanJob {
-  /** The response for the versions [first, end). It may have only a prefix of them. */
+  /** The response for the versions [first, end). It may have only a prefix of those versions. */
   readonly bytes: Uint8Array;
   readonly first: number;
   readonly end: number;
-  /** The verified tree. */
+  /** The size and root of the verified tree. */
   readonly size: number;
   readonly root: Uint8Array;
   readonly sieve: Sieve;
@@ -42,7 +42,10 @@ export interface ScanJob {
   readonly tenant: string | undefined;
 }
 
-/** An event must be evaluated, is proven not to match, or is proven to be another tenant's. */
+/**
+ * The result for an event: it must be evaluated, is proven not to match, or is proven to belong to
+ * another tenant.
+ */
 export const MARK = { candidate: 0, excluded: 1, foreign: 2 } as const;
 
 /** Marks each event of the response. Rejects unless the entries are in the tree. */
@@ -87,10 +90,13 @@ export class NameCache {
   }
 }
 
-/** The caller inflates the blocks, which a browser can only do asynchronously. */
+/**
+ * The scan of one response. The caller inflates the blocks, which a browser can only do
+ * asynchronously.
+ */
 export class BlockScan {
   readonly blocks: readonly RawBlock[];
-  /** By version, from the first of the job. */
+  /** The `MARK` of each event, indexed from the job's first version. */
   readonly marks: Uint8Array;
   readonly #job: ScanJob;
   readonly #names: NameCache;
@@ -134,7 +140,10 @@ export class BlockScan {
     }
   }
 
-  /** An entry is rebuilt with the hash of its header, so proving it proves both. */
+  /**
+   * Unpacks the entries and headers. Each entry is rebuilt with the hash of its header, so proving
+   * the entry proves both.
+   */
   #unpack({ first, runs }: StoredRange): void {
     for (const packed of runs) {
       const run = new PackedRun(this.#names.hash, packed.bytes, packed.first, packed.end);
@@ -180,7 +189,7 @@ export class BlockScan {
   }
 }
 
-/** The tenant, or '' for the default one, and then the labels. */
+/** An event's names: the tenant, or '' for the default one, and then the labels. */
 type Names = readonly [string, ...string[]];
 
 function isNames(value: unknown): value is Names {
@@ -201,7 +210,7 @@ function isSame(a: Uint8Array, aAt: number, b: Uint8Array, bAt: number, length: 
   return true;
 }
 
-/** For any platform. */
+/** Scans blocks with only web APIs, so it runs on any platform. */
 export function portableScan(hash: Hash): ScanBlocks {
   const [names, decoder] = [new NameCache(hash), new TextDecoder()];
   return async (job) => {
@@ -212,10 +221,13 @@ export function portableScan(hash: Hash): ScanBlocks {
   };
 }
 
-/** A stream inflates each input at once, to as much as a thousand times its size. */
+/**
+ * The size of each input to the decompressor. A stream inflates each input at once, to as much as a
+ * thousand times its size.
+ */
 const INFLATE_INPUT_BYTES = 8 * 1024;
 
-/** Rejects as soon as the output exceeds the declared size. */
+/** Inflates a block. Rejects as soon as the output exceeds the declared size. */
 async function inflate({ bytes, plainBytes }: RawBlock): Promise<Uint8Array> {
   const { readable, writable } = new DecompressionStream('deflate-raw');
   const [reader, writer, plain] = [readable.getReader(), writable.getWriter(), new Uint8Array(plainBytes)];

@@ -1,5 +1,6 @@
-// Reads a range of versions through a sieve. The client runs it on the stored blocks, so that the
-// result is as complete as if it had evaluated every event, and then requests the candidates.
+// Reads a range of versions through a sieve. The client runs the sieve on the stored blocks, so
+// that the result is as complete as if it had evaluated every event, and then requests the
+// candidates.
 import { QedError } from '../../../base/errors.ts';
 import { type VerifiedEvent } from '../../../protocol/proofs/payloads.ts';
 import { RANGE_EVENTS_MAX } from '../../../protocol/blocks/stored-range.ts';
@@ -13,9 +14,15 @@ import { createPrefetcher } from '../../../verify/live/prefetch.ts';
 import { type Exclusion, type SearchRequest, type SourcePage, type SearchSession } from '../source.ts';
 import { MARK, portableScan, type ScanJob } from './block-scan.ts';
 
-/** Enough to keep the node and three threads busy. Each is at most 4 MiB. */
+/**
+ * The number of ranges to prefetch, enough to keep the node and three threads busy. Each is at most
+ * 4 MiB.
+ */
 const RANGES_AHEAD = 6;
-/** If most events pass, the sieve only adds work. It is then suspended for this many. */
+/**
+ * The number of events for which the sieve is suspended once most events pass it, because it then
+ * only adds work.
+ */
 const UNSIEVED_EVENTS = 65_536;
 const DENSE_CANDIDATES_MIN = 256;
 const SELECTED_MAX = 500;
@@ -28,13 +35,18 @@ export interface Scan extends Pick<SearchRequest, 'order' | 'signal'>, Pick<Quer
   readonly pinned: AcceptedSnapshot;
   /** Reads every event of a range, in the order of the search. */
   readonly readAll: (range: InclusiveRange) => AsyncIterable<ScanPage>;
-  /** Called at most once, and only if one page does not end the search. */
+  /**
+   * Returns the filter. Called at most once, and only if the first page does not end the search.
+   */
   readonly openFilter: () => Promise<Filter | undefined>;
 }
 
 const sizeOf = ({ from, to }: InclusiveRange): number => to - from + 1;
 
-/** The first page is not sieved: it ends most searches, and is the sample for notes on fields. */
+/**
+ * Yields the pages of a range. The first page is not sieved: it ends most searches, and is the
+ * sample for notes on fields.
+ */
 export async function* sievedPages(scan: Scan, range: InclusiveRange): AsyncGenerator<ScanPage, void> {
   let rest = range;
   const advance = (count: number) =>
@@ -74,7 +86,7 @@ export async function* sievedPages(scan: Scan, range: InclusiveRange): AsyncGene
   }
 }
 
-/** The next ranges. They are aligned, like the stored blocks. */
+/** The next ranges to read, which are aligned like the stored blocks. */
 function rangesOf({ from, to }: InclusiveRange, order: Scan['order']): InclusiveRange[] {
   const [start, step] = order === 'asc' ? [from, RANGE_EVENTS_MAX] : [to, -RANGE_EVENTS_MAX];
   return Array.from({ length: 1 + RANGES_AHEAD }, (_, i) => start - (start % RANGE_EVENTS_MAX) + i * step)
@@ -125,7 +137,9 @@ function createMarker({ session, pinned, signal }: Scan, filter: Filter) {
   };
 }
 
-/** Each page covers the versions up to the first candidate that it lacks. */
+/**
+ * Fetches the candidates. Each page covers the versions up to the first candidate that it lacks.
+ */
 async function* pagesOf(
   { session, pinned, signal, owner }: Scan,
   versions: readonly number[],
