@@ -101,7 +101,8 @@ describe('a refresh', () => {
   function clientOfLog(size: number, prefix = 'event') {
     const other = logTransport();
     for (let i = 0; i < size; i++) other.log(`${prefix} ${i}`);
-    // It keeps the true history, and so can prove that a truncated log is a prefix of it.
+    // The transport keeps the true history, and so can prove that a truncated log is a prefix of
+    // it.
     const transport: typeof log.transport = (...request) =>
       (request[1].endsWith('/proofs/incremental') ? log : other).transport(...request);
     return createClient({ endpoints: ['http://log.example'], trust, primitives: NATIVE, transport });

@@ -15,7 +15,7 @@ it.each([
   { version: -1 },
   { ignored: null },
   { ignored: ['2'] },
-  // Neither is false, so the archive would not be reported as behind.
+  // Neither value is false, so the archive would not be reported as behind.
   { archived: undefined },
   { archived: 'false' },
   { locked: { objects: '1', until: null } },

@@ -46,7 +46,7 @@ const RULES: readonly LabelRule[] = [
   { name: 'a', pointer: '/list/*', type: 'value' },
   { name: 'b', pointer: '/c', type: 'value' },
   { name: 'date', pointer: '/at/*', type: 'date' },
-  // Its labels look like those of a date rule, but define no time.
+  // This rule's labels look like those of a date rule, but define no time.
   { name: 'date', pointer: '/c', type: 'value' },
 ];
 

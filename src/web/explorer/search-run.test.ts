@@ -56,7 +56,7 @@ async function open(view = 'q=denied', jobs: Partial<typeof JOBS> = {}, limits =
     },
     limits,
   );
-  /** Resolves when no request is in flight. The search is paused once it has read `readMax` events. */
+  /** Resolves when no request is in flight. The search pauses after reading `readMax` events. */
   function send(input: Input, readMax = Infinity): Promise<void> {
     return new Promise((resolve) => {
       onChange = () => {
