@@ -1,4 +1,4 @@
-import { formatBoundCredential } from '../../src/client/bound-credential.ts';
+import { formatBoundCredential } from '../../src/verify/live/bound-credential.ts';
 import { TENANT_KEY_BYTES } from '../../src/protocol/tenant.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { archiveCommand } from './archive.ts';

@@ -1,7 +1,7 @@
 // qed archive serve: serves an archive over HTTP without a node.
 import { randomUUID } from 'node:crypto';
 import { isLoopback } from '../../src/http/listen.ts';
-import { parseBoundCredential, tokenClaims } from '../../src/client/bound-credential.ts';
+import { parseBoundCredential, tokenClaims } from '../../src/verify/live/bound-credential.ts';
 import { shellQuote } from '../../src/crypto/private-key.ts';
 import { type ApiKey, singleKey } from '../../src/http/auth.ts';
 import { ARCHIVE_HEADS, type Command } from '../cli/command.ts';

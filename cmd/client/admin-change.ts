@@ -3,7 +3,7 @@ import { type InferredOptionTypes } from 'yargs';
 import { VERDICT_EXIT_CODES, type Verdict } from '../../src/base/verdict.ts';
 import { applyChange, type Change, type ChangeResponse } from '../../src/client/admin/submit.ts';
 import { type Client } from '../../src/client/client.ts';
-import { readCredential } from '../../src/client/tenants.ts';
+import { readCredential } from '../../src/verify/live/bound-credential.ts';
 import { adminUrls, apiOptions, UNVERIFIED } from '../cli/admin.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { apiRequest } from './admin-request.ts';

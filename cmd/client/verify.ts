@@ -4,7 +4,7 @@ import { type InferredOptionTypes } from 'yargs';
 import { hasCode, reasonOf } from '../../src/base/errors.ts';
 import { isDirectory } from '../../src/base/make-directory.ts';
 import { hasPassed, VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
-import { readCredential } from '../../src/client/tenants.ts';
+import { readCredential } from '../../src/verify/live/bound-credential.ts';
 import { verifyFile, type FileRequest } from '../../src/client/verify-file.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { encodeHex } from '../../src/crypto/encoding.ts';

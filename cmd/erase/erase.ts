@@ -20,7 +20,8 @@ import { describeLocked, isSameErasure, requestErasure } from '../../src/client/
 import { checkReason, readSelection } from '../../src/client/erasure/selection.ts';
 import { tenantOrAll } from '../../src/client/read-scope.ts';
 import { tenantName, type TenantOption } from '../../src/verify/live/session.ts';
-import { readCredential, readWholeCredential } from '../../src/client/tenants.ts';
+import { readWholeCredential } from '../../src/client/tenants.ts';
+import { readCredential } from '../../src/verify/live/bound-credential.ts';
 import { countVersions, erasureEvent } from '../../src/protocol/system-events/erasure.ts';
 import { confirm, describeGuessable, describeNearMisses, describePlan } from './preview.ts';
 import { writeOutputParts } from '../cli/output-file.ts';

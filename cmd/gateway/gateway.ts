@@ -2,7 +2,7 @@
 import { z } from 'zod';
 import { type InferredOptionTypes } from 'yargs';
 import { RANGE_MAX } from '../../src/protocol/writer-identity.ts';
-import { parseBoundCredential } from '../../src/client/bound-credential.ts';
+import { parseBoundCredential } from '../../src/verify/live/bound-credential.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { withHint } from '../../src/base/logger.ts';
 import { singleKey } from '../../src/http/auth.ts';

@@ -13,7 +13,7 @@ import {
 } from '../../src/client/admin/api-keys.ts';
 import { type ChangeResponse } from '../../src/client/admin/submit.ts';
 import { get } from '../../src/verify/live/caller.ts';
-import { readCredential } from '../../src/client/tenants.ts';
+import { readCredential } from '../../src/verify/live/bound-credential.ts';
 import {
   credentialEvent,
   EXPIRES_AT_MAX,

@@ -32,14 +32,14 @@ import {
 } from './membership.ts';
 import { createCaller } from './transport/request-retry.ts';
 import { type Evidence } from '../verify/evidence/evidence.ts';
-import { tokenScope } from './bound-credential.ts';
+import { readCredential } from '../verify/live/bound-credential.ts';
 import { type ProofFile } from '../verify/saved/format.ts';
 import { refresh, type FileRequest } from './verify-file.ts';
 import { type QuickSearch, type QuickSearchOptions, type Search, type SearchOptions } from './search/api.ts';
 import { quickSearch } from './search/quick/quick.ts';
 import { search } from './search/search.ts';
 import { findByLabel, type FindOptions, type LabelResult } from './find.ts';
-import { createVerifiedHead, type HeadStore } from '../verify/live/verified-head.ts';
+import { type HeadStore } from '../verify/live/verified-head.ts';
 import { list, type ListOptions, event, type EventFound, type Selection } from './list.ts';
 import { type ReadFrom } from './transport/node-pool.ts';
 import { type Content, type Session } from './session.ts';
@@ -47,16 +47,15 @@ import { type ReadScope } from '../verify/live/read-scope.ts';
 import { tenantName, type TenantOption } from '../verify/live/session.ts';
 import { suggestLabels, suggestTenants } from './suggestions.ts';
 import { createViewerToken, type ViewerToken, type ViewerTokenOptions } from './viewer-token.ts';
-import { createQuorumTracker } from '../verify/live/witness-quorum.ts';
 import { fetchTransport, type Transport } from './transport/transport.ts';
 import { type LoggedEvent } from '../verify/logged-event.ts';
 import { type LabelQuery } from '../verify/queries/label-run.ts';
-import { detectMissingSuffix, isBoundCredential, readCredential } from './tenants.ts';
-import { createTenantResolver } from '../verify/live/tenant-keys.ts';
+import { detectMissingSuffix } from './tenants.ts';
 import { type TenantKey } from '../protocol/tenant.ts';
 import { type ErasurePreview, type ErasurePreviewOptions } from './erasure/api.ts';
 import { previewErasure } from './erasure/erasure.ts';
 import { withRecord } from '../verify/live/recorded-session.ts';
+import { openVerifier } from '../verify/live/open-verifier.ts';
 
 export interface ClientOptions {
   /**
@@ -350,11 +349,9 @@ function readCalls(session: Session): ReadClient {
 }
 
 export function openSession(options: ClientOptions): Session {
-  const { now = Date.now, random = randomBytes, sleep = defaultSleep, maxAgeMs, onEvidence } = options;
+  const { now = Date.now, random = randomBytes, sleep = defaultSleep } = options;
   const primitives = options.primitives ?? PORTABLE;
   const trust = readTrust(options.trust);
-  if (!trust && maxAgeMs !== undefined)
-    throw new QedError('bad-request', "cannot check maxAgeMs with trust: 'none'");
   const { secret, tenant } = readCredential(options.apiKey, copyArgument(options.tenant));
   const { transport: plain = fetchTransport(options.fetch), defer = queueMicrotask } = options;
   const transport = trust ? detectMissingSuffix(plain, secret, tenant) : plain;
@@ -371,30 +368,18 @@ export function openSession(options: ClientOptions): Session {
     stale: options.stale,
     discover: options.discover ?? true,
   });
-  const token = tokenScope(secret);
-  const session: Session = {
-    caller,
-    head: trust && createVerifiedHead({ trust, primitives, store: options.headStore, onEvidence }),
+  const verifier = openVerifier(caller, {
+    ...options,
     trust,
-    quorumTracker: trust?.policy && createQuorumTracker({ trust, primitives, sleep, now }),
-    maxAgeMs,
+    tenant,
     primitives,
     now,
-    random,
     sleep,
     // Browsers reject `queueMicrotask` as a method.
     defer: (task) => defer(task),
     deadlineMs: options.deadlineMs ?? 30_000,
-    sendEvents: options.sendEvents ?? true,
-    allowIncomplete: options.allowIncomplete ?? false,
-    writer: options.writer,
-    payloadsAsOf: options.payloadsAsOf,
-    tenant,
-    token,
-    isBound: isBoundCredential(options.apiKey),
-    resolveTenant: createTenantResolver(() => session),
-  };
-  return session;
+  });
+  return { ...verifier, caller, primitives, random, sendEvents: options.sendEvents ?? true };
 }
 
 /** Rejects a missing or empty `trust`, which JavaScript callers can pass by accident. */

@@ -67,7 +67,7 @@ export { type LabelQuery } from '../verify/queries/label-run.ts';
 export { type PayloadCounts, type PayloadStatus } from '../protocol/proofs/payloads.ts';
 export { KIND, kindName } from '../protocol/entry-kinds.ts';
 export { type TenantKey } from '../protocol/tenant.ts';
-export { formatBoundCredential } from './bound-credential.ts';
+export { formatBoundCredential } from '../verify/live/bound-credential.ts';
 export { type ViewerToken, type ViewerTokenOptions } from './viewer-token.ts';
 export { quoteValue } from '../search/print.ts';
 export type * from './search/api.ts';

@@ -11,7 +11,7 @@ import { createClient, formatBoundCredential, type FileRequest, type ClientOptio
 import { checkFromError } from '../base/verdict.ts';
 import { issueKey } from '../features/credentials/service.ts';
 import { verifyFile } from './verify-file.ts';
-import { parseBoundCredential } from './bound-credential.ts';
+import { parseBoundCredential } from '../verify/live/bound-credential.ts';
 
 const settings = {
   storeEvents: true,

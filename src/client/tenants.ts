@@ -1,31 +1,9 @@
-// Reads from a credential which tenant it is bound to.
+// Catches mistakes with the credential of a tenant before an event is sent.
 import { QedError } from '../base/errors.ts';
-import { BOUND_KEY_PREFIX, UNBOUND_HEADER } from '../protocol/tenant.ts';
-import { isIssued, parseBoundCredential, tokenClaims, tokenScope } from './bound-credential.ts';
+import { UNBOUND_HEADER } from '../protocol/tenant.ts';
+import { isIssued, readCredential, isBound } from '../verify/live/bound-credential.ts';
 import { tenantName, type TenantOption } from '../verify/live/session.ts';
 import { type Transport } from './transport/transport.ts';
-
-/** Returns the secret to send, and the tenant of the client. */
-export function readCredential(apiKey: string | undefined, given: TenantOption | undefined) {
-  const { secret, tenant } = apiKey === undefined ? {} : parseBoundCredential(apiKey);
-  if (!tenant) return { secret, tenant: given };
-  if (given === undefined || tenantName(given) === tenant.name)
-    return { secret, tenant: typeof given === 'object' ? given : tenant };
-  throw new QedError(
-    'bad-request',
-    `cannot use tenant ${JSON.stringify(tenantName(given))}: the credential is bound to ${JSON.stringify(tenant.name)}`,
-  );
-}
-
-function isBound(secret: string): boolean {
-  return isIssued(secret) && (secret.startsWith(BOUND_KEY_PREFIX) || 'tenant' in tokenClaims(secret));
-}
-
-/** True for a viewer token or a tenant's key, with or without its suffix. */
-export function isBoundCredential(apiKey = ''): boolean {
-  const { secret, tenant } = parseBoundCredential(apiKey);
-  return tenant !== undefined || isBound(secret) || tokenScope(secret) !== undefined;
-}
 
 function missingSuffix(code: 'bad-request' | 'forbidden'): QedError {
   return new QedError(code, 'the API key is bound to a tenant, but its tenant suffix is missing', {

@@ -6,7 +6,7 @@ import { encodeHex } from '../crypto/encoding.ts';
 import { formatVkey } from '../crypto/vkey.ts';
 import { formatViewerLink } from '../protocol/credential-text.ts';
 import { TOKEN_PREFIX } from '../protocol/tenant.ts';
-import { formatBoundCredential, tokenClaims } from './bound-credential.ts';
+import { formatBoundCredential, tokenClaims } from '../verify/live/bound-credential.ts';
 import { type Session } from './session.ts';
 import { deadline, tenantName, type TenantOption } from '../verify/live/session.ts';
 import { postJson } from '../verify/live/caller.ts';

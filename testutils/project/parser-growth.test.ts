@@ -3,7 +3,7 @@
 import { type FastifyRequest } from 'fastify';
 import { parseDuration } from '../../src/base/duration.ts';
 import { QedError } from '../../src/base/errors.ts';
-import { parseBoundCredential, tokenClaims } from '../../src/client/bound-credential.ts';
+import { parseBoundCredential, tokenClaims } from '../../src/verify/live/bound-credential.ts';
 import { revealControls } from '../../src/client/display/reveal-controls.ts';
 import { parseCursor } from '../../src/search/verify/quick/cursor.ts';
 import { parseViewerLink } from '../../src/client/viewer-token.ts';

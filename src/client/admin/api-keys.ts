@@ -11,7 +11,7 @@ import {
 } from '../../protocol/system-events/credential.ts';
 import { EMPTY_VIEW, SCOPES, type Scope } from '../../protocol/system-events/log-view.ts';
 import { DEFAULT_TENANT_ID } from '../../protocol/tenant.ts';
-import { formatBoundCredential } from '../bound-credential.ts';
+import { formatBoundCredential } from '../../verify/live/bound-credential.ts';
 import { type LabelReader } from '../find.ts';
 import { postJson } from '../../verify/live/caller.ts';
 import { type ApiRequest } from '../transport/request-retry.ts';

@@ -2,7 +2,7 @@
 // unless the user has entered a key or trust file. It never uses the operator's API key.
 import { useEffect, useLayoutEffect, useMemo, useState } from 'preact/hooks';
 import { sleep } from '../../base/sleep.ts';
-import { parseBoundCredential } from '../../client/bound-credential.ts';
+import { parseBoundCredential } from '../../verify/live/bound-credential.ts';
 import { fetchTransport } from '../../client/transport/transport.ts';
 import { parseViewerLink, type ViewerLink } from '../../client/viewer-token.ts';
 import { formatVkey } from '../../crypto/vkey.ts';

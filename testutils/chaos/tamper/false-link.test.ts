@@ -2,7 +2,7 @@
 // is valid, so only a scan by version finds the event, and every other result must name the index.
 import { text as readText } from 'node:stream/consumers';
 import { verifyFile, type Client, type Match, type SearchOptions } from '../../../src/client/index.ts';
-import { formatBoundCredential } from '../../../src/client/bound-credential.ts';
+import { formatBoundCredential } from '../../../src/verify/live/bound-credential.ts';
 import { decodeHeader, encodeHeader } from '../../../src/protocol/header.ts';
 import { headerRunOf, LabelIndex } from '../../../src/state/chains/label-index.ts';
 import { ENTRY_BYTES } from '../../../src/trees/history/entry.ts';

@@ -1,11 +1,12 @@
 // A bound credential is `<key or token>~<base64url tenant name>~<hex tenant key>`. The issuing
 // client attaches the tenant, because a wrong key from the server would prove any chain empty.
-import { QedError } from '../base/errors.ts';
-import { fieldsOf } from '../base/json.ts';
-import { decodeBase64, decodeHex, decodeJson, decodeUtf8 } from '../crypto/encoding.ts';
-import { isTenantName, TENANT_KEY_BYTES, type TenantKey } from '../protocol/tenant.ts';
+import { QedError } from '../../base/errors.ts';
+import { fieldsOf } from '../../base/json.ts';
+import { decodeBase64, decodeHex, decodeJson, decodeUtf8 } from '../../crypto/encoding.ts';
+import { isTenantName, TENANT_KEY_BYTES, type TenantKey, BOUND_KEY_PREFIX } from '../../protocol/tenant.ts';
+import { tenantName, type TenantOption } from './session.ts';
 
-export { formatBoundCredential } from '../protocol/credential-text.ts';
+export { formatBoundCredential } from '../../protocol/credential-text.ts';
 
 export interface BoundCredential {
   /** The only part that is sent to the server. */
@@ -63,4 +64,26 @@ function decodeUrlText(encoded: string): string | undefined {
   const padded = encoded.padEnd(4 * Math.ceil(encoded.length / 4), '=');
   const bytes = decodeBase64(padded.replaceAll('-', '+').replaceAll('_', '/'));
   return bytes && decodeUtf8(bytes);
+}
+
+/** Returns the secret to send, and the tenant of the client. */
+export function readCredential(apiKey: string | undefined, given: TenantOption | undefined) {
+  const { secret, tenant } = apiKey === undefined ? {} : parseBoundCredential(apiKey);
+  if (!tenant) return { secret, tenant: given };
+  if (given === undefined || tenantName(given) === tenant.name)
+    return { secret, tenant: typeof given === 'object' ? given : tenant };
+  throw new QedError(
+    'bad-request',
+    `cannot use tenant ${JSON.stringify(tenantName(given))}: the credential is bound to ${JSON.stringify(tenant.name)}`,
+  );
+}
+
+export function isBound(secret: string): boolean {
+  return isIssued(secret) && (secret.startsWith(BOUND_KEY_PREFIX) || 'tenant' in tokenClaims(secret));
+}
+
+/** True for a viewer token or a tenant's key, with or without its suffix. */
+export function isBoundCredential(apiKey = ''): boolean {
+  const { secret, tenant } = parseBoundCredential(apiKey);
+  return tenant !== undefined || isBound(secret) || tokenScope(secret) !== undefined;
 }
