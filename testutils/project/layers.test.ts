@@ -95,6 +95,8 @@ it.each([
   ['a Node package in a page', 'src/web/lab/main.tsx', from('undici'), 'main.tsx imports undici'],
   ['a cast to Head', LEVEL, 'checkpoint as Head;', 'must get a Head from openHead'],
   ['a key lookup', LEVEL, 'keysOf(trust).find(isSigner);', 'must let openHead select'],
+  ['an unrecorded chain', 'src/client/a.ts', 'accountChain(signed, query, hash);', 'with chainPage'],
+  ['a scan outside its source', 'src/client/a.ts', 'session.record.scan(all);', 'must not lift'],
   ['a single key in a client', 'src/client/a.ts', 'openCheckpoint(note, trust.log);', 'with openHead'],
   ['an edited tracker state', 'agents/a.ts', 'a = { ...this.state, verified };', 'advance heads'],
   ['a third driver', 'cmd/a.ts', "import { step } from '../src/verify/tracker.ts';", 'existing driver'],

@@ -75,6 +75,16 @@ const EXCLUSIVE = [
     owners: [TRACKER],
   },
   {
+    rule: 'must read chains with chainPage, which records the reliance on the index',
+    pattern: /\baccountChain\(/,
+    owners: ['src/protocol/proofs/chain-verify.ts', 'src/verify/queries/chain.ts'],
+  },
+  {
+    rule: 'must not lift the reliance on the index',
+    pattern: /\brecord\.(scan|excludeByTime)\(/,
+    owners: ['src/search/verify/range-source.ts'],
+  },
+  {
     rule: 'must use an existing driver of the tracker',
     pattern: /\b(step|initialState)\b[^;]*\/tracker\.ts'/,
     owners: ['src/verify/live/verified-head.ts', 'agents/runtime/snapshots/head-tracker.ts'],
@@ -82,7 +92,8 @@ const EXCLUSIVE = [
 ];
 
 /** Clients accept several keys. Nodes and agents have one, and may check signatures directly. */
-const CLIENTS = /^(src\/(client|gateway|relay|import|feed|web\/(?!lab\/))|cmd\/(client|erase)\/)/;
+const CLIENTS =
+  /^(src\/(client|verify\/live|search\/verify|gateway|relay|import|feed|web\/(?!lab\/))|cmd\/(client|erase)\/)/;
 const SINGLE_KEY = /\b(open(Checkpoint|Note)|(check|verify)SignedSnapshot|verify(Memberships?|List|Chain))\(/;
 
 const IMPORT =
@@ -135,6 +146,18 @@ export function layerViolations(sources: ReadonlyMap<string, string>): string[] 
       imports,
     ),
   ];
+}
+
+/** The files and the packages that these files load at run time, directly or not. */
+export function loadedBy(entries: readonly string[], sources: ReadonlyMap<string, string>) {
+  const imports = new Map([...sources].map(([file, source]) => [file, importsOf(file, source)]));
+  const files = reachable(entries, imports);
+  const packages = files
+    .flatMap((file) => imports.get(file)!)
+    .flatMap(({ target, typeOnly }) =>
+      typeOnly || sources.has(target) ? [] : /^(@[^/]+\/)?[^/]+/.exec(target)![0],
+    );
+  return { files, packages: [...new Set(packages)].sort() };
 }
 
 /** The imports of a file, in source order. */

@@ -1,8 +1,8 @@
 // A verdict in ordinary words. summary.ts decides its status, and states it exactly.
 import { type QedError } from '../../base/errors.ts';
-import { formatCount, INCOMPLETE } from '../console/format.ts';
+import { formatCount, INCOMPLETE, sentence } from '../console/format.ts';
 import { type Results } from './results.ts';
-import { describeCount, isUnused, LOG_EMPTY, type Summary } from './summary.ts';
+import { describeCount, isUnused, LOG_EMPTY, type Summary, historyGapOf } from './summary.ts';
 
 export interface PlainVerdict {
   /** The count, or else why there is none. */
@@ -18,6 +18,8 @@ const UNCHANGED = 'Your browser has checked that the events shown are unchanged 
 const RELIANCE =
   'This relies on the public key that this page was given, and on the page itself, which comes from the same server. It cannot show that everything was recorded, or recorded truthfully.';
 const UNUSED = 'An empty audit trail cannot be checked. Checking starts with the first event.';
+const HISTORY_GAP =
+  'This history lists the events that the log has indexed under this object. The audit trail has other events that it could not index, such as an action on many objects at once.';
 const INDEX = "That none is missing also relies on the server's index, which an auditor can check.";
 
 /** `isRunning` is true while the search is still adding to what is proven. */
@@ -73,6 +75,14 @@ export function plainVerdict(
       explanation: [proven, RELIANCE, ...(verdict.reliesOnIndex ? [INDEX] : [])],
     };
   }
+  const historyGap = historyGapOf(results);
+  if (historyGap)
+    return {
+      answer,
+      badge,
+      caveats: [sentence(historyGap), ...caveats],
+      explanation: [`${UNCHANGED}, but not that none is missing.`, HISTORY_GAP, RELIANCE],
+    };
   if (isUnused(results))
     return {
       answer,

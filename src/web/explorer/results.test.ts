@@ -164,3 +164,15 @@ it('shows an empty log as a partial result', () => {
     badge: 'Not fully checked',
   });
 });
+
+it("says why an object's history may lack events, and does not call it verified", () => {
+  const message = 'events may be missing, such as bulk actions; the full audit trail has them';
+  const checks = [{ name: 'completeness', status: 'partial', message }] as const;
+  const results = load(logOf(2), undefined, 'scan', { verdict: { ...VERIFIED, status: 'partial', checks } });
+  const summary = summarize(ALL_EVENTS, results, undefined, true, 0);
+  expect(summary).toEqual({ status: 'partial', title: '2 events', text: message });
+  expect(plainVerdict(summary.status, results, undefined, false)).toMatchObject({
+    badge: 'Not fully checked',
+    caveats: ['Events may be missing, such as bulk actions; the full audit trail has them.'],
+  });
+});

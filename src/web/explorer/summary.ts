@@ -41,6 +41,12 @@ export function isUnused({ scan, count, verdict }: Results): boolean {
   return scan.isScopeEmpty && count === 0 && open.every(({ name }) => name === 'tenant');
 }
 
+/** Why an object's history may lack events, although the search has read all that it may. */
+export function historyGapOf({ quick, verdict }: Results): string | undefined {
+  if (quick || verdict.status !== 'partial') return undefined;
+  return verdict.checks.find(({ name }) => name === 'completeness')?.message;
+}
+
 export function notesOfResults(
   query: ExplorerQuery,
   { tally, scan, isBehind, quick }: Results,
@@ -91,6 +97,8 @@ export function summarize(
       title,
       text: `verification of ${scope} starts with its first event`,
     };
+  const historyGap = historyGapOf(results);
+  if (historyGap) return { status: 'partial', title, text: [historyGap, ...limitsOf(unknown)].join('; ') };
   if (verdict.status !== 'verified') {
     const reasons = verdict.checks
       .filter(isGap)
