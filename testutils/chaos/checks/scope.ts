@@ -21,6 +21,7 @@ export const SECURITY_CODE = [
   'src/http/tenant-access.ts',
   'src/protocol',
   'src/replay',
+  'src/search/verify',
   'src/state/snapshot',
   'src/trees/history/verify.ts',
   'src/trees/hyper/multiproof.ts',
