@@ -23,7 +23,7 @@ const rowsOf = (start: RegExp) =>
     .split('\n')
     .filter((line) => start.test(line));
 
-/** One for each column of sizes: a receipt, a saved file and a complete search. */
+/** The verdicts, one for each column of sizes: a receipt, a saved file and a complete search. */
 const verdicts = rowsOf(/^\| A /).map((row) => {
   const [name, entries, packages] = cellsOf(row);
   return {
