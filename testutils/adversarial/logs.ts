@@ -7,7 +7,7 @@ import {
   type SignedSnapshot,
   type SignedSnapshotJson,
 } from '../../src/protocol/proofs/proof.ts';
-import { decodeUtf8, encodeHex, encodeUtf8, equalBytes, decodeJson } from '../../src/crypto/encoding.ts';
+import { decodeUtf8, encodeHex, encodeUtf8, equalBytes } from '../../src/crypto/encoding.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { createCosigner, createLogSigner } from '../../src/crypto/signer.ts';
 import { singleKey } from '../../src/http/auth.ts';
@@ -17,8 +17,8 @@ import { injectTransport } from '../fakes/inject-transport.ts';
 import { keyOfSeed } from '../fixtures/signed-log.ts';
 import { openTestApi, testDisks } from '../fixtures/test-node.ts';
 import { type Sources } from './mutations.ts';
-import { keyOf, type Response, type Upstream, type Request } from './proxy.ts';
-import { isObject } from '../../src/base/json.ts';
+import { keyOf, type Response, type Upstream } from './proxy.ts';
+import { withShortPages } from './short-pages.ts';
 import { decodeHeader } from '../../src/protocol/header.ts';
 import { eraseEvents } from '../../src/features/erasure/service.ts';
 import { rulesEvent } from '../../src/protocol/system-events/label-rules.ts';
@@ -65,19 +65,6 @@ export interface Logs extends Sources {
 }
 
 export const logKeyOf = (name: LogName) => keyOfSeed(10 + NAMES.indexOf(name));
-
-/** An honest node may shorten any page, so small results can span several. */
-function withShortPages(request: Request): Request {
-  const url = request.url.replace(/(?<=\/events\?.*limit=)\d+/, (limit) =>
-    String(Math.min(Number(limit), 4)),
-  );
-  const query = url.includes('/proofs/label') && request.body && decodeJson(request.body);
-  if (!isObject(query)) return { ...request, url };
-  return {
-    ...request,
-    body: encodeUtf8(JSON.stringify({ ...query, limit: Math.min(Number(query['limit'] ?? 2), 2) })),
-  };
-}
 
 async function openLog(name: LogName, now: () => number) {
   const number = NAMES.indexOf(name) + 1;
@@ -150,7 +137,7 @@ async function openLog(name: LogName, now: () => number) {
   const cache = new Map<string, Promise<Response>>();
   const forward: Upstream = async (request) => {
     const { method, url, headers, body } =
-      name === 'open' || name === 'tenants' ? withShortPages(request) : request;
+      name === 'open' || name === 'tenants' ? withShortPages(request, 4, 2) : request;
     const withoutLongPoll = url.replace(/&wait=\d+/, '');
     const response = await transport(method, withoutLongPoll, headers, body, new AbortController().signal);
     await publish();
