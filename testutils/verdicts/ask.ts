@@ -39,8 +39,7 @@ export async function ask(log: FaultyLog, question: Question): Promise<readonly 
 async function credentialFor(log: FaultyLog, { credential, tenant, scope }: Question): Promise<string> {
   if (credential === 'unbound key') return ADMIN_KEY;
   if (credential === 'bound key') return log.boundKeys.get(tenant!)!;
-  const options = { ...(tenant && { tenant }), ...(scope !== undefined && { label: scope }) };
-  return (await log.connect({}).createViewerToken(options)).token;
+  return log.tokenFor(tenant ?? undefined, scope);
 }
 
 type Ask = (client: Client, question: Question, log: FaultyLog) => Promise<readonly Answer[]>;
@@ -185,7 +184,7 @@ function termFor(query: Query): Query | undefined {
 async function fileAnswer(log: FaultyLog, file: string, question: Question, query?: string): Promise<Answer> {
   const { tenant } = question;
   const { kind } = JSON.parse(file.slice(0, file.indexOf('\n'))) as { kind: string };
-  const key = tenant && kind === 'label' ? await log.connect({}).tenantKey(tenant) : undefined;
+  const key = tenant && kind === 'label' ? log.tenantKeys.get(tenant) : undefined;
   const request = { tenant: key, query, now: log.history.now, allowIncomplete: true };
   const { content, verdict } = await verifyFile(file, request, log.vkey, NATIVE);
   if (content.kind === 'receipt' || !('events' in content) || !content.events)

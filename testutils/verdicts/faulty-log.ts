@@ -1,6 +1,12 @@
 // Plays a history on a real node, with its routes and access control, and makes it commit a fault.
 // The node signs what it has built, so every proof that it serves is valid.
-import { createClient, type Client, type ClientOptions, type Transport } from '../../src/client/index.ts';
+import {
+  createClient,
+  type Client,
+  type ClientOptions,
+  type TenantKey,
+  type Transport,
+} from '../../src/client/index.ts';
 import { encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { nativeDigest } from '../../src/crypto/hash-node.ts';
 import { singleKey } from '../../src/http/auth.ts';
@@ -27,6 +33,9 @@ export interface FaultyLog {
   readonly gone: ReadonlySet<number>;
   readonly vkey: string;
   readonly boundKeys: ReadonlyMap<string, string>;
+  readonly tenantKeys: ReadonlyMap<string, TenantKey>;
+  /** A viewer token for a tenant, or for one label in it. */
+  readonly tokenFor: (tenant: string | undefined, label: string | undefined) => Promise<string>;
   /** A new client, which knows nothing of earlier reads. */
   readonly connect: (options: Partial<ClientOptions>, hasShortPages?: boolean) => Client;
 }
@@ -81,10 +90,23 @@ export async function withFaultyLog(
     await api.state.maintenance.expire(time);
     const gone = await findGone(api, history);
     if (fault.withholds) withhold(api, fault.victim.version);
-    await work({ history, fault, gone, vkey, boundKeys, connect });
+    const admin = connect({});
+    const tenantKeys = new Map<string, TenantKey>();
+    for (const tenant of history.tenants) tenantKeys.set(tenant, await admin.tenantKey(tenant));
+    await work({ history, fault, gone, vkey, boundKeys, tenantKeys, tokenFor: cachedTokens(admin), connect });
   } finally {
     await api.close();
   }
+}
+
+function cachedTokens(admin: Client): FaultyLog['tokenFor'] {
+  const tokens = new Map<string, string>();
+  return async (tenant, label) => {
+    const options = { ...(tenant && { tenant }), ...(label && { label }) };
+    const key = JSON.stringify(options);
+    if (!tokens.has(key)) tokens.set(key, (await admin.createViewerToken(options)).token);
+    return tokens.get(key)!;
+  };
 }
 
 async function append(api: TestApi, writer: Client, entry: Entry): Promise<void> {
