@@ -144,6 +144,7 @@ it('says that a label token and a saved file cannot check holds', async () => {
   const clock = jest.spyOn(Date, 'now').mockReturnValue(time);
   const saved = await verifyFile(file, {}, connect().trust!).finally(() => clock.mockRestore());
   expect(byLabel.status.verdict.notChecked).toContain(HOLDS_NOT_CHECKED);
+  expect(byLabel.status.caveats).toContain(`not checked: ${HOLDS_NOT_CHECKED}`);
   expect(saved.verdict.notChecked).toContain(HOLDS_NOT_CHECKED);
   expect(byTenant.status.verdict.notChecked).not.toContain(HOLDS_NOT_CHECKED);
 });

@@ -109,7 +109,10 @@ export interface SearchStatus extends Checked, Required<Brief> {
   readonly summary: string;
   /** What the file proves, once `save` has finished. With `inclusion`, the verdict is `partial`. */
   readonly saved?: 'completeness' | 'inclusion' | undefined;
-  /** With `inclusion`: the query to save instead, without a range or limit, for a complete file. */
+  /**
+   * With `inclusion`: the query to save instead, without a range or limit, for a complete file.
+   * Undefined if the credential cannot save one.
+   */
   readonly completeQuery?: string | undefined;
   /** For a long scan: its size, and how to shorten it. */
   readonly notice: string | undefined;

@@ -26,6 +26,7 @@ import {
 import { COMPLETENESS_HINT } from '../../verify/queries/matches.ts';
 import { type Session } from '../session.ts';
 import { type FieldCounts, type SearchBounds, type SearchOptions, type SearchStatus } from './api.ts';
+import { unstatedLimits } from './limits.ts';
 import { describeUnsearched } from './unsearched.ts';
 
 const LONG_SCAN_EVENTS = 100_000;
@@ -38,6 +39,9 @@ const RULES_NAMED_MAX = 8;
  */
 const TENANT_HINT =
   'An event without a payload is found by its labels only within its tenant: search with --tenant.';
+
+/** The hint for a label token whose history may have gaps. No query of that token can close them. */
+const WIDER_CREDENTIAL_HINT = 'A complete export needs a key or token for the whole tenant.';
 
 /** A run of a search, with its status. */
 export class DescribedRun {
@@ -102,6 +106,7 @@ export class DescribedRun {
     const summary = source ? this.#summarize(source, result.conclude('').verdict) : withoutSource;
     const conclusion = result.conclude(summary);
     const advice = saved === 'inclusion' ? this.exportAdvice : undefined;
+    const hasGaps = source?.checks.some(({ name }) => name === 'completeness') === true;
     const tally = this.#nearMisses?.tally() ?? EMPTY_TALLY;
     const isBounded = Object.values(this.#request.bounds).some((bound) => bound !== undefined);
     const needsTenant = result.hasUnknownTenant && decisiveLabels(this.#request.query).length > 0;
@@ -114,6 +119,7 @@ export class DescribedRun {
         ...(source?.checks ?? []).map(({ message }) => message),
         ...this.#describePlaced(),
         ...describeUnsearched(result.unsearched),
+        ...unstatedLimits(conclusion.verdict).map((limit) => `not checked: ${limit}`),
       ],
       strategy: result.strategy,
       matches,
@@ -135,10 +141,10 @@ export class DescribedRun {
       hints: [
         ...(source && !next && matches === 0 ? this.#explainEmpty(source) : []),
         ...(needsTenant ? [TENANT_HINT] : []),
-        ...(advice ? [advice.hint] : []),
+        ...(advice ? [hasGaps ? WIDER_CREDENTIAL_HINT : advice.hint] : []),
       ],
       saved,
-      completeQuery: advice && (advice.keepsQuery ? this.#request.text : ''),
+      completeQuery: hasGaps ? undefined : advice && (advice.keepsQuery ? this.#request.text : ''),
     };
   }
 

@@ -73,9 +73,20 @@ it("relies on the node's word that the versions before the rule are not the tena
   await add({ id: 0 }, 'globex');
   await setRules();
   await add({ id: 0 });
-  const { verdict } = await statusOf(await withToken());
+  const { verdict, caveats } = await statusOf(await withToken());
   expect(verdict.status).toBe('verified');
+  expect(caveats).toEqual([`not checked: that the tenant has no events ${OLDER}`]);
   expect(verdict.notChecked).toContain(`that the tenant has no events ${OLDER}`);
+});
+
+it('does not advise the token to repeat an export that cannot be complete', async () => {
+  await setRules();
+  await add({ id: 0 });
+  await addBulkAction();
+  const search = (await withToken()).search('');
+  await readText(search.save());
+  const { hints, completeQuery } = search.status;
+  expect([hints, completeQuery]).toEqual([[expect.stringContaining('the whole tenant')], undefined]);
 });
 
 it('is complete for a label that only writers give', async () => {

@@ -1,5 +1,6 @@
 // A verdict in ordinary words. summary.ts decides its status, and states it exactly.
 import { type QedError } from '../../base/errors.ts';
+import { unstatedLimits } from '../../client/search/limits.ts';
 import { formatCount, INCOMPLETE, sentence } from '../console/format.ts';
 import { type Results } from './results.ts';
 import { describeCount, isUnused, LOG_EMPTY, type Summary, historyGapOf } from './summary.ts';
@@ -19,7 +20,7 @@ const RELIANCE =
   'This relies on the public key that this page was given, and on the page itself, which comes from the same server. It cannot show that everything was recorded, or recorded truthfully.';
 const UNUSED = 'An empty audit trail cannot be checked. Checking starts with the first event.';
 const HISTORY_GAP =
-  'This history lists the events that the log has indexed under this object. The audit trail has other events that it could not index, such as an action on many objects at once.';
+  'This history lists the events that the log has indexed under this object. The audit trail may have other events that it could not index, such as an action on many objects at once.';
 const INDEX = "That none is missing also relies on the server's index, which an auditor can check.";
 
 /** `isRunning` is true while the search is still adding to what is proven. */
@@ -72,7 +73,12 @@ export function plainVerdict(
       answer,
       badge: 'Verified',
       caveats,
-      explanation: [proven, RELIANCE, ...(verdict.reliesOnIndex ? [INDEX] : [])],
+      explanation: [
+        proven,
+        ...unstatedLimits(verdict).map((limit) => `Not checked: ${limit}.`),
+        RELIANCE,
+        ...(verdict.reliesOnIndex ? [INDEX] : []),
+      ],
     };
   }
   const historyGap = historyGapOf(results);

@@ -174,5 +174,18 @@ it("says why an object's history may lack events, and does not call it verified"
   expect(plainVerdict(summary.status, results, undefined, false)).toMatchObject({
     badge: 'Not fully checked',
     caveats: ['Events may be missing, such as bulk actions; the full audit trail has them.'],
+    // The node's refusal does not prove that there are such events.
+    explanation: expect.arrayContaining([expect.stringContaining('may have other events')]) as unknown,
   });
 });
+
+it.each(['that the tenant has no events from before the current rule "id"', HOLDS_NOT_CHECKED])(
+  'explains a verified history with its limit: %s',
+  (limit) => {
+    const verdict = { ...VERIFIED, notChecked: ['witness quorum', 'freshness', limit] };
+    const results = load(logOf(2), undefined, 'scan', { verdict });
+    expect(plainVerdict('verified', results, undefined, false).explanation).toContain(
+      `Not checked: ${limit}.`,
+    );
+  },
+);
