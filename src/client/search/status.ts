@@ -40,7 +40,7 @@ const RULES_NAMED_MAX = 8;
 const TENANT_HINT =
   'An event without a payload is found by its labels only within its tenant: search with --tenant.';
 
-/** The hint for a label token whose history may have gaps. No query of that token can close them. */
+/** The hint for a label token whose history may have gaps, which none of its queries can close. */
 const WIDER_CREDENTIAL_HINT = 'A complete export needs a key or token for the whole tenant.';
 
 /** A run of a search, with its status. */
