@@ -49,7 +49,7 @@ export interface Question {
   readonly order: 'asc' | 'desc';
   readonly from?: number;
   readonly to?: number;
-  /** One or more UTC days, in Unix milliseconds. */
+  /** Whole UTC days, in Unix milliseconds. */
   readonly period?: { readonly since: number; readonly until: number; readonly time: 'event' | 'log' };
   readonly limit?: number;
   /** With notes, a search of a small log reads its whole scope even if labels could narrow it. */
