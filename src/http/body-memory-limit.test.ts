@@ -24,3 +24,18 @@ it('holds streamed chunks until the response ends', async () => {
   await once(response.destroy(), 'close');
   expect(() => limit.reserve(10, newResponse())).not.toThrow();
 });
+
+it('counts all copies of a body once it has ended, and refuses it then if they do not fit', async () => {
+  const limit = createBodyMemoryLimit(10, 5);
+  const [slow, fast, response] = [new PassThrough(), new PassThrough(), newResponse()];
+  const slowCounted = limit.reserveStreaming(slow, newResponse());
+  slow.write('12345678');
+  await once(slowCounted, 'data');
+  await once(limit.reserveStreaming(fast.end('12345678'), response).resume(), 'end');
+  slow.end();
+  await expect(once(slowCounted, 'end')).rejects.toMatchObject({ code: 'busy' });
+  expect(() => limit.reserve(3, newResponse())).toThrow('memory limit');
+  await once(response.destroy(), 'close');
+  expect(() => limit.reserve(10, newResponse())).not.toThrow();
+  expect(() => limit.reserve(1, newResponse())).toThrow('memory limit');
+});

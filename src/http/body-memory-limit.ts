@@ -1,8 +1,11 @@
 // Limits the memory for bodies across all connections of a listener. Memory is reserved for bytes
 // that exist, never for a declared length, and released when the response ends.
 // `keepReserved` delays that for a body that is still in use.
+//
+// The limit assumes that processing copies a body several times. A body that is still arriving
+// exists only once, and takes that much less from others, so a stalled one cannot lock them out.
 import { type IncomingMessage, type ServerResponse } from 'node:http';
-import { finished, Transform, type Readable } from 'node:stream';
+import { finished, Transform, type Readable, type TransformCallback } from 'node:stream';
 import { QedError } from '../base/errors.ts';
 import { ANONYMOUS, hasValidKey, isBound, type Credential } from './auth.ts';
 
@@ -25,6 +28,8 @@ const OWNER_SHARE = 4 / 5;
  * large body is never starved.
  */
 const TENANT_SHARE = 1 / 4;
+/** Viewer tokens fill only this much, so that a tenant's users cannot keep it from appending. */
+const TOKEN_SHARE = TENANT_SHARE / 2;
 
 /** A body up to this size may use the reserve, so that large ones cannot lock it out. */
 export const SMALL_BODY_BYTES = 64 * 1024;
@@ -60,47 +65,74 @@ export function keepReserved<Result>(response: ServerResponse, work: Promise<Res
   return work;
 }
 
-export function createBodyMemoryLimit(bytesMax: number): BodyMemoryLimit {
+/** `copies` is how many times the memory budget counts each byte of the limit. */
+export function createBodyMemoryLimit(bytesMax: number, copies = 1): BodyMemoryLimit {
   let reserved = 0;
+  /** The part of `reserved` in bodies that have not ended. */
+  let arriving = 0;
   const accounts = new Map<string | undefined, Account>();
   const accountOf = (owner: string | undefined): Account =>
     accounts.get(owner) ?? { bytes: 0, smallBytes: 0 };
 
-  function check(bytes: number, credential: Credential, body?: Readable, held = 0): void {
-    const owner = ownerOf(credential);
-    const account = accountOf(owner);
-    const isSmall = owner !== undefined && held + bytes <= SMALL_BODY_BYTES;
-    const reserve = bytesMax * RESERVE_SHARE;
-    const fitsReserve =
-      account.smallBytes + bytes <= reserve * TENANT_SHARE && reserved + bytes <= bytesMax + reserve;
-    if (isSmall && fitsReserve) return;
-    const mayOverdraw = !isBound(credential) || (account.overdrawnBy ?? body) === body;
-    if (owner !== undefined && account.bytes + bytes > bytesMax * (mayOverdraw ? OWNER_SHARE : TENANT_SHARE))
-      throw new QedError(
-        'busy',
-        `the ${isBound(credential) ? 'tenant' : 'key'} has too many request bodies in flight`,
-      );
-    if (reserved + bytes > bytesMax)
+  /** The use of the limit if an arriving body that holds `held` bytes ended now. */
+  function usedWith(held: number): number {
+    const others = arriving - held;
+    return reserved - others + others / copies;
+  }
+
+  function checkTotal(bytes: number, held: number, max: number): void {
+    if (usedWith(held) + bytes > max)
       throw new QedError(
         'busy',
         `cannot buffer the body: memory limit reached (${reserved} bytes in flight)`,
       );
   }
 
+  /** Returns the total that admitted the bytes, which includes the reserve for a small body. */
+  function check(bytes: number, credential: Credential, body?: Readable, held = 0): number {
+    const owner = ownerOf(credential);
+    const account = accountOf(owner);
+    const isSmall = owner !== undefined && held + bytes <= SMALL_BODY_BYTES;
+    const reserve = bytesMax * RESERVE_SHARE;
+    const share = credential.isToken ? TOKEN_SHARE : TENANT_SHARE;
+    const fitsReserve =
+      account.smallBytes + bytes <= reserve * share && usedWith(held) + bytes <= bytesMax + reserve;
+    if (isSmall && fitsReserve) return bytesMax + reserve;
+    const mayOverdraw =
+      !isBound(credential) || (!credential.isToken && (account.overdrawnBy ?? body) === body);
+    if (owner !== undefined && account.bytes + bytes > bytesMax * (mayOverdraw ? OWNER_SHARE : share))
+      throw new QedError(
+        'busy',
+        `the ${isBound(credential) ? 'tenant' : 'key'} has too many request bodies in flight`,
+      );
+    checkTotal(bytes, held, bytesMax);
+    return bytesMax;
+  }
+
   function reserveStreaming(body: Readable, response: ServerResponse, credential = ANONYMOUS): Readable {
     const owner = ownerOf(credential);
     let held = 0;
+    let totalMax = Infinity;
+    let hasEnded = false;
     let isReleased = false;
 
     function hold(bytes: number): void {
-      check(bytes, credential, body, held);
+      totalMax = check(bytes, credential, body, held);
       const account = accountOf(owner);
       accounts.set(owner, account);
       account.smallBytes += ifSmall(held + bytes) - ifSmall(held);
       held += bytes;
       reserved += bytes;
+      arriving += bytes;
       account.bytes += bytes;
-      if (account.bytes > bytesMax * TENANT_SHARE) account.overdrawnBy ??= body;
+      if (account.bytes > bytesMax * TENANT_SHARE && !credential.isToken) account.overdrawnBy ??= body;
+    }
+
+    /** Other bodies may have taken the room for the copies since the last chunk. */
+    function end(): void {
+      checkTotal(0, held, totalMax);
+      hasEnded = true;
+      arriving -= held;
     }
 
     function release(): void {
@@ -108,6 +140,7 @@ export function createBodyMemoryLimit(bytesMax: number): BodyMemoryLimit {
       isReleased = true;
       const account = accountOf(owner);
       reserved -= held;
+      if (!hasEnded) arriving -= held;
       account.bytes -= held;
       account.smallBytes -= ifSmall(held);
       if (account.overdrawnBy === body) account.overdrawnBy = undefined;
@@ -119,21 +152,24 @@ export function createBodyMemoryLimit(bytesMax: number): BodyMemoryLimit {
       if (work) void work.then(release, release);
       else release();
     });
+    function advance(step: () => void, done: TransformCallback, chunk?: Buffer): void {
+      // The body of a rejected request may still be arriving.
+      if (isReleased) {
+        done();
+        return;
+      }
+      try {
+        step();
+        done(null, chunk);
+      } catch (error) {
+        release();
+        done(error instanceof Error ? error : new Error(String(error)));
+      }
+    }
+
     const counted = new Transform({
-      transform(chunk: Buffer, _encoding, done) {
-        // The body of a rejected request may still be arriving.
-        if (isReleased) {
-          done();
-          return;
-        }
-        try {
-          hold(chunk.length);
-          done(null, chunk);
-        } catch (error) {
-          release();
-          done(error instanceof Error ? error : new Error(String(error)));
-        }
-      },
+      transform: (chunk: Buffer, _encoding, done) => advance(() => hold(chunk.length), done, chunk),
+      flush: (done) => advance(end, done),
     });
     // A rejected request has no reader, and an unhandled error would end the process.
     counted.on('error', () => undefined);
@@ -147,7 +183,7 @@ export function createBodyMemoryLimit(bytesMax: number): BodyMemoryLimit {
       reserved += bytes;
       finished(response, () => (reserved -= bytes));
     },
-    check,
+    check: (bytes, credential) => void check(bytes, credential),
     reserveStreaming,
   };
 }

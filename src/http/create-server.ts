@@ -21,7 +21,7 @@ import { errorTable, QedError, type ErrorCode } from '../base/errors.ts';
 import { affordableConnections } from '../base/file-descriptors.ts';
 import { fieldOf, fieldsOf } from '../base/json.ts';
 import { logThrottled } from '../base/logger.ts';
-import { memoryBudget } from '../base/memory/budget.ts';
+import { BODY_COPIES, memoryBudget } from '../base/memory/budget.ts';
 import {
   ANONYMOUS,
   basicPassword,
@@ -241,7 +241,7 @@ export async function createApp(options: AppOptions): Promise<App> {
     ...(options.tls ? { 'strict-transport-security': 'max-age=31536000' } : {}),
   };
   const memoryLimits = {
-    known: createBodyMemoryLimit(limits.bodiesBytesMax),
+    known: createBodyMemoryLimit(limits.bodiesBytesMax, BODY_COPIES),
     unauthenticated: createBodyMemoryLimit(limits.unauthenticatedBytesMax),
     responses: createBodyMemoryLimit(limits.responsesBytesMax),
     reads: createBodyMemoryLimit(limits.readsBytesMax),

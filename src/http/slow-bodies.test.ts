@@ -11,12 +11,13 @@ import { createApp } from './create-server.ts';
 const { bodies, unauthenticatedBodies } = divideMemory(MEMORY_MIN);
 const LARGEST = 16 * MIB;
 
-/** A key that starts with `tenant` is bound to the tenant of that name. */
+/** A key that starts with `tenant` is bound to the tenant of that name, as is `TENANT/token`. */
 async function serve() {
   const resolve = (name: string) => ({
     name,
     scopes: ['append' as const],
-    tenant: name.startsWith('tenant') ? name : undefined,
+    tenant: name.startsWith('tenant') ? name.split('/')[0] : undefined,
+    isToken: name.endsWith('/token'),
   });
   const app = await createApp({
     access: () => ({ keys: [singleKey('root')], resolve }),
@@ -117,10 +118,20 @@ it.each([
   expect(await server.post(key, key ? LARGEST : bytes)).toBe(200);
 });
 
-it.each(['tenant-a', 'unbound'])('leaves others the largest append while %s stalls', async (key) => {
+it.each(['tenant-a', 'unbound'])('leaves others the largest body while %s stalls', async (key) => {
   server.open(key, `content-length: ${LARGEST}`, Buffer.alloc(LARGEST - 1));
   await until('it has arrived', () => server.seen.bytes > LARGEST - 8_192);
-  expect([await server.post(key, MIB), await server.post('tenant-b', 4 * MIB)]).toEqual([503, 200]);
+  expect([await server.post(key, MIB), await server.post('tenant-b', LARGEST)]).toEqual([503, 200]);
+});
+
+it('completes a slow largest body after those of another tenant have passed it', async () => {
+  const slow = server.open('tenant-a', `content-length: ${LARGEST}`, Buffer.alloc(LARGEST - 1));
+  await until('it has arrived', () => server.seen.bytes > LARGEST - 8_192);
+  expect([await server.post('tenant-b', LARGEST), await server.post('tenant-c', LARGEST)]).toEqual([
+    200, 200,
+  ]);
+  slow.write('x');
+  expect(await responseOf(slow)).toMatch(/^HTTP\/1.1 200/);
 });
 
 it.each(['tenant-a', 'unbound'])('completes one of the concurrent largest bodies of %s', async (key) => {
@@ -142,4 +153,17 @@ it.each([
   for (const size of sizes) server.open(key, `content-length: ${size}`, Buffer.alloc(size - 1));
   await until('they have arrived', () => server.seen.bytes > sizes.reduce((a, b) => a + b) - 16_384);
   expect([await server.post(key, 70_000), await server.post(key, 60_000)]).toEqual([503, 200]);
+});
+
+it('accepts the appends of a tenant while its viewer token stalls many small bodies', async () => {
+  const [size, count] = [64 * 1024, 100];
+  const sockets = Array.from({ length: count }, () =>
+    server.open('tenant-a/token', `content-length: ${size}`, Buffer.alloc(size - 1)),
+  );
+  await Promise.any(sockets.map(responseOf));
+  await until(
+    'the token has used up its share',
+    async () => (await server.post('tenant-a/token', size)) === 503,
+  );
+  expect([await server.post('tenant-a', size), await server.post('tenant-a', 4 * MIB)]).toEqual([200, 200]);
 });

@@ -35,14 +35,16 @@ type Part = 'requests' | 'caches' | 'database' | 'background' | 'garbage';
  */
 type Share = readonly [perGib: number, max: number, copies?: number, min?: number];
 
+/** A request body is held as chunks, joined, in a parsing thread, in parsed form and in a record. */
+export const BODY_COPIES = 5;
+
 const SHARES = {
   requests: {
     /**
-     * Request bodies. Each is also held as chunks, in a parsing thread, in parsed form and in a
-     * record. The minimum fits the largest body (16 MiB) and another client's largest append
-     * (4 MiB).
+     * Request bodies. The minimum fits the largest body (16 MiB) beside another client's largest
+     * append (4 MiB), or beside one copy of a largest body that is still arriving.
      */
-    bodies: [24, 256, 5, 21],
+    bodies: [24, 256, BODY_COPIES, 21],
     unauthenticatedBodies: [4, 32],
     responses: [32, 256],
     unauthenticatedResponses: [8, 128],

@@ -5,7 +5,7 @@ import { Readable } from 'node:stream';
 import { errorTable, hasCode, QedError, reasonOf } from '../../base/errors.ts';
 import { gunzip } from './gunzip.ts';
 import { fieldOf } from '../../base/json.ts';
-import { memoryBudget } from '../../base/memory/budget.ts';
+import { BODY_COPIES, memoryBudget } from '../../base/memory/budget.ts';
 import { concat, encodeHex, encodeU64, encodeUtf8 } from '../../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
 import { nativeDigest } from '../../crypto/hash-node.ts';
@@ -219,7 +219,7 @@ function* partsOf(decode: ParsedBody['decode']): Parts {
 }
 
 export function acceptGzip(app: App): void {
-  const unpacked = createBodyMemoryLimit(memoryBudget().bodies);
+  const unpacked = createBodyMemoryLimit(memoryBudget().bodies, BODY_COPIES);
   app.addHook('preParsing', (request, reply, body, done) => {
     const encoding = request.headers['content-encoding']?.toLowerCase() ?? 'identity';
     const encodedBytes = bodyBytesOf(request.raw);
