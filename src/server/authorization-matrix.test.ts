@@ -275,9 +275,9 @@ describe.each<[string, Partial<Access>, Group[]]>([
     }
     await expectQuery([...acme, 'label-token'], { tenant: 'acme', label: 'id:a' });
     await expectQuery(acme, { tenant: 'acme', chains: [{ label: 'id:a' }, { label: 'b' }] });
-    for (const label of ['qed:unindexed:id', 'qed:unparsed'])
-      await expectQuery([...acme, 'label-token'], { tenant: 'acme', label });
-    await expectQuery(acme, { tenant: 'acme', label: 'qed:unindexed:other' });
+    // The tenant has events without the rule "id", so the label token gets no proof of absence.
+    for (const label of ['qed:unindexed:id', 'qed:unparsed', 'qed:unindexed:other'])
+      await expectQuery(acme, { tenant: 'acme', label });
     await expectQuery([...AUDITORS, 'append', 'erase'], { kind: KIND['tenant-secret'] });
     for (const kind of Object.values(KIND).filter((one) => one >= KIND['tenant-secret']))
       await expectQuery(AUDITORS, { chains: [{ label: 'id:a' }, { kind }] });
