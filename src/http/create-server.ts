@@ -11,6 +11,7 @@ import Fastify, {
 import {
   createServer,
   STATUS_CODES,
+  type OutgoingHttpHeaders,
   type RequestListener,
   type Server,
   type ServerResponse,
@@ -434,6 +435,23 @@ function createListener(listener: RequestListener, tls: Tls | undefined, limits:
 /** Sends JSON that is already serialized. */
 export function sendJson(reply: FastifyReply, json: string | Uint8Array): FastifyReply {
   return reply.header('content-type', 'application/json; charset=utf-8').send(json);
+}
+
+/**
+ * Sends bytes that all requests share, such as a static file. TLS copies what is written, so a
+ * connection gets one short slice at a time, and needs none of the memory for unread responses.
+ */
+export function sendShared(reply: FastifyReply, bytes: Buffer): FastifyReply {
+  if (bytes.length <= SHORT_RESPONSE_BYTES) return reply.send(bytes);
+  const { raw } = reply.header('content-length', bytes.length).hijack();
+  raw.writeHead(reply.statusCode, reply.getHeaders() as OutgoingHttpHeaders);
+  function sendFrom(start: number): void {
+    const end = start + SHORT_RESPONSE_BYTES;
+    if (end >= bytes.length) raw.end(bytes.subarray(start));
+    else if (!raw.destroyed) raw.write(bytes.subarray(start, end), () => sendFrom(end));
+  }
+  sendFrom(0);
+  return reply;
 }
 
 export const errorBody = ({ code, message, hint, original, position }: QedError) => ({

@@ -1,4 +1,5 @@
 // The console's static files, and the member list.
+import { randomBytes } from 'node:crypto';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
@@ -30,6 +31,21 @@ it('finds the pages from any subdirectory, if they were built', () =>
     await writeConsole(folder);
     expect(readConsole(join(folder, 'cmd/start'))?.size).toBe(FILES.length);
   }));
+
+it('serves large files without the memory for unread responses, which anyone can fill', () => {
+  const bytes = randomBytes(100_000);
+  const console = new Map([['/console.js', { type: 'text/javascript', bytes, tag: '"1"' }]]);
+  return withApi({ console, limits: { responsesBytesMax: 0 } }, async (app) => {
+    const url = `${await app.listen({ host: '127.0.0.1', port: 0 })}/console.js`;
+    for (const encoding of ['identity', 'gzip']) {
+      const response = await fetch(url, { headers: { 'accept-encoding': encoding } });
+      expect([response.status, response.headers.get('etag')]).toEqual([200, '"1"']);
+      expect(bytes.equals(Buffer.from(await response.arrayBuffer()))).toBe(true);
+    }
+    const head = await fetch(url, { method: 'HEAD', headers: { 'accept-encoding': 'identity' } });
+    expect(head.headers.get('content-length')).toBe('100000');
+  });
+});
 
 it('serves pages with a strict policy, compression and ETags', () =>
   withTempDir(async (folder) => {

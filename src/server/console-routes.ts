@@ -5,7 +5,7 @@ import { hash } from 'node:crypto';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
-import { type App } from '../http/create-server.ts';
+import { sendShared, type App } from '../http/create-server.ts';
 import { acceptsGzip } from './tile-routes.ts';
 
 interface PageFile {
@@ -115,9 +115,9 @@ export function consoleRoutes(app: App, pages: ConsolePages, policy = POLICY): v
       if (path === ADMIN) reply.header('content-security-policy', POLICY.join('; '));
       if (path === DOCS) reply.header('content-security-policy', DOCS_POLICY.join('; '));
       if (request.headers['if-none-match'] === tag) return reply.code(304).send();
-      if (!acceptsGzip(request.headers['accept-encoding'])) return reply.send(bytes);
+      if (!acceptsGzip(request.headers['accept-encoding'])) return sendShared(reply, bytes);
       zipped ??= promisify(gzip)(bytes, { level: 9 });
-      return reply.header('content-encoding', 'gzip').send(await zipped);
+      return sendShared(reply.header('content-encoding', 'gzip'), await zipped);
     });
   }
 }

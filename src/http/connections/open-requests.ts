@@ -105,7 +105,7 @@ export function trackOpenRequests(
     const due: [FastifyReply, OpenRequest][] = [];
     for (const [reply, entry] of open) {
       const { raw, request } = reply;
-      if (raw.writableEnded && !request.socket.timeout) raw.setTimeout(limits.requestMs, () => raw.destroy());
+      if (reply.sent && !request.socket.timeout) raw.setTimeout(limits.requestMs, () => raw.destroy());
       if (entry.state === 'new') entry.state = 'waiting';
       else if (entry.state === 'waiting' && !entry.isPinned) due.push([reply, entry]);
     }
