@@ -35,7 +35,7 @@ type Part = 'requests' | 'caches' | 'database' | 'background' | 'garbage';
  */
 type Share = readonly [perGib: number, max: number, copies?: number, min?: number];
 
-/** A request body is held as chunks, joined, in a parsing thread, in parsed form and in a record. */
+/** A body is held as chunks, joined, in a parsing thread, in parsed form and in a record. */
 export const BODY_COPIES = 5;
 
 const SHARES = {
