@@ -276,6 +276,7 @@ describe.each<[string, Partial<Access>, Group[]]>([
     await expectQuery([...acme, 'label-token'], { tenant: 'acme', label: 'id:a' });
     await expectQuery(acme, { tenant: 'acme', chains: [{ label: 'id:a' }, { label: 'b' }] });
     // The tenant has events without the rule "id", so the label token gets no proof of absence.
+    await postAs(api, 'root', '/events', { event: '{"id":"a"}', tenant: 'acme' });
     for (const label of ['qed:unindexed:id', 'qed:unparsed', 'qed:unindexed:other'])
       await expectQuery(acme, { tenant: 'acme', label });
     await expectQuery([...AUDITORS, 'append', 'erase'], { kind: KIND['tenant-secret'] });
