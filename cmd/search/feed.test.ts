@@ -6,6 +6,11 @@ import { httpRequest } from '../../src/base/http/http-client.ts';
 import { fieldsOf } from '../../src/base/json.ts';
 import { createClient } from '../../src/client/index-node.ts';
 import { fetchTransport, type Transport } from '../../src/client/transport/transport.ts';
+import { parseCheckpoint } from '../../src/crypto/checkpoint.ts';
+import { decodeJson } from '../../src/crypto/encoding.ts';
+import { addSignatures, parseNote } from '../../src/crypto/note.ts';
+import { formatVkey } from '../../src/crypto/vkey.ts';
+import { witness } from '../../testutils/fixtures/signed-log.ts';
 import { withReceiver, type FeedLine } from '../../testutils/fixtures/feed-receiver.ts';
 import { runQed } from '../../testutils/fixtures/run-client.ts';
 import { API_KEY, withMemoryServer, type MemoryServer } from '../../testutils/fixtures/memory-server.ts';
@@ -233,6 +238,83 @@ it('continues past an erased event at a receiver that requires an event in each 
     expect(events).toEqual(['event-0', { 'qed:payload': 'erased' }, 'event-2', 'event-3', { id: 1 }]);
   }));
 
+/** The versions of the lines that have a checkpoint, each with that checkpoint's size. */
+const checkpointsOf = (lines: readonly FeedLine[]) =>
+  lines.flatMap(({ version, checkpoint }) =>
+    checkpoint ? [[version, Number(checkpoint.split('\n')[1])]] : [],
+  );
+
+const parseLines = (out: string) =>
+  out
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line) as FeedLine);
+
+it('carries a checkpoint once in each run, and none that it has not verified', () =>
+  withLog(async (qed, cursor, { url, vkey }) => {
+    const client = createClient({ endpoints: [url], apiKey: API_KEY, trust: vkey });
+    await client.addBulk(Array.from({ length: 600 }, (_, n) => ({ n, checkpoint: 'forged\n1\n' })));
+    const line = `search --cursor ${cursor} --format ndjson`;
+    const lines = parseLines((await qed(line)).out);
+    const carrier = lines.find(({ checkpoint }) => checkpoint)!;
+    expect(checkpointsOf(lines)).toEqual([[carrier.version, 604]]);
+    expect(carrier.version).toBeLessThan(500);
+    expect(carrier.checkpoint).toBe((await client.head())!.checkpoint);
+    await client.add('event-4');
+    expect(checkpointsOf(parseLines((await qed(line)).out))).toEqual([[604, 605]]);
+
+    const unverified = createClient({ endpoints: [url], apiKey: API_KEY, trust: 'none' }).search('');
+    await unverified.count();
+    expect(unverified.status.checkpoint).toBeUndefined();
+  }));
+
+it('carries each new checkpoint while it follows the log', () =>
+  withLog(async (qed, cursor) => {
+    const lines: FeedLine[] = [];
+    await withReceiver(
+      (batch) => (lines.push(...batch) < 6 ? 200 : 400),
+      async (url) => {
+        const feed = qed(`search -f --cursor ${cursor} --post ${url}`);
+        for (const count of [4, 5]) {
+          await until('the events have arrived', () => lines.length === count);
+          await qed(`add --event event-${count}`);
+        }
+        await feed;
+      },
+    );
+    expect(checkpointsOf(lines)).toEqual([
+      [3, 4],
+      [4, 5],
+      [5, 6],
+    ]);
+  }));
+
+it('carries a checkpoint for the events that precede a withheld payload', () =>
+  withLog(async (qed, cursor) => {
+    const { out } = await qed(`search --cursor ${cursor} --format ndjson`, withholding);
+    expect(checkpointsOf(parseLines(out))).toEqual([[1, 4]]);
+  }));
+
+it('carries the checkpoint that has the quorum of witnesses', () =>
+  withLog(async (qed, cursor, { url, vkey }) => {
+    const cosigner = witness(51);
+    writeFileSync(`${cursor}.trust`, `log ${vkey}\nwitness w ${formatVkey(cosigner.verifier)}\nquorum w\n`);
+    let cosigned = '';
+    // Only a later, published snapshot has the cosignature.
+    const transport: Transport = async (method, path, ...rest) => {
+      if (!path.includes('/snapshots?')) return fetchTransport()(method, path, ...rest);
+      await qed('add --event event-4');
+      const response = await fetchTransport()(method, `${url}/snapshots/latest`, ...rest);
+      const latest = fieldsOf(decodeJson(response.bytes));
+      const note = String(latest['checkpoint']);
+      cosigned = addSignatures(note, cosigner.cosign(parseCheckpoint(parseNote(note).text), 1));
+      const snapshots = [{ ...latest, checkpoint: cosigned }];
+      return { ...response, bytes: Buffer.from(JSON.stringify({ snapshots })) };
+    };
+    const { out } = await qed(`search --cursor ${cursor} --format ndjson --trust ${cursor}.trust`, transport);
+    expect(parseLines(out).at(-1)).toMatchObject({ version: 3, checkpoint: cosigned });
+  }));
+
 it('posts only NDJSON and OTLP, and prints no OTLP', () =>
   withLog(async (qed) => {
     expect((await qed('search --format otlp')).err).toContain('requires --post');
@@ -246,7 +328,7 @@ it('sends headers, stops at a rejection, retries and splits batches', () =>
     let headers: IncomingHttpHeaders = {};
     function respond(batch: FeedLine[], sent: IncomingHttpHeaders): number {
       headers = sent;
-      batches.push(batch.map(({ version }) => version).join(''));
+      batches.push(batch.map(({ version, checkpoint }) => `${version}${checkpoint ? '*' : ''}`).join(''));
       return statuses.shift() ?? 204;
     }
     writeFileSync(`${cursor}.headers`, 'Authorization: Bearer a:b\n');
@@ -256,7 +338,7 @@ it('sends headers, stops at a rejection, retries and splits batches', () =>
       expect(await qed(`${line} -f`)).toMatchObject({ exitCode: 2 });
       expect(await qed(line)).toMatchObject({ exitCode: 0 });
     });
-    expect(batches).toEqual(['0123', '0123', '0123', '01', '23']);
+    expect(batches).toEqual(['0123*', '0123*', '0123*', '01', '23*']);
     expect(headers).toMatchObject({
       authorization: 'Bearer a:b',
       'x-a': '1',

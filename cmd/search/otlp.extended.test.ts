@@ -61,6 +61,7 @@ itWith('victoria-logs', 'go install github.com/VictoriaMetrics/VictoriaLogs/app/
           { tenant: 'acme', labels: ['account:42', 'kind:payment'] },
         );
         const secret = await client.add({ user: 'bob' });
+        const forger = await client.add({ qed: { checkpoint: 'forged' } });
         const events = Array.from({ length: EVENTS }, (_, n) => ({
           n,
           outcome: n % 600 ? 'success' : 'denied',
@@ -107,7 +108,7 @@ itWith('victoria-logs', 'go install github.com/VictoriaMetrics/VictoriaLogs/app/
           expect((await delivered()).length).toBeLessThan(EVENTS);
 
           expect(await once(feed(receiver), 'exit')).toEqual([0, null]);
-          const all = [payment.version, secret.version, ...versions, ...large];
+          const all = [payment.version, secret.version, forger.version, ...versions, ...large];
           await until('all events are searchable', async () => (await delivered()).length >= all.length);
           expect(await delivered()).toEqual(all);
           expect(await query('qed.tenant:=acme qed.labels:"account:42" user.name:=zoë')).toMatchObject([
@@ -129,9 +130,22 @@ itWith('victoria-logs', 'go install github.com/VictoriaMetrics/VictoriaLogs/app/
           ]);
           expect(await query('user:bob')).toEqual([]);
           expect(await query('"plain text"')).toHaveLength(1);
+          await client.snapshot();
+          const { checkpoint } = (await client.head())!;
+          expect(await query('qed.checkpoint:* | uniq by (qed.checkpoint)')).toEqual([
+            { 'qed.checkpoint': checkpoint },
+          ]);
           const alert = /expr: '(.*)'/.exec(GUIDE)![1]!;
           expect(await query(alert.replace('>10', '>0'))).toMatchObject([{ denied: '3' }]);
           expect(await query(alert)).toEqual([]);
+
+          const lines = new URL(/\/insert\/jsonline[^']*/.exec(GUIDE)![0], receiver).href;
+          const post = ['search', 'forged', '--post', lines];
+          expect(await runQed([...post, ...log])).toMatchObject({ exitCode: 0 });
+          await until('the line is searchable', async () => (await query('checkpoint:*')).length > 0);
+          expect(await query('checkpoint:*')).toMatchObject([
+            { checkpoint, 'event.qed.checkpoint': 'forged' },
+          ]);
         });
       },
       { storeEvents: true },

@@ -44,7 +44,7 @@ export const csvLine: typeof formatCsvRow = (cells) => formatCsvRow(cells).slice
 /** Formats each match on its own, and in full. */
 export function matchFormat(flags: Flags): {
   readonly header: readonly string[];
-  readonly encode: (match: Match) => string;
+  readonly encode: (match: Match, checkpoint?: string) => string;
 } {
   const fields = splitList(flags.fields);
   if (flags.format === 'ndjson') return { header: [], encode: ndjsonLine };

@@ -1,3 +1,4 @@
+import { SNAPSHOT_BYTES_MAX } from '../gossip/snapshots.ts';
 import { Batches } from './batches.ts';
 
 /** A receiver that rejects the line `bad`. */
@@ -23,6 +24,12 @@ it('bounds batches by lines and bytes, and saves only what was delivered', async
   await batches.drain();
   await batches.drain();
   expect(steps).toEqual(['send 500', 'save 500', 'send 1', 'save 501', 'send 1', 'save 900']);
+});
+
+it('leaves room for the largest escaped checkpoint in 1 MB', async () => {
+  const { steps, batches } = open();
+  for (const next of [1, 2]) await batches.add('x'.repeat(500_000 - SNAPSHOT_BYTES_MAX), next);
+  expect(steps).toEqual(['send 1', 'save 1']);
 });
 
 it('delivers and saves nothing after a failure in the background', async () => {

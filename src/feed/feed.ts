@@ -25,7 +25,16 @@ interface Feed {
 export interface Destination<Item> extends Receiver<Item> {
   /** Precedes the matches, unless the feed is resumed. */
   readonly header?: readonly Item[];
-  readonly encode: (match: Match) => Item;
+  /** A format without a place for the checkpoint ignores it. */
+  readonly encode: (match: Match, checkpoint?: string) => Item;
+}
+
+/** An item that waits for delivery. A header has no match. */
+interface Pending<Item> {
+  readonly item: Item;
+  readonly match?: Match;
+  /** The checkpoint under which the match was verified. It covers the earlier matches too. */
+  readonly checkpoint?: string | undefined;
 }
 
 export async function deliverMatches<Item>(
@@ -37,8 +46,11 @@ export async function deliverMatches<Item>(
   // Otherwise a restart before the first delivery would move a relative start.
   await position?.save(from);
 
-  const batches = new Batches(destination, position?.save);
+  const batches = new Batches(withCheckpoints(destination), position?.save);
+  let checkpoint: string | undefined;
   function onProgress(status: SearchStatus): void {
+    // A search reports each new snapshot before it yields a match from it.
+    ({ checkpoint } = status);
     // The cursor also passes events that do not match, so that a restart does not scan them again.
     // Under an unconfirmed tenant key it stays, because the right one could find events there.
     if (status.verdict.notChecked.includes(TENANT_KEY_NOT_CHECKED)) batches.flush();
@@ -56,13 +68,32 @@ export async function deliverMatches<Item>(
     signal: batches.failed,
   });
   try {
-    if (position?.next === undefined) for (const item of destination.header ?? []) await batches.add(item);
+    if (position?.next === undefined)
+      for (const item of destination.header ?? []) await batches.add({ item });
     for await (const match of follow ? search.follow(follow) : search)
-      await batches.add(destination.encode(match), match.version + 1);
+      await batches.add({ item: destination.encode(match), match, checkpoint }, match.version + 1);
   } finally {
     await batches.drain();
   }
   return search.status;
+}
+
+/**
+ * Adds the checkpoint to the last event of a batch, unless this run has already delivered it. The
+ * receiver then holds a signed statement that covers all its events, without access to the cursor.
+ */
+function withCheckpoints<Item>(destination: Destination<Item>): Receiver<Pending<Item>> {
+  let delivered: string | undefined;
+  return {
+    bytesOf: ({ item }) => destination.bytesOf(item),
+    async deliver(batch) {
+      const items = batch.map(({ item }) => item);
+      const { match, checkpoint } = batch.at(-1)!;
+      if (match && checkpoint !== delivered) items[items.length - 1] = destination.encode(match, checkpoint);
+      await destination.deliver(items);
+      delivered = checkpoint;
+    },
+  };
 }
 
 /** Where a feed starts if it is not resumed. Only log time decides, which no writer chooses. */

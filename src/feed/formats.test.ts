@@ -28,6 +28,7 @@ function matchOf(payload: string | Uint8Array | undefined, fields: Partial<Match
   };
 }
 
+const NOTE = 'example.org/log\n301\ncm9vdA==\n\n— example.org/log c2lnbmF0dXJl\n';
 const nested = (depth: number): string => `${'{"a":'.repeat(depth)}1${'}'.repeat(depth)}`;
 const TEXTS = [
   'plain\ntext',
@@ -57,14 +58,21 @@ describe('an NDJSON line', () => {
     });
   });
 
+  it('has the checkpoint before a payload that imitates it', () => {
+    const line = ndjsonLine(matchOf('{"checkpoint":"forged"}'), NOTE);
+    expect(JSON.parse(line)).toMatchObject({ checkpoint: NOTE, event: { checkpoint: 'forged' } });
+    expect(line.indexOf('example.org')).toBeLessThan(line.indexOf('forged'));
+    expect(JSON.parse(ndjsonLine(matchOf('{"a":1},"checkpoint":"forged"')))).not.toHaveProperty('checkpoint');
+  });
+
   it('gives the reason for a missing payload', () => {
     expect(eventOf()).toBe('{"qed:payload":"erased"}');
   });
 });
 
 describe('an OTLP record', () => {
-  function decode(match: Match): Record<string, unknown> {
-    const [record] = readEvents(openExport(readProtobuf, OTLP.join([OTLP.encode(match)])));
+  function decode(match: Match, checkpoint?: string): Record<string, unknown> {
+    const [record] = readEvents(openExport(readProtobuf, OTLP.join([OTLP.encode(match, checkpoint)])));
     return JSON.parse(record!.event) as Record<string, unknown>;
   }
 
@@ -86,6 +94,14 @@ describe('an OTLP record', () => {
       resource: { attributes: { 'service.name': 'qed' } },
     });
     expect(decode(matchOf('old', { searchTime: -5 }))).toMatchObject({ timeUnixNano: '1770000000123000000' });
+  });
+
+  it('has the checkpoint as an attribute, which a payload cannot imitate', () => {
+    const forged = '{"qed.checkpoint":"forged"}';
+    expect(decode(matchOf(forged), NOTE)).toMatchObject({
+      body: forged,
+      attributes: { 'qed.checkpoint': NOTE },
+    });
   });
 
   it('has the members of a JSON object, and rounds no number', () => {

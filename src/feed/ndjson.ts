@@ -8,12 +8,12 @@ import { parseStructured } from './structured-payload.ts';
 const BLANK = /^[\s\p{Control}]*$/u;
 
 /** `event` comes last, so that a pattern finds the line's own fields before the payload's. */
-export function ndjsonLine(match: Match): string {
+export function ndjsonLine(match: Match, checkpoint?: string): string {
   const { event, text = '', payload, eventTime, verified } = match;
   const isText = !BLANK.test(text);
   const eventBase64 = event && !isText ? encodeBase64(event) : undefined;
   const fields = eventJson({ ...match, event: undefined, text: undefined });
-  const head = JSON.stringify({ ...fields, eventTime, verified, eventBase64 }).slice(0, -1);
+  const head = JSON.stringify({ ...fields, eventTime, verified, checkpoint, eventBase64 }).slice(0, -1);
   const content = isText ? embed(text) : JSON.stringify({ 'qed:payload': event ? 'base64' : payload });
   return `${head},"event":${content}}`;
 }

@@ -26,7 +26,7 @@ type Field = readonly [number: number, kind: unknown];
 
 export const OTLP: Protocol = {
   contentType: 'application/x-protobuf',
-  encode: (match) => sized(ScopeLogs.logRecords, ...logRecord(match)),
+  encode: (match, checkpoint) => sized(ScopeLogs.logRecords, ...logRecord(match, checkpoint)),
   join: (records) =>
     sized(
       Request.resourceLogs,
@@ -38,7 +38,7 @@ export const OTLP: Protocol = {
   readError: (body) => ifValid(() => readProtobuf('Status', body).message),
 };
 
-function logRecord(match: Match): readonly Uint8Array[] {
+function logRecord(match: Match, checkpoint: string | undefined): readonly Uint8Array[] {
   const { version, time, searchTime, kind, labels, erasure } = match;
   const integer = (value: number): JsonValue => ({ number: String(value) });
   const attributes: Record<string, JsonValue | undefined> = {
@@ -52,6 +52,7 @@ function logRecord(match: Match): readonly Uint8Array[] {
     payload: match.payload,
     erased_by: erasure && integer(erasure.version),
     verified: match.verified,
+    checkpoint,
   };
   return [
     // OTLP has no times before 1970.

@@ -22,7 +22,7 @@ const REASON_CHARS_MAX = 300;
 /** What differs between the formats of --post. */
 export interface Protocol {
   readonly contentType: string;
-  readonly encode: (match: Match) => Uint8Array;
+  readonly encode: (match: Match, checkpoint?: string) => Uint8Array;
   /** The request body for encoded matches. */
   readonly join: (parts: readonly Uint8Array[]) => Uint8Array;
   readonly isRetryable: (status: number) => boolean;
@@ -41,7 +41,7 @@ export interface Acknowledgement {
 
 export const NDJSON: Protocol = {
   contentType: 'application/x-ndjson',
-  encode: (match) => encodeUtf8(`${ndjsonLine(match)}\n`),
+  encode: (match, checkpoint) => encodeUtf8(`${ndjsonLine(match, checkpoint)}\n`),
   join: concatAll,
   isRetryable: isTransientStatus,
   readAcknowledgement: () => ({ rejected: 0, reason: '' }),
@@ -66,7 +66,7 @@ export interface Encoded {
 }
 
 export interface Poster extends Receiver<Encoded> {
-  readonly encode: (match: Match) => Encoded;
+  readonly encode: (match: Match, checkpoint?: string) => Encoded;
 }
 
 /** Retries temporary failures indefinitely. Errors omit the path and headers (secrets). */
@@ -134,7 +134,7 @@ export function createPoster(options: PostOptions): Poster {
   }
 
   return {
-    encode: (match) => ({ version: match.version, bytes: protocol.encode(match) }),
+    encode: (match, checkpoint) => ({ version: match.version, bytes: protocol.encode(match, checkpoint) }),
     bytesOf: ({ bytes }) => bytes.length,
     deliver,
   };

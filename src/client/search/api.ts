@@ -97,6 +97,11 @@ export interface SearchStatus extends Checked, Required<Brief> {
   /** The versions whose matches were all returned. Empty if `from` exceeds `to`. */
   readonly searched: { readonly from: number; readonly to: number };
   /**
+   * A verified checkpoint that covers `searched`, as a signed note. Under a witness policy, it has
+   * the quorum. Undefined until the search is planned, and without verification.
+   */
+  readonly checkpoint: string | undefined;
+  /**
    * The bounds to add to the options in order to continue. Undefined once everything is searched.
    */
   readonly next: SearchBounds | undefined;

@@ -130,6 +130,7 @@ export class DescribedRun {
       read: result.read,
       total: result.total,
       searched: result.searched,
+      checkpoint: result.checkpoint,
       next,
       isScopeEmpty: result.isScopeEmpty,
       summary,

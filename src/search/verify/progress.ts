@@ -53,6 +53,8 @@ export interface SearchResult {
   readonly from: number;
   /** The version of the snapshot, or -1 until the search is planned. */
   readonly snapshotVersion: number;
+  /** The verified signed note that covers the snapshot, with the quorum if one is required. */
+  readonly checkpoint: string | undefined;
   /** The versions whose matches were all returned. */
   readonly searched: InclusiveRange;
   /** The requested versions of the snapshot that are still to be searched, if there are any. */
@@ -169,6 +171,11 @@ export class Progress implements SearchResult {
 
   get snapshotVersion(): number {
     return this.source?.pinned.signedSnapshot.snapshot.version ?? -1;
+  }
+
+  get checkpoint(): string | undefined {
+    const pinned = this.session.trust && this.source?.pinned;
+    return (pinned?.cosigned ?? pinned?.signedSnapshot)?.checkpoint;
   }
 
   get searched(): InclusiveRange {
