@@ -4,6 +4,7 @@
 //
 // The limit assumes that processing copies a body several times. A body that is still arriving
 // exists only once, and takes that much less from others, so a stalled one cannot lock them out.
+// Two large bodies may not fit once both are complete. The second then waits for the first.
 import { type IncomingMessage, type ServerResponse } from 'node:http';
 import { finished, Transform, type Readable, type TransformCallback } from 'node:stream';
 import { QedError } from '../base/errors.ts';
@@ -12,7 +13,7 @@ import { ANONYMOUS, hasValidKey, isBound, type Credential } from './auth.ts';
 export interface BodyMemoryLimit {
   /** Reserves memory for a body that is already in memory. Throws `busy` at the limit. */
   readonly reserve: (bytes: number, response: ServerResponse) => void;
-  /** Throws `busy` if a new body of this size does not fit now. Reserves nothing. */
+  /** Throws `busy` if a new body of this size neither fits now nor may wait. Reserves nothing. */
   readonly check: (bytes: number, credential: Credential) => void;
   /**
    * Reserves memory as chunks of a body arrive. At the limit, the stream fails with `busy` and
@@ -35,6 +36,12 @@ const TOKEN_SHARE = TENANT_SHARE / 2;
 export const SMALL_BODY_BYTES = 64 * 1024;
 /** The size of that reserve, in addition to the limit. */
 const RESERVE_SHARE = 1 / 16;
+
+/** The longest that a large body waits for those of others to be answered. */
+const WAIT_MS_MAX = 10_000;
+
+/** The refusal of a body that will fit once the complete bodies of others are answered. */
+class OccupiedError extends QedError {}
 
 /** What the bodies of one tenant, or of one unbound key, hold. */
 interface Account {
@@ -70,6 +77,8 @@ export function createBodyMemoryLimit(bytesMax: number, copies = 1): BodyMemoryL
   let reserved = 0;
   /** The part of `reserved` in bodies that have not ended. */
   let arriving = 0;
+  /** The functions that resume the waiting bodies, in order of arrival. */
+  const waiting: (() => void)[] = [];
   const accounts = new Map<string | undefined, Account>();
   const accountOf = (owner: string | undefined): Account =>
     accounts.get(owner) ?? { bytes: 0, smallBytes: 0 };
@@ -80,12 +89,17 @@ export function createBodyMemoryLimit(bytesMax: number, copies = 1): BodyMemoryL
     return reserved - others + others / copies;
   }
 
-  function checkTotal(bytes: number, held: number, max: number): void {
-    if (usedWith(held) + bytes > max)
-      throw new QedError(
-        'busy',
-        `cannot buffer the body: memory limit reached (${reserved} bytes in flight)`,
-      );
+  function checkTotal(bytes: number, held: number, max: number, owner: string | undefined): void {
+    if (usedWith(held) + bytes <= max) return;
+    // A smaller body fits beside any one owner, so its refusal means that the listener is full.
+    const isLarge = held + bytes > bytesMax * (1 - OWNER_SHARE);
+    const isOnlyBody = owner !== undefined && accountOf(owner).bytes === held;
+    // Waiting only for complete bodies cannot deadlock, because those wait for no memory.
+    const fitsLater = usedWith(held) - (reserved - arriving) + bytes <= max;
+    throw new (isLarge && isOnlyBody && fitsLater ? OccupiedError : QedError)(
+      'busy',
+      `cannot buffer the body: memory limit reached (${reserved} bytes in flight)`,
+    );
   }
 
   /** Returns the total that admitted the bytes, which includes the reserve for a small body. */
@@ -105,8 +119,13 @@ export function createBodyMemoryLimit(bytesMax: number, copies = 1): BodyMemoryL
         'busy',
         `the ${isBound(credential) ? 'tenant' : 'key'} has too many request bodies in flight`,
       );
-    checkTotal(bytes, held, bytesMax);
+    checkTotal(bytes, held, bytesMax, owner);
     return bytesMax;
+  }
+
+  /** A body that still does not fit keeps its place in the order. */
+  function resumeWaiting(): void {
+    for (const resume of waiting.splice(0)) resume();
   }
 
   function reserveStreaming(body: Readable, response: ServerResponse, credential = ANONYMOUS): Readable {
@@ -115,6 +134,8 @@ export function createBodyMemoryLimit(bytesMax: number, copies = 1): BodyMemoryL
     let totalMax = Infinity;
     let hasEnded = false;
     let isReleased = false;
+    let isPatient = true;
+    let patience: NodeJS.Timeout | undefined;
 
     function hold(bytes: number): void {
       totalMax = check(bytes, credential, body, held);
@@ -130,7 +151,7 @@ export function createBodyMemoryLimit(bytesMax: number, copies = 1): BodyMemoryL
 
     /** Other bodies may have taken the room for the copies since the last chunk. */
     function end(): void {
-      checkTotal(0, held, totalMax);
+      checkTotal(0, held, totalMax, owner);
       hasEnded = true;
       arriving -= held;
     }
@@ -145,6 +166,8 @@ export function createBodyMemoryLimit(bytesMax: number, copies = 1): BodyMemoryL
       account.smallBytes -= ifSmall(held);
       if (account.overdrawnBy === body) account.overdrawnBy = undefined;
       if (account.bytes === 0) accounts.delete(owner);
+      clearTimeout(patience);
+      resumeWaiting();
     }
 
     finished(response, () => {
@@ -162,6 +185,14 @@ export function createBodyMemoryLimit(bytesMax: number, copies = 1): BodyMemoryL
         step();
         done(null, chunk);
       } catch (error) {
+        if (error instanceof OccupiedError && isPatient) {
+          waiting.push(() => advance(step, done, chunk));
+          patience ??= setTimeout(() => {
+            isPatient = false;
+            resumeWaiting();
+          }, WAIT_MS_MAX);
+          return;
+        }
         release();
         done(error instanceof Error ? error : new Error(String(error)));
       }
@@ -183,7 +214,13 @@ export function createBodyMemoryLimit(bytesMax: number, copies = 1): BodyMemoryL
       reserved += bytes;
       finished(response, () => (reserved -= bytes));
     },
-    check: (bytes, credential) => void check(bytes, credential),
+    check(bytes, credential) {
+      try {
+        check(bytes, credential);
+      } catch (error) {
+        if (!(error instanceof OccupiedError)) throw error;
+      }
+    },
     reserveStreaming,
   };
 }

@@ -33,13 +33,19 @@ async function serve() {
     });
     done(null, body);
   });
-  app.post('/append', { config: { scope: 'append' }, bodyLimit: LARGEST }, () => 'ok');
+  // The requests of `tenant-slow` are answered only when the test releases them.
+  const unanswered: (() => void)[] = [];
+  app.post('/append', { config: { scope: 'append' }, bodyLimit: LARGEST }, async ({ credential }) => {
+    if (credential.name === 'tenant-slow') await new Promise<void>((answer) => unanswered.push(answer));
+    return 'ok';
+  });
   app.post('/echo', { config: { scope: 'anyone' } }, ({ body }) => body);
   const url = await app.listen({ host: '127.0.0.1', port: 0 });
   const sockets: net.Socket[] = [];
   const type = 'application/octet-stream';
   return {
     seen,
+    unanswered,
     open(key: string | undefined, header: string, body: string | Buffer = '') {
       const socket = net.connect(Number(new URL(url).port), '127.0.0.1').on('error', () => undefined);
       const start = key ? `POST /append HTTP/1.1\r\napi-key: ${key}` : 'POST /echo HTTP/1.1';
@@ -55,6 +61,7 @@ async function serve() {
         .statusCode;
     },
     async close() {
+      for (const answer of unanswered) answer();
       for (const socket of sockets) socket.destroy();
       await app.close();
     },
@@ -122,6 +129,18 @@ it.each(['tenant-a', 'unbound'])('leaves others the largest body while %s stalls
   server.open(key, `content-length: ${LARGEST}`, Buffer.alloc(LARGEST - 1));
   await until('it has arrived', () => server.seen.bytes > LARGEST - 8_192);
   expect([await server.post(key, MIB), await server.post('tenant-b', LARGEST)]).toEqual([503, 200]);
+});
+
+it('lets a largest body wait for the appends of another tenant, even if it sends more at once', async () => {
+  const first = server.post('tenant-slow', LARGEST);
+  await until('it is being appended', () => server.unanswered.length === 1);
+  const waiting = server.post('tenant-b', LARGEST);
+  await until('the other body has begun', () => server.seen.requests === 2);
+  expect(await server.post('tenant-c', MIB)).toBe(200);
+  server.unanswered[0]!();
+  expect(await first).toBe(200);
+  void server.post('tenant-slow', LARGEST);
+  expect(await waiting).toBe(200);
 });
 
 it('completes a slow largest body after those of another tenant have passed it', async () => {
