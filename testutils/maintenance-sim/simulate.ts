@@ -31,6 +31,7 @@ export const SCENARIOS = [
   'corrupt-block',
   'erased-build',
   'evicted-build',
+  'long-purge',
 ] as const;
 export type Scenario = (typeof SCENARIOS)[number];
 
@@ -55,6 +56,8 @@ const BUCKET_FAULTS: readonly BucketFault[] = [
 const SEGMENT_EVENTS = 256;
 /** The number of later events after which a segment is evicted without waiting for its columns. */
 const EVICTING_EVENTS = 5 * SEGMENT_EVENTS;
+/** The number of segments that a long purge rewrites, if the log is not longer already. */
+const PURGED_SEGMENTS = 4;
 const SETTLE_ROUNDS_MAX = 12;
 /** In virtual time. */
 const RUN_MS_MAX = 60 * MINUTE_MS;
@@ -160,6 +163,7 @@ class Simulation implements World {
     if (scenario === 'corrupt-block') return this.#sweepBesideCorruption(member);
     if (scenario === 'erased-build') return this.#overtakeBuilds(member, 0);
     if (scenario === 'evicted-build') return this.#overtakeBuilds(member, EVICTING_EVENTS);
+    if (scenario === 'long-purge') return this.#interruptPurge(member);
     if (scenario === 'failed-commit') this.#disturbBucket('failing commits', 5_000);
     if (scenario === 'late-upload') this.#disturbBucket('late uploads', 2_000);
     await this.#append(3);
@@ -228,6 +232,23 @@ class Simulation implements World {
     await this.#search(member);
   }
 
+  /** A purge of many segments is under way while others are sealed, published and evicted. */
+  async #interruptPurge(member: Member): Promise<void> {
+    const lacking = PURGED_SEGMENTS * SEGMENT_EVENTS - this.events.length;
+    if (lacking > 0) await this.#append(lacking);
+    await sleep(this.#random.below(3_000));
+    const offset = this.#random.below(SEGMENT_EVENTS / 2);
+    const tenant = this.#random.pick(TENANTS);
+    const events = this.events.filter((event) => event.tenant === tenant);
+    if (this.#random.chance(0.5)) this.#slowDisk(member, 15_000);
+    await this.#erase(...events.filter((_, at) => at % (SEGMENT_EVENTS / 2) === offset));
+    await this.#append(SEGMENT_EVENTS);
+    await sleep(this.#random.below(member.isDiskSlow ? 15_000 : 600));
+    if (member.running?.state.maintenance.needsPurge) this.#trace('the purge is under way');
+    if (this.#random.chance(0.7)) await this.#crashOrRestart(member);
+    await sleep(3_000);
+  }
+
   /** Also checks that no event whose erasure the node has applied is found. */
   async #search(member?: Member): Promise<void> {
     const search = async ({ state }: Running) => {
@@ -290,17 +311,23 @@ class Simulation implements World {
     });
   }
 
-  async #erase(event: Event | undefined): Promise<void> {
-    if (!event || event.mayBeErased) return;
-    const { version, tenant } = event;
-    await this.#request(`erase version ${version}`, async ({ node }) => {
-      event.mayBeErased = true;
-      event.erasedAt ??= Date.now();
+  /** The events must belong to one tenant. */
+  async #erase(...candidates: (Event | undefined)[]): Promise<void> {
+    const events = candidates.filter((event): event is Event => event?.mayBeErased === false);
+    if (!events[0]) return;
+    const { tenant } = events[0];
+    const versions = events.map(({ version }) => version);
+    await this.#request(`erase version ${versions.join(', ')}`, async ({ node }) => {
+      for (const event of events) {
+        event.mayBeErased = true;
+        event.erasedAt ??= Date.now();
+      }
       try {
-        const erased = await eraseEvents(node, { ranges: [[version, version]], reason: 'request', tenant });
-        if (erased.ignored.length === 0) event.erasedBy = erased.version;
+        const ranges = versions.map((version): [number, number] => [version, version]);
+        const erased = await eraseEvents(node, { ranges, reason: 'request', tenant });
+        if (erased.ignored.length === 0) for (const event of events) event.erasedBy = erased.version;
       } catch (error) {
-        if (hasCode(error, 'system-event-rejected')) event.mayBeErased = false;
+        if (hasCode(error, 'system-event-rejected')) for (const event of events) event.mayBeErased = false;
         throw error;
       }
     });
@@ -349,8 +376,9 @@ class Simulation implements World {
   }
 
   /** At most one node is down, and a lone node not for long. */
-  async #crashOrRestart(): Promise<void> {
-    const member = this.members.find(({ running }) => !running) ?? this.#random.pick(this.members);
+  async #crashOrRestart(preferred?: Member): Promise<void> {
+    const down = this.members.find(({ running }) => !running);
+    const member = down ?? preferred ?? this.#random.pick(this.members);
     if (member.running) {
       this.#trace(`crash ${member.place.name}`);
       await member.crash();

@@ -72,7 +72,7 @@ export async function* sealedObjects(
   { first, end }: VersionRange,
 ): AsyncGenerator<EncodedObject> {
   const isSettled = (): boolean => sealed.end >= end && sealed.isSettled(first);
-  for (let attempt = 0; attempt < SETTLE_ATTEMPTS && !isSettled(); attempt++) await sealed.seal();
+  for (let attempt = 0; attempt < SETTLE_ATTEMPTS && !isSettled(); attempt++) await sealed.settle(first);
   const segment = sealed.at(first);
   const changing = new QedError('busy', `the files of versions ${first} to ${end - 1} are being rewritten`);
   if (!segment || !isSettled()) throw changing;

@@ -1,5 +1,5 @@
 // Deletes erased and expired payloads in the background: first from the segments, then from the
-// replicated log. Resumes after a crash.
+// replicated log. Stops between two segments, and resumes after a restart or a crash.
 //
 // Applying an erasure only hides its payloads and records that a purge is due, because apply must
 // not wait for a rewrite. This loop is the only one that deletes payloads from a node's disk for
@@ -23,13 +23,13 @@ export function purgeService(node: Node, context: NodeContext): Service {
   const { maintenance } = state;
   const lease = createPurgeLease(() => performance.now());
 
-  async function purgeSegments(): Promise<void> {
-    if (maintenance.needsPurge) await maintenance.removeErased();
+  async function purgeSegments(signal: AbortSignal): Promise<void> {
+    if (maintenance.needsPurge) await maintenance.removeErased(signal);
   }
 
-  async function purgeLog(): Promise<void> {
+  async function purgeLog(signal: AbortSignal): Promise<void> {
     const { purgeGeneration } = maintenance;
-    if (purgeGeneration === undefined || lease.defersPurge()) return;
+    if (purgeGeneration === undefined || signal.aborted || lease.defersPurge()) return;
     // Syncs the headers first: labels cannot be derived again without the payloads.
     await pipeline().applier.clearLog();
     maintenance.markPurged(purgeGeneration);
@@ -47,7 +47,8 @@ export function purgeService(node: Node, context: NodeContext): Service {
   async function run(signal: AbortSignal): Promise<void> {
     try {
       // First, because they need no quorum.
-      await despiteDamage([purgeSegments, purgeLog], (purge) => purge());
+      await despiteDamage([purgeSegments, purgeLog], (purge) => purge(signal));
+      if (signal.aborted) return;
       metrics.purgeFailing.set((await expire(signal)) ? 0 : 1);
     } catch (error) {
       metrics.purgeFailing.set(1);

@@ -79,7 +79,7 @@ export function snapshotService({ state, health }: Pick<NodeContext, 'state' | '
   }
 
   async function serveSegment({ first }: { readonly first: number }) {
-    if (first >= sealed.end || !sealed.isSettled(first)) await sealed.seal();
+    if (first >= sealed.end || !sealed.isSettled(first)) await sealed.settle(first);
     return filesAt(first).map(({ descriptor }) => descriptor);
   }
 

@@ -87,7 +87,7 @@ async function* entryFrames(
   sealedEnd: number,
   size: number,
 ): AsyncGenerator<Frame> {
-  if (sealed.end < sealedEnd) await sealed.seal();
+  if (sealed.end < sealedEnd) await sealed.settle(sealedEnd - sealed.segmentLength);
   const segments = sealed.all().filter(({ end }) => end <= sealedEnd);
   for (const [from, to] of split(0, segments.length, FRAME_SEGMENTS)) {
     const descriptors = new ByteWriter();

@@ -58,7 +58,7 @@ export type SealedReader = Pick<
 
 /** Also seals, repairs and evicts segments. It cannot add versions to the log. */
 export type SealedMaintenance = SealedReader &
-  Pick<Sealer, 'seal' | 'install' | 'repairUnsealed' | 'acceptMissing' | 'evict'>;
+  Pick<Sealer, 'seal' | 'settle' | 'install' | 'repairUnsealed' | 'acceptMissing' | 'evict'>;
 
 /** The log as sealed objects. Changes are durable and atomic, and run one at a time. */
 export class Sealer {
@@ -129,17 +129,21 @@ export class Sealer {
   }
 
   /** Seals every full segment and settles the others. Needs no I/O if there is nothing to do. */
-  async seal(signal?: AbortSignal): Promise<void> {
-    const { entries, changes } = this.#parts;
-    const due = changes.unsettled();
-    for (let first = this.end; first + this.segmentLength <= entries.size; first += this.segmentLength)
-      due.push(first);
-    await despiteDamage(due, (first) =>
-      this.#sealing.run(async () => {
-        const isDue = first < this.end ? !this.isSettled(first) : first === this.end;
-        if (isDue && !signal?.aborted) await this.#settle(first);
-      }),
-    );
+  seal(signal?: AbortSignal): Promise<void> {
+    return despiteDamage(this.#dueSegments(), (first) => this.#settleIfDue(first, signal));
+  }
+
+  /**
+   * Seals the full segments up to the one that starts at `first`, and settles that one. Unlike
+   * `seal`, it does not wait for the other segments that an erasure has changed.
+   */
+  async settle(first: number): Promise<void> {
+    for (
+      let next = Math.min(first, this.end);
+      next <= first && this.#isFull(next);
+      next += this.segmentLength
+    )
+      await this.#settleIfDue(next);
   }
 
   /** Replaces the payloads files that the revision changes. Call it only within a rewrite. */
@@ -233,6 +237,32 @@ export class Sealer {
   /** Overwrites the unsealed blocks that lie within these verified entries. */
   repairUnsealed(...run: Parameters<SealerParts['entries']['repair']>): Promise<void> {
     return this.#parts.rewrites.run(() => this.#parts.entries.repair(...run));
+  }
+
+  #isFull(first: number): boolean {
+    return first + this.segmentLength <= this.#parts.entries.size;
+  }
+
+  /** Full segments take turns with unsettled ones, of which one erasure can leave thousands. */
+  *#dueSegments(): Generator<number> {
+    let next = this.end;
+    for (const unsettled of this.#parts.changes.unsettled()) {
+      if (this.#isFull(next)) {
+        yield next;
+        next += this.segmentLength;
+      }
+      yield unsettled;
+    }
+    // Segments that fill from now on wait for the next call, so that an import cannot prolong this.
+    const { size } = this.#parts.entries;
+    for (; next + this.segmentLength <= size; next += this.segmentLength) yield next;
+  }
+
+  #settleIfDue(first: number, signal?: AbortSignal): Promise<void> {
+    return this.#sealing.run(async () => {
+      const isDue = first < this.end ? !this.isSettled(first) : first === this.end;
+      if (isDue && !signal?.aborted) await this.#settle(first);
+    });
   }
 
   /** Seals the segment if necessary, and moves all its flushed payloads into sealed files. */

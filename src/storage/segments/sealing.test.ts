@@ -1,3 +1,4 @@
+import { replaceMethod } from '../../../testutils/fakes/replace-method.ts';
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import {
   openOnFakeDisk,
@@ -14,6 +15,7 @@ import { type Store, put } from '../store.ts';
 import { crashedCopy, type Log } from './crash.suite.ts';
 import { keyOf, ROW } from './layout.ts';
 import { filesOf } from './sealed-files.ts';
+import { Sealer } from './sealer.ts';
 import {
   entriesOf,
   expectContent,
@@ -244,4 +246,24 @@ it.each(seedList(3))('matches a model while sealing overlaps other changes, seed
   await sealed.seal();
   const inFirst = (versions: number[]) => versions.filter((version) => version < 256).length;
   expect(totalsOf(log, 0)).toEqual([inFirst(present()), inFirst([...erased]), 0]);
+});
+
+it('stops a purge between two segments, and resumes it after a restart', async () => {
+  const { payloads, sealed, disk, db } = await fullLog();
+  await sealed.seal();
+  const erased = [50, 300, 550];
+  payloads.erase(erased, 600);
+  const stop = new AbortController();
+  const undo = replaceMethod(Sealer.prototype, 'revise', (revise, ...args) => {
+    stop.abort();
+    return revise(...args);
+  });
+  await payloads.purge(stop.signal).finally(undo);
+  expect(await versionsOnDisk(disk)).toEqual(STORED.filter((version) => version !== 50));
+  expect(payloads.needsPurge).toBe(true);
+
+  const restarted = await openOnFakeDisk({ disk, db: crashedCopy(db, db.undo.length) });
+  await restarted.payloads.purge();
+  expect(await versionsOnDisk(disk)).toEqual(STORED.filter((version) => !erased.includes(version)));
+  expect(restarted.payloads.needsPurge).toBe(false);
 });
