@@ -13,7 +13,7 @@ import {
   rmSync,
   writeFileSync,
 } from 'node:fs';
-import { open, rename, rm, writeFile } from 'node:fs/promises';
+import { open, rename, rm, writeFile, type FileHandle } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 
@@ -153,4 +153,9 @@ export async function syncDirectory(path: string): Promise<void> {
 /** A random temporary name, because several processes may replace the same file concurrently. */
 export function temporaryPath(path: string): string {
   return `${path}.${randomBytes(4).toString('hex')}.new`;
+}
+
+/** Avoids `writeFile`, which yields to the event loop after every 512 KiB. */
+export async function writeAll(file: FileHandle, bytes: Uint8Array): Promise<void> {
+  for (let at = 0; at < bytes.length;) at += (await file.write(bytes, at)).bytesWritten;
 }

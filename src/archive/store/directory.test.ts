@@ -1,3 +1,4 @@
+import { createHook } from 'node:async_hooks';
 import { existsSync } from 'node:fs';
 import fs, { chmod, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -66,6 +67,23 @@ it('removes the temporary files of a crashed writer when it takes over', () =>
     expect(await temporary()).toHaveLength(1);
     await openDirectory(path).swap('manifest', Uint8Array.of(2), tag);
     expect(await temporary()).toEqual([]);
+  }));
+
+// Each call waits for a turn of the event loop, and an import on a busy host makes those long.
+it('writes a large object with as few file system calls as a small one', () =>
+  withTempDir(async (path) => {
+    const store = openDirectory(path);
+    await store.create('payloads/0', Uint8Array.of(1));
+    async function countCalls(bytes: number): Promise<number> {
+      let calls = 0;
+      const hook = createHook({ init: (_id, type) => void (calls += Number(type === 'FSREQPROMISE')) });
+      hook.enable();
+      await store.create(`payloads/${bytes}`, new Uint8Array(bytes)).finally(() => hook.disable());
+      return calls;
+    }
+    const small = await countCalls(1);
+    expect(small).toBeGreaterThan(0);
+    expect(await countCalls(4 * 1024 * 1024)).toBe(small);
   }));
 
 it('lists only valid names', () =>

@@ -5,7 +5,7 @@ import { randomUUID } from 'node:crypto';
 import fs from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
-import { renameDurably, syncDirectory } from '../../base/atomic-file.ts';
+import { renameDurably, syncDirectory, writeAll } from '../../base/atomic-file.ts';
 import { nodeClock } from '../../base/clock.ts';
 import { QedError } from '../../base/errors.ts';
 import { fieldOf } from '../../base/json.ts';
@@ -67,7 +67,7 @@ export function openDirectory(path: string): ObjectStore {
     const file = await fs.open(temporary, 'wx', 0o600);
     try {
       await inheritMode(file, 0o640);
-      await file.writeFile(bytes);
+      await writeAll(file, bytes);
       await file.datasync();
       await withSafePath(root, target, (safe) => install(temporary, safe));
     } finally {

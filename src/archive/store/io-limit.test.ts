@@ -16,3 +16,12 @@ it('times out a hung operation, keeps its slot, and never starts those that expi
   release();
   expect(await limit('read', count)).toBe(1);
 });
+
+it('gives an operation the whole timeout after its wait in the queue', async () => {
+  const clock = virtualClock();
+  const limit = createIoLimit({ concurrency: 1, timeoutMs: 1_000, clock });
+  const write = () => limit('write', () => new Promise<void>((resolve) => void clock.after(600, resolve)));
+  const outcomes = Promise.allSettled([write(), write()]);
+  await clock.run();
+  expect((await outcomes).map(({ status }) => status)).toEqual(['fulfilled', 'fulfilled']);
+});

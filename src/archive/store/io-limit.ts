@@ -4,7 +4,7 @@ import { QedError } from '../../base/errors.ts';
 
 export interface IoLimitOptions {
   readonly concurrency: number;
-  /** Includes the time in the queue, which bounds the queue while all slots hang. */
+  /** Limits an operation, and separately its wait, which bounds the queue while all slots hang. */
   readonly timeoutMs: number;
   readonly clock: Clock;
 }
@@ -30,15 +30,20 @@ export function createIoLimit({ concurrency, timeoutMs, clock }: IoLimitOptions)
 
   return (description, operation) =>
     new Promise((resolve, reject) => {
-      const task = () => Promise.resolve().then(operation).then(resolve, reject).finally(cancelTimeout);
-      const cancelTimeout: () => void = clock.after(timeoutMs, () => {
+      const cancelWait = clock.after(timeoutMs, timeOut);
+      function task(): Promise<void> {
+        cancelWait();
+        const cancelTimeout = clock.after(timeoutMs, timeOut);
+        return Promise.resolve().then(operation).then(resolve, reject).finally(cancelTimeout);
+      }
+      function timeOut(): void {
         queue.delete(task);
         reject(
           new QedError('store-stalled', `cannot ${description}: timed out after ${timeoutMs / 1000} s`, {
             hint: 'Check the volume or the file server.',
           }),
         );
-      });
+      }
       queue.add(task);
       if (workers < concurrency) void drain();
     });

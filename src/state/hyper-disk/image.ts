@@ -6,11 +6,11 @@
 //
 // The image is a raw memory dump, so a machine of different endianness rebuilds the tree instead.
 import { closeSync, existsSync, openSync } from 'node:fs';
-import { type FileHandle, open, rm } from 'node:fs/promises';
+import { open, rm } from 'node:fs/promises';
 import { endianness } from 'node:os';
 import { crc32 } from 'node:zlib';
 import { z } from 'zod';
-import { renameDurably } from '../../base/atomic-file.ts';
+import { renameDurably, writeAll } from '../../base/atomic-file.ts';
 import { decodeHex, decodeJson, decodeUtf8, encodeHex, encodeUtf8 } from '../../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
 import { QedError } from '../../base/errors.ts';
@@ -93,11 +93,6 @@ function appendPiece(group: Buffer, at: number, bytes: Uint8Array): number {
   group.writeUInt32BE(crc32(bytes), at + 4);
   group.set(bytes, at + FRAME_BYTES);
   return at + FRAME_BYTES + bytes.length;
-}
-
-/** Avoids `writeFile`, which yields to the event loop after every 512 KiB. */
-async function writeAll(file: FileHandle, bytes: Uint8Array): Promise<void> {
-  for (let at = 0; at < bytes.length;) at += (await file.write(bytes, at)).bytesWritten;
 }
 
 /**
