@@ -6,7 +6,7 @@ import { join, relative, sep } from 'node:path';
 
 /** The builder of the image must receive all of these: see .dockerignore. */
 const FOLDERS = ['agents', 'cmd', 'scripts', 'src'];
-const FILES = ['package-lock.json'];
+const FILES = ['package-lock.json', 'docs/guides/keep-evidence.md'];
 /** Hidden files and tests. */
 const IGNORED = /\/\.|\.(?:test|suite)\.ts$/;
 const DIGITS = 10;

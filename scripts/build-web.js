@@ -5,6 +5,7 @@ import { copyFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from '
 import { basename, join } from 'node:path';
 import { build } from 'esbuild';
 import { bundledLicenses } from './licenses.js';
+import { renderGuide } from './render-guide.js';
 
 const ROOT = join(import.meta.dirname, '..');
 const OUT = join(ROOT, 'dist/web');
@@ -58,6 +59,8 @@ for (const name of COPIED) copyFileSync(join(WEB, 'console', name), join(OUT, na
 const consolePage = readFileSync(join(OUT, 'index.html'), 'utf8');
 writeFileSync(join(OUT, 'admin.html'), consolePage.replace(/"console\.(css|js)"/g, '"admin.$1"'));
 copyFileSync(join(WEB, 'docs/docs.html'), join(OUT, 'docs.html'));
+const guide = readFileSync(join(ROOT, 'docs/guides/keep-evidence.md'), 'utf8');
+writeFileSync(join(OUT, 'keep-evidence.html'), renderGuide(guide));
 for (const name of SWAGGER_FILES) copyFileSync(join(ROOT, SWAGGER, name), join(OUT, name));
 
 const licenses = bundledLicenses({ ...metafile.inputs, ...lab.metafile.inputs });

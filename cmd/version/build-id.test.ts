@@ -4,7 +4,14 @@ import { dirname, join } from 'node:path';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 
 const SCRIPT = join(import.meta.dirname, '../../scripts/build-id.js');
-const SOURCES = ['agents/a.ts', 'cmd/a.ts', 'scripts/a.js', 'src/web/a.css', 'package-lock.json'];
+const SOURCES = [
+  'agents/a.ts',
+  'cmd/a.ts',
+  'scripts/a.js',
+  'src/web/a.css',
+  'package-lock.json',
+  'docs/guides/keep-evidence.md',
+];
 
 const idAfterWriting = (changed: string) =>
   withTempDir((root) => {

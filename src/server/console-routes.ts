@@ -27,6 +27,7 @@ const DOCS = '/docs';
 export const FILES: readonly FileName[] = [
   ['/', 'index.html', 'text/html; charset=utf-8'],
   [VERIFIER, 'verifier.html', 'text/html; charset=utf-8'],
+  ['/keep-evidence.html', 'keep-evidence.html', 'text/html; charset=utf-8'],
   ['/console.js', 'console.js', 'text/javascript; charset=utf-8'],
   ['/console.css', 'console.css', 'text/css; charset=utf-8'],
   ['/console.svg', 'console.svg', 'image/svg+xml'],

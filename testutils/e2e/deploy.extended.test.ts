@@ -46,7 +46,12 @@ it('the Docker build context contains only sources and is sufficient to build', 
     expect(first).toBe('*');
     const names = taken.map((line) => line.slice(1));
     expect(
-      names.filter((name) => !/^(?:agents|cmd|scripts|src|LICENSE|[\w-]+(?:\.build)?\.json)$/.test(name)),
+      names.filter(
+        (name) =>
+          !/^(?:agents|cmd|scripts|src|docs\/guides\/keep-evidence\.md|LICENSE|[\w-]+(?:\.build)?\.json)$/.test(
+            name,
+          ),
+      ),
     ).toEqual([]);
     for (const name of names) cpSync(join(ROOT, name), join(directory, name), { recursive: true });
     symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'));

@@ -299,6 +299,52 @@ describeInBrowser((browserPath) => {
     ]);
   });
 
+  it('says why to keep the verifiable file, and links to the guide on the node', async () => {
+    await mount();
+    const frame = await lastFrame();
+    await waitForVerdict(frame, 'verified', /^3 events/);
+    const link = frame.getByRole('link', { name: 'How to keep evidence' });
+    await frame.getByRole('button', { name: 'Verified' }).click();
+    await link.waitFor();
+    await page.keyboard.press('Escape');
+    await frame.getByRole('button', { name: 'Export' }).click();
+    await frame.getByText('can prove a later rewrite').waitFor();
+    const [guide] = await Promise.all([page.context().waitForEvent('page'), link.click()]);
+    await guide.getByRole('heading', { name: 'Keep evidence' }).waitFor();
+    const text = await guide.locator('main').innerText();
+    const markdown = readFileSync(join(ROOT, 'docs/guides/keep-evidence.md'), 'utf8');
+    for (const command of markdown.match(/qed verify \S+ --trust [^`\n]*/g)!) expect(text).toContain(command);
+    expect(text).not.toMatch(/`|\*\*|\]\(|\| ---|^(?:#|- |\d\. )/m);
+    expect(await findA11yViolations(guide)).toEqual([]);
+  });
+
+  it('saves both signed states of a log that is shorter than it remembers', async () => {
+    const latest = async () =>
+      (await (await fetch(`${log.url}/snapshots/latest`, { headers: { 'api-key': API_KEY } })).json()) as {
+        checkpoint: string;
+      };
+    const shorter = await latest();
+    await post('/audit-events', { tenant: 'other', action: 'user.login', actor: { id: 'u1' } });
+    const remembered = await latest();
+    await page.goto((await newToken()).link);
+    await waitForVerdict(page, 'verified', /^3 events/);
+    await page.route('**/snapshots/latest*', (route) => route.fulfill({ json: shorter }));
+    await page.reload();
+    await page.getByText('does not prove tampering').waitFor();
+    const file = await exportAs(page.mainFrame(), /^Save both signed states/);
+    expect(
+      file
+        .trim()
+        .split('\n')
+        .map((line): unknown => JSON.parse(line)),
+    ).toEqual([
+      { state: 'remembered', 'qed.checkpoint': remembered.checkpoint },
+      { state: 'current', 'qed.checkpoint': shorter.checkpoint },
+    ]);
+    expect(await activityCells(page)).toEqual([]);
+    expect(await findA11yViolations(page)).toEqual([]);
+  });
+
   it('finds a target by its name, and shows its history after a click or with a label', async () => {
     const [tenant, id] = ['invoices', 'inv "2*'];
     const event = { tenant, action: 'invoice.updated', actor: { id: 'u1' }, targets: [{ id }] };

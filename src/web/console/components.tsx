@@ -70,6 +70,15 @@ export function Checks({ verdict }: { readonly verdict: ClientVerdict }) {
   );
 }
 
+/** Links to the customer's guide, which the node serves. */
+export function KeepEvidenceLink() {
+  return (
+    <a href="keep-evidence.html" target="_blank" rel="noreferrer">
+      How to keep evidence
+    </a>
+  );
+}
+
 /** Omits the facts without a value. */
 export function Facts({ facts }: { readonly facts: Readonly<Record<string, ComponentChildren>> }) {
   return (

@@ -25,7 +25,7 @@ import { useSearchRun } from './use-search-run.tsx';
 const CONTRADICTION = new QedError('log-invalid', 'the log has signed conflicting statements');
 
 export interface ExplorationProps {
-  readonly log: Pick<LogConnection, 'client' | 'runJob'> & { readonly info?: Info };
+  readonly log: Pick<LogConnection, 'client' | 'options' | 'runJob'> & { readonly info?: Info };
   readonly findings: Findings;
   readonly names?: ExplorerState['names'];
   readonly view: View;
@@ -38,6 +38,7 @@ export interface ExplorationProps {
 }
 
 export interface Exploration {
+  readonly log: ExplorationProps['log'];
   readonly state: ExplorerState;
   readonly scan: Scan;
   /** The scan, while it runs or is paused and nothing has gone wrong. */
@@ -134,6 +135,7 @@ export function useExploration(props: ExplorationProps, canFilter = true): Explo
   }
 
   return {
+    log,
     state,
     scan,
     results,

@@ -36,7 +36,9 @@ export function plainVerdict(
       badge: 'Failed',
       caveats: ['Events may have been changed or hidden.'],
       explanation: [
-        'Events are signed when they are recorded. What the server sent contradicts those signatures.',
+        error?.code === 'head-rollback'
+          ? 'The server sent an older state of the log than one that was verified before.'
+          : 'Events are signed when they are recorded. What the server sent contradicts those signatures.',
       ],
     };
   }

@@ -4,6 +4,7 @@ import { sentence } from '../console/format.ts';
 import { revealControls } from '../../client/display/reveal-controls.ts';
 import { type Exploration, type PartProps } from './exploration.tsx';
 import { hasRange, UNFILTERED } from './query.ts';
+import { ShorterLog } from './shorter-log.tsx';
 import { LOG_EMPTY, isUnused } from './summary.ts';
 
 export function ResultsArea({ children, ...exploration }: PartProps) {
@@ -15,8 +16,9 @@ export function ResultsArea({ children, ...exploration }: PartProps) {
   );
 }
 
-function NoRows({ state: { query, search }, results, summary, error, unfinished }: Exploration) {
+function NoRows({ log, state: { query, search }, results, summary, error, unfinished }: Exploration) {
   const isViewer = query.viewerScope !== undefined;
+  if (error?.code === 'head-rollback') return <ShorterLog log={log} />;
   if (summary.status === 'failed') {
     const text = `The server's response contradicts the signed record, so events may have been changed or hidden. None are shown. Report this to ${isViewer ? 'your provider' : 'the operator'} and to your auditor.`;
     return <Notice title="Do not trust this result" text={text} />;

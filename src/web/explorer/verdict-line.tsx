@@ -1,6 +1,6 @@
 // The answer and one badge. The badge opens what is proven, and what that relies on.
 import { errorDescriptions } from '../../base/error-descriptions.ts';
-import { Checks } from '../console/components.tsx';
+import { Checks, KeepEvidenceLink } from '../console/components.tsx';
 import { sentence } from '../console/format.ts';
 import { revealControls } from '../../client/display/reveal-controls.ts';
 import { type Exploration, type PartProps } from './exploration.tsx';
@@ -35,6 +35,11 @@ export function VerdictLine({ children, ...exploration }: PartProps) {
         <div class="panel popover" hidden={!isOpen}>
           {isOpen && explanation.map((paragraph) => <p key={paragraph}>{paragraph}</p>)}
           <NamesNote />
+          {isOpen && isViewer && (
+            <p>
+              To prove a later change to others, you need a file of your own. <KeepEvidenceLink />
+            </p>
+          )}
           <details open={!isViewer}>
             <summary>Technical details</summary>
             <p class="statement">

@@ -1,7 +1,7 @@
 // Exports the current query. An incomplete file is saved only after a confirmation.
 import { useState } from 'preact/hooks';
 import { formatVkey } from '../../../crypto/vkey.ts';
-import { ErrorNotice, Note, saveAs } from '../../console/components.tsx';
+import { ErrorNotice, KeepEvidenceLink, Note, saveAs } from '../../console/components.tsx';
 import { sentence, formatCount } from '../../console/format.ts';
 import { useQuery } from '../../console/hooks.tsx';
 import { gapsOf, widenedPeriod, type ExportFile } from './exports.ts';
@@ -51,6 +51,10 @@ export function ExportMenu() {
               <strong>{title}</strong> <small class="quiet">{description}</small>
             </button>
           ))}
+          <p class="quiet">
+            Keep the verifiable file: it has the log's signature, so it can prove a later rewrite. A CSV file
+            cannot. <KeepEvidenceLink />
+          </p>
           <PeriodNote />
           {names?.hasCaptions && (
             <p class="quiet">Only the CSV file has the current names. They are not verified.</p>

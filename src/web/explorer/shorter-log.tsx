@@ -1,0 +1,46 @@
+// Shown when the log ends before a state that was verified earlier. A lagging node or a restored
+// backup looks the same as a removal, so the page offers evidence, and accuses nobody.
+import { createReadClient } from '../../client/client.ts';
+import { KeepEvidenceLink, saveAs } from '../console/components.tsx';
+import { type LogConnection } from '../console/connect.tsx';
+import { useQuery } from '../console/hooks.tsx';
+
+/** The deadline ends the wait for cosignatures. The log's own signature is enough here. */
+const DEADLINE_MS = 3_000;
+
+/** The remembered and the current checkpoint, one per line, named as in the output of a feed. */
+async function readStates({ client, options }: Pick<LogConnection, 'client' | 'options'>) {
+  // A client without a stored head verifies the shorter state, and leaves the store unchanged.
+  const fresh = createReadClient({ ...options, headStore: undefined, deadlineMs: DEADLINE_MS });
+  // An empty or unreachable log has no state to add.
+  await fresh.snapshot().catch(() => undefined);
+  const heads = { remembered: await client.head(), current: await fresh.head() };
+  return Object.entries(heads).flatMap(([state, head]) =>
+    head ? [`${JSON.stringify({ state, 'qed.checkpoint': head.checkpoint })}\n`] : [],
+  );
+}
+
+export function ShorterLog({ log }: { readonly log: Pick<LogConnection, 'client' | 'options'> }) {
+  const { value: states = [] } = useQuery(() => readStates(log), [log]);
+  return (
+    <div class="panel rows nothing">
+      <h2>The log is shorter than it was before</h2>
+      <p>
+        The server may be lagging, or restored from a backup, or events may have been removed. This alone does
+        not prove tampering. No events are shown.
+      </p>
+      <p>
+        Save what the log has signed, and ask its operator. Once the log has grown again,{' '}
+        <code>qed verify --compare</code> shows from that file whether its history was changed.
+      </p>
+      {states.length > 0 && (
+        <button type="button" onClick={() => saveAs('signed-states.ndjson', states)}>
+          {states.length > 1 ? 'Save both signed states' : 'Save the signed state'}
+        </button>
+      )}
+      <p>
+        <KeepEvidenceLink />
+      </p>
+    </div>
+  );
+}
