@@ -15,6 +15,7 @@ const TOOLS = {
     console: 'bench/console.ts',
     digests: 'bench/digests.ts',
     growth: 'bench/growth.ts',
+    idle: 'bench/idle.ts',
     ingest: 'bench/ingest.ts',
     join: 'bench/join.ts',
     pages: 'bench/pages.ts',

@@ -15,7 +15,7 @@ import { startPublishLoop, type PublishLoop } from '../maintenance/publish-loop.
 import { ManifestCache, type Progress } from './manifest-cache.ts';
 import { publishedLog } from './published-log.ts';
 import { archivedCheckpoint, checkLocation, STARTUP_CHECK_MS } from './startup-checks.ts';
-import { hasMissing, erasedSegments, findLocked } from '../maintenance/unreferenced-objects.ts';
+import { erasedSegments, findLocked, incompleteParts } from '../maintenance/unreferenced-objects.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
 import { gauge } from '../../base/metrics.ts';
 import { hasCode, unless } from '../../base/errors.ts';
@@ -140,7 +140,7 @@ function checkpointToPublish(phase: Phase, { reader }: Node): string | undefined
 }
 
 function missingWarning(contents: Contents | undefined, store: ObjectStore): Warning | undefined {
-  const parts = contents?.segments.filter((part) => hasMissing(part) && !part.isLossAccepted) ?? [];
+  const parts = incompleteParts(contents).filter((part) => !part.isLossAccepted);
   if (parts.length === 0) return undefined;
   const message = `${store.name} lacks payloads between versions ${parts[0]!.first} and ${parts.at(-1)!.end - 1}`;
   const hint = 'Run qed archive repair, with --from if you have a backup.';

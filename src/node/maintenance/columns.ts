@@ -56,7 +56,7 @@ export function columnService({ state, logger, now }: ColumnContext, reserve: Di
   const { files, builder } = state.columns;
   // With a margin, so that columns never cause appends to be rejected.
   const hasRoom = (bytes: number) => !reserve || reserve.available() >= reserve.bytes + bytes;
-  const hasBacklog = () => state.sealed.all().some((segment) => builder.isPending(segment));
+  const hasBacklog = () => builder.backlog().some((segment) => builder.isPending(segment));
   /** Aborted once a search has scanned local events. */
   let scanned = new AbortController();
 

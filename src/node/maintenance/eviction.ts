@@ -17,7 +17,7 @@ import { isRequired } from '../../state/retention.ts';
 import { type MaintainedState } from '../../state/state-machine.ts';
 import { readBlock, readObject } from '../../storage/sealed/object.ts';
 import { payloadsFooter } from '../../storage/sealed/payloads-object.ts';
-import { filesOf } from '../../storage/segments/sealed-files.ts';
+import { bytesOf } from '../../storage/segments/sealed-files.ts';
 import { type SealedSegment, type StoredPayload } from '../../storage/segments/types.ts';
 import { type ArchiveFloor, type NodeClock } from '../node.ts';
 import { createRuleHistories } from '../search/rule-histories.ts';
@@ -42,13 +42,15 @@ const COLUMN_WAIT_SEGMENTS = 4;
 export async function evictExcess(options: EvictionOptions, signal: AbortSignal): Promise<void> {
   const { state, cacheBytes } = options;
   const { files, builder } = state.columns;
-  const local = state.sealed.all().filter(({ isLocal }) => isLocal);
-  // Opening reads the last entry of each image and all later ones.
-  const evictable = local.filter(({ end }) => end < state.balloon.size);
-  const fixedBytes = state.sealed.unsealedPayloadBytes + bytesOf(local.slice(evictable.length));
-  let excess = fixedBytes + bytesOf(evictable) + files.bytes - cacheBytes;
+  const { unsealedPayloadBytes, localBytes } = state.sealed;
+  const local = state.sealed.local();
+  // Opening reads the last entry of each image and all later ones, so the last entry stays.
+  const pinned = local.slice(-1).filter(({ end }) => end >= state.balloon.size);
+  const fixedBytes = unsealedPayloadBytes + bytesOf(pinned);
+  let excess = unsealedPayloadBytes + localBytes + files.bytes - cacheBytes;
   let imagingMs = 0;
-  for (const segment of evictable) {
+  for (const segment of local) {
+    if (pinned.includes(segment)) break;
     const freed = bytesOf([segment]);
     if (excess <= 0 || (builder.isPending(segment) && excess <= COLUMN_WAIT_SEGMENTS * freed)) break;
     if (!(await isArchived(options, segment)) || signal.aborted) break;
@@ -60,10 +62,6 @@ export async function evictExcess(options: EvictionOptions, signal: AbortSignal)
   const historiesAt = createRuleHistories(state);
   await files.trim(cacheBytes - fixedBytes, () => historiesAt(Infinity));
   if (imagingMs > 0) await sleep(IMAGE_PAUSE * imagingMs, signal);
-}
-
-function bytesOf(segments: readonly SealedSegment[]): number {
-  return segments.flatMap(filesOf).reduce((sum, { descriptor }) => sum + descriptor.length, 0);
 }
 
 /** Returns the milliseconds that it took. */

@@ -11,16 +11,17 @@ import { holdOn } from '../../protocol/system-events/retention.ts';
 import { DEFAULT_TENANT_ID, tenantIdOf } from '../../protocol/tenant.ts';
 import { retentionOf } from '../../state/retention.ts';
 import { type StateReader } from '../../state/state-machine.ts';
+import { memoizeLast } from '../../storage/memoize.ts';
 import { despiteDamage } from '../../storage/sealed/damage.ts';
-import { type EncodedObject } from '../../storage/sealed/object.ts';
+import { type EncodedObject, type PayloadsDescriptor } from '../../storage/sealed/object.ts';
 import { encodePayloadsObjects } from '../../storage/sealed/payloads-object.ts';
-import { isExpired, revisePayloads, type Revision } from '../../storage/sealed/revise.ts';
+import { earliestOf, isExpired, revisePayloads, type Revision } from '../../storage/sealed/revise.ts';
 import { groupBy } from '../../storage/segments/layout.ts';
 import { compressRows, deadlineOf } from '../../storage/segments/payload-block.ts';
 import { type NewPayload } from '../../storage/segments/types.ts';
 import { type Node } from '../node.ts';
 import { absencesIn, download, payloadsOf, rowsIn, type PayloadsSource } from './archived-objects.ts';
-import { erasedSegments, hasMissing, listUnreferenced, salvageFor } from './unreferenced-objects.ts';
+import { erasedSegments, incompleteParts, listUnreferenced, salvageFor } from './unreferenced-objects.ts';
 
 export interface RewriterOptions extends Pick<Node, 'expiryCutoff'> {
   readonly state: StateReader;
@@ -45,6 +46,10 @@ export class PayloadRewriter {
   readonly #options: RewriterOptions;
   /** Expired objects that have only held payloads, under these holds. Only `expire` uses it. */
   #held = { holds: '', names: new Set<string>() };
+  /** When the next object expires. The held set only grows, so its size is a revision. */
+  readonly #nextDeadline = memoizeLast((parts: readonly Part[], held: ReadonlySet<string>, _size: number) =>
+    earliestOf(parts.flatMap((part) => expiringObjects(part, held)).map(({ deadline }) => deadline)),
+  );
 
   constructor(options: RewriterOptions) {
     this.#options = options;
@@ -62,7 +67,7 @@ export class PayloadRewriter {
     await writer.update(async () => {
       const affected = await erasedSegments(state, { first: purged, end: size });
       const isAffected = ({ first }: Part): boolean => affected.includes(first);
-      await this.#forEach(isAffected, (part) => this.#rewrite(part, {}), signal);
+      await this.#forEach(this.#segments().filter(isAffected), (part) => this.#rewrite(part, {}), signal);
       // The sweep keeps an object until the payloads that only it has are back in their segment.
       await this.#salvage(isAffected, signal);
       if (!affected.isEmpty) await writer.purge(affected.hasObject);
@@ -76,10 +81,12 @@ export class PayloadRewriter {
     const holds = holdsIn(state.view);
     if (holds !== this.#held.holds) this.#held = { holds, names: new Set() };
     const time = now() - SKEW_MS;
-    const isDue = (object: ArchivedObject): boolean =>
-      object.kind === 'payloads' && isExpired(object, time) && !this.#held.names.has(object.name);
+    const { names } = this.#held;
+    if (this.#nextDeadline(this.#segments(), names, names.size) > time) return;
     await this.#forEach(
-      ({ objects }) => objects.some(isDue),
+      this.#segments().filter((part) =>
+        expiringObjects(part, names).some((object) => isExpired(object, time)),
+      ),
       (part) => this.#expire(part, signal),
       signal,
     );
@@ -87,11 +94,11 @@ export class PayloadRewriter {
 
   /** Returns the number of payloads that the archive lacks and no node could supply. */
   async fill(signal: AbortSignal): Promise<number> {
-    const { store, findPayloads } = this.#options;
+    const { store, writer, findPayloads } = this.#options;
     let missing = 0;
     await this.#salvage(() => true, signal);
     await this.#forEach(
-      hasMissing,
+      incompleteParts(writer.contents),
       async (part) => {
         const { missing: versions } = await absencesIn(payloadsOf(store, part));
         const found = await findPayloads(versions);
@@ -105,10 +112,10 @@ export class PayloadRewriter {
 
   /** Moves payloads that the selected segments are missing out of unreferenced objects. */
   async #salvage(isSelected: (part: Part) => boolean, signal: AbortSignal): Promise<void> {
-    const { state, store } = this.#options;
+    const { state, store, writer } = this.#options;
     let listing: ReturnType<typeof listUnreferenced> | undefined;
     await this.#forEach(
-      (part) => isSelected(part) && hasMissing(part),
+      incompleteParts(writer.contents).filter(isSelected),
       async (part) => {
         listing ??= listUnreferenced(store, () => this.#contents());
         const found = await salvageFor(state, store, part, await listing);
@@ -126,11 +133,11 @@ export class PayloadRewriter {
 
   /** A damaged segment does not delay the others. */
   async #forEach(
-    isDue: (part: Part) => boolean,
+    parts: readonly Part[],
     change: (part: Part) => Promise<void>,
     signal: AbortSignal,
   ): Promise<void> {
-    await despiteDamage(this.#options.writer.contents?.segments.filter(isDue) ?? [], async ({ first }) => {
+    await despiteDamage(parts, async ({ first }) => {
       signal.throwIfAborted();
       const part = this.#partAt(first);
       await change(part).catch((error: unknown) => {
@@ -205,6 +212,11 @@ export class PayloadRewriter {
     });
   }
 
+  /** Empty unless this node is the writer. */
+  #segments(): readonly Part[] {
+    return this.#options.writer.contents?.segments ?? [];
+  }
+
   #contents(): Contents {
     const { contents } = this.#options.writer;
     if (!contents) throw conflict();
@@ -216,6 +228,11 @@ export class PayloadRewriter {
     if (!part) throw conflict();
     return part;
   }
+}
+
+/** The objects that `expire` must rewrite once their deadline has passed. */
+function expiringObjects({ objects }: Part, held: ReadonlySet<string>): PayloadsDescriptor[] {
+  return objects.flatMap((object) => (object.kind === 'payloads' && !held.has(object.name) ? [object] : []));
 }
 
 /** Changes whenever a hold begins or ends. Empty without holds. */

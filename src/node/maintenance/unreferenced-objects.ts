@@ -59,6 +59,18 @@ export async function listUnreferenced(
   return listed.filter(({ kind, name }) => kind === 'payloads' && !referenced.has(name));
 }
 
+/** Idle loops and status requests ask about the same segments again and again. */
+const incomplete = new WeakMap<readonly Part[], readonly Part[]>();
+
+/** The sealed segments that list missing payloads. */
+export function incompleteParts(contents: Contents | undefined): readonly Part[] {
+  if (!contents) return [];
+  const { segments } = contents;
+  const parts = incomplete.get(segments) ?? segments.filter(hasMissing);
+  incomplete.set(segments, parts);
+  return parts;
+}
+
 export function hasMissing({ objects }: Part): boolean {
   return objects.some((object) => object.kind === 'payloads' && object.withheld > 0);
 }

@@ -9,6 +9,7 @@
 // A gap is a run of events with neither kind. The gaps among the new events are the lag, which
 // column-lag.ts limits.
 import { MIB } from '../../base/memory/budget.ts';
+import { memoizeLast } from '../memoize.ts';
 import { type VersionRange } from '../sealed/object.ts';
 import { split } from '../segments/layout.ts';
 import { type SealedSegment } from '../segments/types.ts';
@@ -43,6 +44,12 @@ export class ColumnBuilder {
   readonly #jobs: ColumnJobs | undefined;
   /** The first versions of the evicted segments that a search had to scan. */
   readonly #requested = new Set<number>();
+  /** Increases whenever `#requested` may have changed. */
+  #requestsRevision = 0;
+  /** The further arguments stand for all else that `#nextFinalRange` reads. */
+  readonly #backlog = memoizeLast((segments: readonly SealedSegment[], ..._inputs: number[]) =>
+    segments.filter((segment) => this.#nextFinalRange(segment)).reverse(),
+  );
   /** Segments whose build failed. A repair replaces the value, and so ends the wait. */
   #failed = new WeakSet<SealedSegment>();
   /** Counts the expiries of local payloads, so that a build notices one that overtook it. */
@@ -66,11 +73,9 @@ export class ColumnBuilder {
   }
 
   /** The sealed segments that await columns, newest first. Needs no I/O. */
-  backlog(): SealedSegment[] {
-    return this.#log.sealed
-      .all()
-      .filter((segment) => this.#nextFinalRange(segment))
-      .reverse();
+  backlog(): readonly SealedSegment[] {
+    const { revision, bytesMax } = this.#files;
+    return this.#backlog(this.#log.sealed.all(), revision, bytesMax, this.#requestsRevision);
   }
 
   /** True if the segment awaits columns, and its last build has not failed. */
@@ -102,6 +107,7 @@ export class ColumnBuilder {
     const { sealed } = this.#log;
     if (sealed.isEvicted(version)) {
       this.#requested.add(sealed.firstOf(version));
+      this.#requestsRevision += 1;
       return;
     }
     this.#scannedAt = performance.now();
@@ -119,15 +125,15 @@ export class ColumnBuilder {
 
   /** Works off the backlog, and only then throws its first error. Do not call it concurrently. */
   async buildSealed(options: BuildOptions = {}): Promise<void> {
-    const { sealed, changes } = this.#log;
+    const { changes } = this.#log;
     /** The first versions of the segments that a worker is building. */
     const taken = new Set<number>();
     const errors: unknown[] = [];
     const isAvailable = (segment: SealedSegment) =>
-      !taken.has(segment.first) && this.isPending(segment) && changes.isSettled(segment.first);
+      !taken.has(segment.first) && !this.#failed.has(segment) && changes.isSettled(segment.first);
     const work = async (): Promise<void> => {
       while (!options.signal?.aborted) {
-        const segment = sealed.all().findLast(isAvailable);
+        const segment = this.backlog().find(isAvailable);
         if (!segment) return;
         taken.add(segment.first);
         await this.#buildFinal(segment, options).catch((error: unknown) => errors.push(error));
@@ -197,6 +203,7 @@ export class ColumnBuilder {
       throw error;
     } finally {
       if (!this.isPending(segment)) this.#requested.delete(segment.first);
+      this.#requestsRevision += 1;
     }
   }
 

@@ -9,10 +9,13 @@ import { Lru } from '../../base/lru.ts';
 import { memoryBudget } from '../../base/memory/budget.ts';
 import { Mutex } from '../../base/mutex.ts';
 import { type RuleHistories } from '../columns/question.ts';
+import { memoizeLast } from '../memoize.ts';
 import { unlessDamaged } from '../sealed/damage.ts';
 import { type VersionRange } from '../sealed/object.ts';
 import { NO_ABSENCES } from '../sealed/payloads-object.ts';
+import { earliestOf } from '../sealed/revise.ts';
 import { EMPTY } from '../segments/layout.ts';
+import { type SealedSegment } from '../segments/types.ts';
 import {
   columnFileId,
   columnFileName,
@@ -66,7 +69,16 @@ export class ColumnFiles {
   readonly #tables = new Lru<ColumnFile, RowTable>(memoryBudget().columnTables, {
     weigh: ({ states }) => states.buffer.byteLength,
   });
+  readonly #evictedFiles = memoizeLast(
+    (segments: readonly SealedSegment[], _revision: number): readonly ColumnFile[] =>
+      segments.flatMap(({ first, isLocal }) => (isLocal ? [] : (this.#bySegment.get(first) ?? []))),
+  );
+  readonly #nextDeadline = memoizeLast((files: readonly ColumnFile[], holdsRevision: number) =>
+    earliestOf(files.map((file) => this.#deadlineOf(file, holdsRevision))),
+  );
   #nextId = 0;
+  /** Increases whenever the files in use, or what is known of their holds, change. */
+  revision = 0;
   /** The size of the files in use. */
   bytes = 0;
   /** The last limit of `trim`. */
@@ -127,6 +139,7 @@ export class ColumnFiles {
     if (!files.includes(file)) return;
     this.#bySegment.set(segment, files.toSpliced(files.indexOf(file), 1));
     this.bytes -= file.bytes;
+    this.revision += 1;
     this.#obsolete.add(file.name);
     this.#unchecked.delete(file);
     this.#tables.delete(file);
@@ -170,8 +183,8 @@ export class ColumnFiles {
   }
 
   /** Whether `expire` has work to do. Needs no I/O. */
-  isExpiryDue(expiry: EvictedExpiry): boolean {
-    return this.#evicted().some((file) => this.#isDue(file, expiry));
+  isExpiryDue({ before, revision }: EvictedExpiry): boolean {
+    return this.#nextDeadline(this.#evicted(), revision) <= before;
   }
 
   /** Removes the expired rows of evicted segments. Stops after a file once the signal aborts. */
@@ -183,6 +196,7 @@ export class ColumnFiles {
         const table = rest && (await this.tableOf(rest));
         if (table)
           this.#held.set(rest, { revision: expiry.revision, deadline: nextDeadline(table, expiry.before) });
+        this.revision += 1;
         if (signal?.aborted) return;
       }
     });
@@ -216,7 +230,7 @@ export class ColumnFiles {
   async trim(bytesMax: number, readHistories: () => Promise<RuleHistories>): Promise<void> {
     this.bytesMax = bytesMax;
     for (const keepsBounds of [true, false]) {
-      for (const file of this.#evicted().sort((a, b) => a.first - b.first)) {
+      for (const file of this.#evicted()) {
         if (this.bytes <= bytesMax) return;
         if (keepsBounds && file.columnsBytes === 0) continue;
         const histories = keepsBounds ? await readHistories() : undefined;
@@ -235,15 +249,19 @@ export class ColumnFiles {
     return this.#changes.idle();
   }
 
-  #evicted(): ColumnFile[] {
+  /** The files of evicted segments, ascending. */
+  #evicted(): readonly ColumnFile[] {
     const { sealed } = this.#log;
-    if (sealed.evictedEnd === 0) return [];
-    return [...this.#bySegment].flatMap(([first, files]) => (sealed.isEvicted(first) ? files : []));
+    return sealed.evictedEnd === 0 ? [] : this.#evictedFiles(sealed.all(), this.revision);
+  }
+
+  #deadlineOf(file: ColumnFile, holdsRevision: number): number {
+    const held = this.#held.get(file);
+    return (held?.revision === holdsRevision ? held : file).deadline;
   }
 
   #isDue(file: ColumnFile, { before, revision }: EvictedExpiry): boolean {
-    const held = this.#held.get(file);
-    const { deadline } = held?.revision === revision ? held : file;
+    const deadline = this.#deadlineOf(file, revision);
     return deadline > 0 && deadline <= before;
   }
 
@@ -320,6 +338,7 @@ export class ColumnFiles {
       [...(this.#bySegment.get(segment) ?? []), file].sort((a, b) => a.first - b.first),
     );
     this.bytes += file.bytes;
+    this.revision += 1;
     this.#obsolete.delete(file.name);
   }
 

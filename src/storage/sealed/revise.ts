@@ -37,6 +37,10 @@ export interface Replacement<Removed> {
 export const isExpired = ({ deadline }: PayloadsDescriptor, before: number): boolean =>
   deadline > 0 && deadline <= before;
 
+/** The first of some deadlines, among which 0 means never. Infinite if there is none. */
+export const earliestOf = (deadlines: readonly number[]): number =>
+  deadlines.reduce((earliest, deadline) => Math.min(earliest, deadline || Infinity), Infinity);
+
 /** Yields the changes one object at a time. Commit them together. */
 export async function* revisePayloads<Stored extends Source>(
   codec: Codec,

@@ -3,6 +3,7 @@
 import { assert } from '../../base/errors.ts';
 import { Mutex } from '../../base/mutex.ts';
 import { equalBytes } from '../../crypto/encoding.ts';
+import { memoizeLast } from '../memoize.ts';
 import { type Codec } from '../sealed/codec.ts';
 import { despiteDamage } from '../sealed/damage.ts';
 import { entriesFooter, type EntriesIndex } from '../sealed/entries-object.ts';
@@ -22,7 +23,7 @@ import { groupBy, keyOf, readerOf, ROW } from './layout.ts';
 import { readVersions, writeVersions } from '../../protocol/blocks/version-list.ts';
 import { type PayloadFile, type PayloadFiles, type PayloadFilesParts } from './payload-files.ts';
 import { createRenderer, type RendererParts } from './render.ts';
-import { checkSegmentLength } from './sealed-files.ts';
+import { bytesOf, checkSegmentLength } from './sealed-files.ts';
 import { type DerivedData, type SealedSegment } from './types.ts';
 import { put } from '../store.ts';
 import { ByteWriter } from '../../base/bytes.ts';
@@ -44,7 +45,9 @@ export type SealedReader = Pick<
   | 'end'
   | 'evictedEnd'
   | 'unsealedPayloadBytes'
+  | 'localBytes'
   | 'all'
+  | 'local'
   | 'at'
   | 'isSettled'
   | 'render'
@@ -67,6 +70,12 @@ export class Sealer {
   /** Concurrent calls of `seal` must not repeat each other's work. */
   readonly #sealing = new Mutex();
   readonly #renderer: ReturnType<typeof createRenderer>;
+  /** Idle loops ask for these totals again and again. */
+  readonly #summarize = memoizeLast((segments: readonly SealedSegment[]) => ({
+    local: segments.filter(({ isLocal }) => isLocal),
+    bytes: bytesOf(segments),
+    lost: mergeGaps(segments.flatMap(({ lost }) => lost)),
+  }));
 
   constructor(parts: SealerParts) {
     this.codec = parts.codec;
@@ -92,8 +101,15 @@ export class Sealer {
     return this.#parts.payloadFiles.all().reduce((sum, { length }) => sum + length, 0);
   }
 
+  /** The size of the sealed files on this node's disk. */
+  get localBytes(): number {
+    return this.#summarize(this.all()).bytes;
+  }
+
   /** The sealed segments, ascending from version 0 and without gaps. */
   readonly all = () => this.#parts.sealed.all();
+  /** The sealed segments that are not evicted, ascending. */
+  readonly local = (): readonly SealedSegment[] => this.#summarize(this.all()).local;
   readonly at = (version: number) => this.#parts.sealed.at(version);
   /** False while the segment's files lag behind an erasure, or a late or missing payload. */
   readonly isSettled = (first: number) => this.#parts.changes.isSettled(first);
@@ -113,7 +129,7 @@ export class Sealer {
   readonly absences = (range: VersionRange) => this.#parts.payloads.absences(range);
 
   /** The gaps in local files. */
-  readonly lost = (): Gaps => mergeGaps(this.all().flatMap(({ lost }) => lost));
+  readonly lost = (): Gaps => this.#summarize(this.all()).lost;
 
   /** Durably replaces the missing versions of a segment that the operator has given up. */
   acceptMissing(first: number, versions: readonly number[]): Promise<void> {

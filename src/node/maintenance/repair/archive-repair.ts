@@ -34,7 +34,7 @@ import {
   mergeGaps,
   type Gaps,
 } from '../../../storage/sealed/gaps.ts';
-import { hasMissing } from '../unreferenced-objects.ts';
+import { hasMissing, incompleteParts } from '../unreferenced-objects.ts';
 
 export interface ArchiveContext extends RepairContext {
   readonly store: ObjectStore;
@@ -74,7 +74,7 @@ async function firstDamaged<Ref extends ObjectRef>(
 
 /** The segments of the archive whose missing payloads an operator has given up. */
 export function acceptedParts(contents: Contents | undefined): Part[] {
-  return contents?.segments.filter((part) => part.isLossAccepted && hasMissing(part)) ?? [];
+  return incompleteParts(contents).filter((part) => part.isLossAccepted);
 }
 
 /** Reads a sealed segment from the archive, and returns the first damage. */
