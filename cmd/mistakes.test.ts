@@ -48,7 +48,7 @@ const MISTAKES: readonly Mistake[] = [
   ['search $LOG --trust $DIR/other.pem.pub', 2, 'is not trusted', 'the right log'],
   ['search $LOG --trust $DIR/other.pem', 64, 'is a PEM key', 'Get the trust file'],
   ['verify $DIR/proof', 2, 'no vkey', '--trust'],
-  ['verify $DIR/events $TRUST', 2, 'no proof', 'qed search --save'],
+  ['verify $DIR/events $TRUST', 64, 'no proof', 'qed search --save'],
   ['audit $API $TRUST', 2, 'no checkpoint', 'with http://'],
   ['audit $DIR/data $TRUST', 2, 'no checkpoint', 'not its data directory'],
   ['audit http://$API $TRUST', 2, 'unauthorized', '--api-key'],

@@ -1,5 +1,5 @@
 // qed audit: replays a log from a node, mirror or archive and reports a verdict.
-import { readFile, stat, writeFile } from 'node:fs/promises';
+import { stat, writeFile } from 'node:fs/promises';
 import { hostname, userInfo } from 'node:os';
 import { resolve } from 'node:path';
 import { type InferredOptionTypes } from 'yargs';
@@ -9,7 +9,7 @@ import { shellQuote } from '../../src/crypto/private-key.ts';
 import { reasonOf } from '../../src/base/errors.ts';
 import { isUrl, openFiles, locationOptions } from '../archive/locations.ts';
 import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
-import { formatJson, type Command } from '../cli/command.ts';
+import { type Command } from '../cli/command.ts';
 import { readSeconds, splitList, usage, listOption } from '../cli/flags.ts';
 import { temporaryDirectory } from '../cli/temporary-directory.ts';
 import { headOptions, readTrust, trustOption } from '../cli/trust-flag.ts';
@@ -18,6 +18,7 @@ import { SUMMARIES } from '../cli/summaries.ts';
 import { software } from '../version/version.ts';
 import { printVerdict } from '../archive/print-verdict.ts';
 import { readScope, scopeOptions } from '../agent/audit-flags.ts';
+import { describeEvidence, EVIDENCE_PATH, hasContent, writeEvidence } from './evidence-file.ts';
 
 /** The audit of a log up to this size needs no writable disk. */
 const IN_MEMORY_MAX = 100_000;
@@ -48,7 +49,7 @@ const options = {
   report: { type: 'string', describe: 'Write an HTML report to this file' },
   evidence: {
     type: 'string',
-    default: 'qed-evidence.json',
+    default: EVIDENCE_PATH,
     describe: 'Output file for verifiable evidence of tampering',
   },
   ...scopeOptions,
@@ -137,11 +138,6 @@ async function isFile(path: string): Promise<boolean> {
   return (await stat(path).catch(() => undefined))?.isFile() === true;
 }
 
-async function hasContent(path: string): Promise<boolean> {
-  const file = await stat(path).catch(() => undefined);
-  return file?.isFile() === true && file.size > 0;
-}
-
 async function sinkSourceOf(name: string): Promise<ExternalSource> {
   const { parseSinkName } = await import('../../agents/publisher/sink.ts');
   const { sinkSource } = await import('../../agents/auditor/one-shot/sink-source.ts');
@@ -179,10 +175,8 @@ async function reportAudit(audit: Audit, flags: ReportFlags, context: ProcessCon
   }
 
   for (const one of evidence) {
-    const path = await evidencePath(flags.evidence, formatJson(one));
-    if (await write(path, formatJson(one), '--evidence')) evidencePaths.push(path);
-    // The log may never serve it again.
-    else context.err(formatJson(one));
+    const path = await writeEvidence(flags.evidence, one, context);
+    if (path !== undefined) evidencePaths.push(path);
   }
   const command = commandLine(flags);
   const by = `${userName()} on ${hostname()}`;
@@ -201,10 +195,7 @@ async function reportAudit(audit: Audit, flags: ReportFlags, context: ProcessCon
       uncompared: status === 'verified' ? verdictLimits : [],
       footer: [
         ...(audit.changes ? summarizeChanges(audit.changes) : []),
-        ...evidencePaths.map(
-          (path) =>
-            `Evidence is in ${path}. To check it: qed verify ${shellQuote(path)} --trust ${shellQuote(flags.trust)}`,
-        ),
+        ...evidencePaths.map((path) => describeEvidence(path, flags.trust)),
       ],
     },
   );
@@ -215,15 +206,6 @@ async function reportAudit(audit: Audit, flags: ReportFlags, context: ProcessCon
   if (status !== 'verified') context.err(`${flags.save} was not written, because the audit did not pass.`);
   else if (await write(flags.save, checkpoint!, '--save')) context.err(`The checkpoint is in ${flags.save}.`);
   else context.exit(EXIT_INCOMPLETE);
-}
-
-/** The first of FILE.json, FILE-2.json and so on that holds no other evidence. */
-async function evidencePath(first: string, text: string): Promise<string> {
-  for (let number = 1; ; number++) {
-    const path = number === 1 ? first : first.replace(/(\.json)?$/, `-${number}.json`);
-    if (!(await hasContent(path))) return path;
-    if ((await readFile(path, 'utf8').catch(() => '')).trimEnd() === text.trimEnd()) return path;
-  }
 }
 
 /** A container may run with a user id that has no name. */

@@ -143,7 +143,7 @@ export interface Connection {
 }
 
 /** Client options that do not depend on the trusted log. */
-function readConnection(flags: ConnectionFlags, context: ProcessContext) {
+export function readConnection(flags: ConnectionFlags, context: ProcessContext) {
   const endpoints = readEndpoints(flags.endpoint);
   const deadlineMs = readSeconds(flags.timeout, '--timeout');
   const { transport, close } = proxyAwareTransport({ ca: readCa(flags['tls-ca']), insecure: flags.insecure });

@@ -14,9 +14,15 @@ import { COMPLETE_EXPORT, notCheckedCaveats } from './print.ts';
 const USUAL_LIMITS = [...Object.values<string>(OPTIONAL_CHECKS), INDEX_NOT_CHECKED, HOLDS_NOT_CHECKED];
 
 export function briefOf({ content, verdict }: CheckedFile): Required<Brief> {
+  const compared = verdict.checks.findLast(({ name }) => name === 'comparison')?.status;
+  const isRewritten = verdict.checks.some(({ name, status }) => name === 'comparison' && status === 'failed');
+  if (isRewritten) return { headline: 'the log contradicts the file', caveats: [] };
   if (!hasPassed(verdict.status))
     return {
-      headline: 'the file does not prove all that was asked',
+      headline:
+        compared === 'incomplete'
+          ? 'it is not proven that the log extends the file'
+          : 'the file does not prove all that was asked',
       caveats:
         content.kind === 'matches'
           ? [`it names the query ${JSON.stringify(content.query)}, but matches may be missing`]
@@ -30,7 +36,8 @@ export function briefOf({ content, verdict }: CheckedFile): Required<Brief> {
     .filter(({ name }) => name === 'tenant')
     .map(({ message }) => `tenant: ${message}`);
   const limits = verdict.notChecked.filter((what) => !USUAL_LIMITS.includes(what));
-  return { headline: headlineOf(content), caveats: [...absent, ...tenants, ...notCheckedCaveats(limits)] };
+  const headline = `${headlineOf(content)}${compared ? '; the log extends the file' : ''}`;
+  return { headline, caveats: [...absent, ...tenants, ...notCheckedCaveats(limits)] };
 }
 
 function headlineOf(proven: FileContent): string {
@@ -56,6 +63,8 @@ function headlineOf(proven: FileContent): string {
       return describeAuthentic(proven.eventCount);
     case 'erasure':
       return 'proof that these erasures are logged';
+    case 'checkpoints':
+      return counted(proven.count, 'signed checkpoint');
     case 'receipt':
     case 'evidence':
       return proven.kind;

@@ -68,7 +68,8 @@ describe('membership', () => {
       }
       const withKey = ['--tenant', 'acme', '--tenant-key', encodeHex((await client.tenantKey('acme')).key)];
       expect((await verify('--event', 'absent', ...withKey)).exitCode).toBe(0);
-      expect((await verify('--event', 'paid', ...withKey)).exitCode).toBe(1);
+      // Another tenant key would also explain another digest.
+      expect((await verify('--event', 'paid', ...withKey)).exitCode).toBe(2);
     }));
 
   it('does not report a displayed digest as absent', () =>

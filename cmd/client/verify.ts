@@ -5,6 +5,8 @@ import { hasCode, reasonOf } from '../../src/base/errors.ts';
 import { isDirectory } from '../../src/base/make-directory.ts';
 import { hasPassed, VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { readCredential } from '../../src/verify/live/bound-credential.ts';
+import { openSession } from '../../src/client/client.ts';
+import { compareFile, type ComparedFile } from '../../src/client/compare-file.ts';
 import { verifyFile, type FileRequest } from '../../src/client/verify-file.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { encodeHex } from '../../src/crypto/encoding.ts';
@@ -13,9 +15,11 @@ import { fieldTerm } from '../../src/search/print.ts';
 import { describeUncovered, type SavedLabel } from '../../src/verify/queries/label.ts';
 import { TOO_LARGE } from '../../src/web/verifier/verify-file.ts';
 import { type CheckedFile, type FileContent } from '../../src/verify/saved/file.ts';
+import { type TrustRoot } from '../../src/verify/trust.ts';
 import { declaredVkey } from '../../src/verify/saved/format.ts';
+import { describeEvidence, EVIDENCE_PATH, writeEvidence } from '../audit/evidence-file.ts';
 import { formatJson, type Command } from '../cli/command.ts';
-import { usage, listOption } from '../cli/flags.ts';
+import { usage, listOption, readUrls } from '../cli/flags.ts';
 import { writeOutputParts } from '../cli/output-file.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import {
@@ -24,6 +28,7 @@ import {
   offlineTrust,
   tenantOptions,
   payloadOptions,
+  readConnection,
   readScope,
   type ConnectionFlags,
 } from './connect.ts';
@@ -45,7 +50,18 @@ const options = {
   proof: {
     type: 'string',
     demandOption: true,
-    describe: 'A saved proof, an export, a tlog-proof or evidence',
+    describe:
+      'A saved proof, an export, a tlog-proof or evidence; with --compare, also a checkpoint or the output of a feed',
+  },
+  compare: {
+    type: 'string',
+    describe: 'URL of the log, which must still extend the file',
+  },
+  evidence: {
+    type: 'string',
+    implies: 'compare',
+    describe: 'Output file for verifiable evidence of tampering',
+    defaultDescription: EVIDENCE_PATH,
   },
   ...queryOptions,
   version: {
@@ -77,12 +93,15 @@ const options = {
   ...refreshOptions,
 } as const;
 
+const VERIFYING = { verify: true, forget: false, 'max-age': undefined };
+
 const PRIMITIVES = { hash: nativeHash, verify: nativeVerify };
 
 export const verify: Command<typeof options> = {
   command: 'verify <proof>',
   describe: SUMMARIES.verify,
   options,
+  epilogue: 'Exit codes: 0 verified, 1 failed, 2 incomplete, 64 usage error.',
   examples: [
     [
       '$0 verify report.qed.json --file report.pdf --trust "$VKEY"',
@@ -94,6 +113,10 @@ export const verify: Command<typeof options> = {
       'these are all events that rules labelled as logins of that month',
     ],
     ['$0 verify log.ndjson --trust "$VKEY"', 'this part of the log is whole and unchanged'],
+    [
+      '$0 verify kept.ndjson --trust trust.txt --compare https://log.example',
+      'the log was not rewritten since this file was saved',
+    ],
     ['$0 verify proof.json --trust trust.txt --refresh', 'after the key of the proof was revoked'],
   ],
   async run(flags, context) {
@@ -101,6 +124,8 @@ export const verify: Command<typeof options> = {
       throw usage(`${flags.proof} is not a saved proof`, {
         hint: 'To verify an archive or a node, run qed audit.',
       });
+    if (flags.compare !== undefined && flags.refresh)
+      throw usage('--compare cannot be combined with --refresh, which rewrites the file');
     const isNamed = [flags.event, flags.file, flags['event-digest']].some((flag) => flag !== undefined);
     const scope = readScope(flags);
     const request = {
@@ -124,7 +149,13 @@ export const verify: Command<typeof options> = {
       throw error;
     });
     context.exit(VERDICT_EXIT_CODES[checked.verdict.status]);
-    print(checked, { ...flags, isNamed }, context);
+    const saved =
+      checked.evidence && (await writeEvidence(flags.evidence ?? EVIDENCE_PATH, checked.evidence, context));
+    const { checkpoint = null } = checked;
+    const compared =
+      flags.compare === undefined ? {} : { checkpoint, evidence: saved === undefined ? [] : [saved] };
+    print(checked, { ...flags, isNamed, compared }, context);
+    if (saved !== undefined && !flags.json) context.err(describeEvidence(saved, flags.trust!));
     report?.write(checked);
   },
 };
@@ -134,20 +165,20 @@ async function check(
   request: FileRequest,
   { trust, heads }: ReturnType<typeof offlineTrust>,
   context: ProcessContext,
-): Promise<CheckedFile> {
-  const read = () => verifyFile(readParts(flags.proof), request, trust, PRIMITIVES);
+): Promise<ComparedFile> {
+  const { proof, compare: url } = flags;
+  const read = (): Promise<ComparedFile> =>
+    url === undefined
+      ? verifyFile(readParts(proof), request, trust, PRIMITIVES)
+      : compareFile(sessionAt(url, flags, trust, context), readParts(proof), request, trust);
   const checked = await read().catch(async (error: unknown) => {
     if (!flags.refresh || !hasCode(error, 'key-revoked', 'cosignatures-missing')) throw error;
-    await refresh(
-      flags.proof,
-      request,
-      { ...flags, verify: true, forget: false, 'max-age': undefined },
-      context,
-    );
+    await refresh(proof, request, { ...flags, ...VERIFYING }, context);
     return read();
   });
   const { content, verified, verdict } = checked;
-  const stored = content.kind === 'evidence' ? undefined : await heads.load();
+  // A contradiction with the stored head would throw, and so lose the evidence.
+  const stored = content.kind === 'evidence' || checked.evidence ? undefined : await heads.load();
   const notChecked = [...verdict.notChecked, ...compareWithHead(checked.heads, stored)];
   // Unlike `membership`, a file covers only one of the two forms of a tenant's digest.
   const isTenantDigest = flags['event-digest'] !== undefined && request.tenant !== undefined;
@@ -156,6 +187,17 @@ async function check(
       hint: 'The digest may be the blinded digest of a logged event. Use --event or --file, or qed client membership.',
     });
   return { ...checked, verdict: { ...verdict, notChecked } };
+}
+
+/** The session has no stored head: the file takes its place. */
+function sessionAt(
+  url: string,
+  flags: InferredOptionTypes<typeof options>,
+  trust: TrustRoot,
+  context: ProcessContext,
+) {
+  const endpoint = [...readUrls([url], '--compare')];
+  return openSession({ ...readConnection({ ...flags, ...VERIFYING, endpoint }, context), trust });
 }
 
 async function refresh(path: string, request: FileRequest, flags: ConnectionFlags, context: ProcessContext) {
@@ -183,6 +225,8 @@ interface PrintOptions extends VerdictFlags {
   readonly 'show-events': boolean;
   /** If the caller named no event, only its digest tells which one the file is about. */
   readonly isNamed: boolean;
+  /** The JSON fields of --compare. */
+  readonly compared: object;
 }
 
 function print(checked: CheckedFile, flags: PrintOptions, context: ProcessContext): void {
@@ -196,7 +240,9 @@ function print(checked: CheckedFile, flags: PrintOptions, context: ProcessContex
     (content.kind === 'label' && content.bounds.limit > 0);
   const events = isUsable && hasEvents ? content.events : undefined;
   if (flags.json) {
-    context.out(formatJson({ verified, verdict, events: events?.map(eventJson), ...fields }));
+    context.out(
+      formatJson({ verified, verdict, events: events?.map(eventJson), ...fields, ...flags.compared }),
+    );
     return;
   }
   const rows = isUsable && flags['show-events'] && 'eventCount' in content ? content.events : [];
@@ -254,6 +300,8 @@ function fieldsOf(proven: FileContent): Readonly<Record<string, string | number 
         ...timeBounds(proven),
         ...coverage(proven),
       };
+    case 'checkpoints':
+      return { Checkpoints: proven.count, 'Largest size': proven.size };
     case 'erasure':
       return { Erasures: proven.eventCount, 'Versions named': proven.versionCount };
     case 'matches':

@@ -1,7 +1,7 @@
 // Feeds a real VictoriaLogs, whose OTLP decoder is independent of this project.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import { join } from 'node:path';
@@ -10,8 +10,9 @@ import { createClient } from '../../src/client/client.ts';
 import { encodeHex } from '../../src/crypto/encoding.ts';
 import { findProgram, itWith } from '../../testutils/e2e/harness/find-program.ts';
 import { programArgs } from '../../testutils/e2e/harness/programs.ts';
+import { withMemoryServer } from '../../testutils/fixtures/memory-server.ts';
 import { runQed } from '../../testutils/fixtures/run-client.ts';
-import { freePort } from '../../testutils/fixtures/temp.ts';
+import { freePort, withTempDir } from '../../testutils/fixtures/temp.ts';
 import { API_KEY, withTestServer } from '../../testutils/fixtures/test-server.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 
@@ -152,3 +153,49 @@ itWith('victoria-logs', 'go install github.com/VictoriaMetrics/VictoriaLogs/app/
     ),
   180_000,
 );
+
+for (const format of ['otlp', 'ndjson'])
+  itWith('victoria-logs', 'go install github.com/VictoriaMetrics/VictoriaLogs/app/victoria-logs@v1.52.2')(
+    `proves a rewrite with only what VictoriaLogs has received as ${format}`,
+    () =>
+      withTempDir((directory) =>
+        withVictoriaLogs(join(directory, 'storage'), async (otlpUrl, query) => {
+          const { origin } = new URL(otlpUrl);
+          const post = format === 'otlp' ? otlpUrl : `${origin}/insert/jsonline`;
+          const [kept, evidence] = [join(directory, 'kept.ndjson'), join(directory, 'evidence.json')];
+          const page = readFileSync(join(import.meta.dirname, '../../docs/guides/keep-evidence.md'), 'utf8');
+          const advised = /-d 'query=(.*)'/.exec(page)![1]!;
+
+          /** Feeds a new log, and returns the exit codes of comparing it with two queries. */
+          const feed = (name: string, ...events: (string | object)[]) =>
+            withMemoryServer(async ({ url, vkey }) => {
+              const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
+              const cursor = ['--cursor', join(directory, name), '--format', format, '--post', post];
+              for (const event of events) {
+                await client.addBulk([event].flat());
+                const fed = await runQed(['search', '-e', url, '-k', API_KEY, '--trust', vkey, ...cursor]);
+                expect(fed).toMatchObject({ exitCode: 0 });
+              }
+              const codes: number[] = [];
+              for (const text of ['*', advised]) {
+                await query(text);
+                const body = new URLSearchParams({ query: text });
+                const response = await fetch(`${origin}/select/logsql/query`, { method: 'POST', body });
+                writeFileSync(kept, new Uint8Array(await response.arrayBuffer()));
+                const flags = ['--trust', vkey, '--compare', url, '--evidence', evidence];
+                codes.push((await runQed(['verify', kept, ...flags])).exitCode);
+              }
+              return { codes, vkey };
+            });
+
+          const checkpoint = `example.org/log\n1\n${'A'.repeat(43)}=\n\n— example.org/log AAAAAAAA\n`;
+          const posing = { format: 'qed-proof/v3', version: 1, eventDigest: '00', checkpoint };
+          const outsiders = [posing, { ...posing, 'qed.checkpoint': checkpoint }, { '': { qed: posing } }];
+          expect((await feed('before', ...outsiders, Uint8Array.of(0xff), 'paid')).codes).toEqual([0, 0]);
+          // The rewritten log is fed only once, so that no size has two checkpoints.
+          const { codes, vkey } = await feed('after', ['a', 'b', 'c', 'd', 'e', 'f']);
+          expect(codes).toEqual([1, 1]);
+          expect((await runQed(['verify', evidence, '--trust', vkey])).out).toMatch(/^PROVEN/m);
+        }),
+      ),
+  );

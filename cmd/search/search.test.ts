@@ -90,7 +90,7 @@ describe('results', () => {
         [12, 'version', 'event'],
         [12, '4', 'help'],
       ]);
-      await expect(verifyFile(out, {}, log.vkey)).rejects.toMatchObject({ code: 'bad-request' });
+      await expect(verifyFile(out, {}, log.vkey)).rejects.toMatchObject({ code: 'option-malformed' });
     }));
 
   it.each([

@@ -79,8 +79,8 @@ describe('a saved proof', () => {
       [edit('"exists":true', '"exists":false'), {}, trust, 'proof-malformed'],
       [edit(/"version":8\}/, '"version":-1}'), {}, trust, 'proof-malformed'],
       [edit(/"historyDigest":"../, '"historyDigest":"00'), {}, trust, 'snapshot-mismatch'],
-      ['null', {}, trust, 'proof-malformed'],
-      ['', {}, trust, 'proof-malformed'],
+      ['null', {}, trust, 'option-malformed'],
+      ['', {}, trust, 'option-malformed'],
     ];
     for (const [bundle, requested, log, code] of cases) {
       expect(codeOf(() => verifySaved(bundle, requested, log, NATIVE))).toBe(code);

@@ -111,10 +111,13 @@ it('verifies the export of a query only if it is whole', async () => {
   expect(await verify(all, { tenant })).toMatchObject({ eventCount: 212, from: 0, to: 212 });
   expect(await verify(some, query)).toMatchObject({ eventCount: 2 });
   await expect(verify(all, { label: [] })).rejects.toMatchObject({ code: 'tenant-unproven', kind: 'caller' });
+  await expect(verify(all, { tenant: { ...tenant, key: new Uint8Array(16) } })).rejects.toMatchObject({
+    code: 'tenant-unproven',
+  });
   const rejected = [
     verify([editPages(all.join(''), (text) => text.replace('event 7', 'event 8'))], { label: [] }),
     verify(some, { tenant, label: [] }),
-    verify(all, { tenant: { ...tenant, key: new Uint8Array(16) } }),
+    verify(all, { tenant: { ...tenant, name: 'globex' } }),
     verify(all.slice(0, -1), { tenant }),
     verify([editPages(all.join(''), (text) => text.replace(/\{[^{]*"event 7".*?\}\},/, ''))], { tenant }),
     verify([editPages(all.join(''), (text) => text.replace(/\{[^{]*"event 7".*?\}\},/, '$&$&'))], { tenant }),

@@ -33,7 +33,7 @@ const OPTIONS: OptionNames<FileRequest> = {
   allowIncomplete: SWITCH,
 };
 
-function readRequest(request: FileRequest) {
+export function readRequest(request: FileRequest) {
   const { now = Date.now(), ...expected } = rejectUnknownOptions('cannot verify the file', request, OPTIONS);
   // `tenantName` throws if the tenant has the wrong type.
   tenantName(expected.tenant);

@@ -26,6 +26,7 @@ export type CheckName =
   | 'range'
   | 'batch'
   | 'consistency'
+  | 'comparison'
   | 'evidence';
 
 export interface Check extends CheckResult<CheckName>, IndexReliance {

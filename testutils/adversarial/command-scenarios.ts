@@ -1,15 +1,16 @@
 // Scenarios for commands. Exit code 0 is a success, unless a search reports an unproven empty log.
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { decodeJson, encodeUtf8 } from '../../src/crypto/encoding.ts';
+import { decodeHex, decodeJson, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { rangesOf } from '../../src/client/erasure/ranges.ts';
 import { EMPTY_LOG } from '../../src/search/verify/empty-log.ts';
 import { fieldOf } from '../../src/base/json.ts';
 import { runQed } from '../fixtures/run-client.ts';
 import { eventJson, exportedEvents } from './exported.ts';
-import { LABEL, TENANTS_API_KEY } from './logs.ts';
+import { createLogSigner } from '../../src/crypto/signer.ts';
+import { LABEL, logKeyOf, TENANTS_API_KEY } from './logs.ts';
 import {
   appended,
   covers,
@@ -24,6 +25,7 @@ import {
   type Scenario,
 } from './scenario.ts';
 import { isSame } from './is-same.ts';
+import { convicts } from './sweep.ts';
 
 /** Returns standard output. Throws a QedError unless the exit code is 0. */
 export async function qed(context: Context, args: readonly string[]): Promise<string> {
@@ -71,6 +73,39 @@ function search(line: string, claim: z.ZodType<object>, truth: Scenario['truth']
       return fieldOf(json, 'verified') === false && out.includes(EMPTY_LOG) ? undefined : claim.parse(json);
     },
     truth,
+  };
+}
+
+/**
+ * Compares a feed that has every checkpoint of the log. With `isForked`, it also has one of another
+ * history, and the claim is whether the command accepted that.
+ */
+function comparison(variant: string, isForked: boolean): Scenario {
+  return {
+    operation: 'qed client verify',
+    variant,
+    profiles: ['key'],
+    async run(c) {
+      const signer = createLogSigner('example.org/open', logKeyOf('open'));
+      const trees = c.log.states.slice(1).map(({ size, root }) => ({ size, root: decodeHex(root, 32)! }));
+      if (isForked) trees[0] = { size: trees[0]!.size, root: new Uint8Array(32) };
+      const lines = trees.map((tree) => JSON.stringify({ 'qed.checkpoint': signer.signCheckpoint(tree) }));
+      const [feed, evidence] = [`${c.directory}.feed`, `${c.directory}.evidence`];
+      writeFileSync(feed, `${lines.join('\n')}\n`);
+      const run = qedClient(c, ['verify', feed, '--compare', c.log.url, '--evidence', evidence]);
+      if (!isForked) {
+        await run.finally(() => existsSync(evidence) && c.evidence.push(decodeJson(readFileSync(evidence))));
+        return { isExtended: true };
+      }
+      return run.then(
+        () => ({ isExtended: true }),
+        (error: unknown) => {
+          if (!existsSync(evidence)) throw error;
+          return { isExtended: !convicts(decodeJson(readFileSync(evidence)), c.log) };
+        },
+      );
+    },
+    truth: () => ({ isExtended: !isForked }),
   };
 }
 
@@ -181,6 +216,8 @@ export const COMMAND_SCENARIOS: readonly Scenario[] = [
     },
     truth: () => ({ forged: [], verified: false }),
   },
+  comparison('compare', false),
+  comparison('compare with a fork', true),
   client('get', z.object({ signedSnapshot: head }), (state) => ({ signedSnapshot: headOf(state) })),
   {
     operation: 'qed client incremental',

@@ -34,7 +34,7 @@ const WITHOUT_SCENARIO: Readonly<Record<string, readonly string[]>> = {
     'client.createViewerToken',
     ...commands('key', 'token'),
   ],
-  'runs in the file and evidence tests': ['verifyEvidence', ...commands('client verify')],
+  'runs in the file and evidence tests': ['verifyEvidence'],
   'is the same command as its client form': commands('add', 'verify'),
   'is the code that qed erase runs': ['client.previewErasure'],
   'writes a file that only verifyFile accepts': ['client.refresh'],

@@ -37,6 +37,7 @@ import { parseTime } from '../../src/search/time.ts';
 import { readPeriod, timeOfText } from '../../src/search/timestamp.ts';
 import { acceptsGzip } from '../../src/server/tile-routes.ts';
 import { parseTilePath } from '../../src/trees/history/tlog-tiles.ts';
+import { readFeedLine } from '../../src/verify/saved/feed-output.ts';
 import { parseTlogProof } from '../../src/verify/saved/tlog-proof.ts';
 import { parseTrust } from '../../src/verify/trust.ts';
 import { administrators, postAs } from '../fixtures/api-client.ts';
@@ -172,6 +173,14 @@ const FORMATS: readonly Format[] = [
     name: 'signed notes',
     samples: [CHECKPOINT, NOTE, `c2sp.org/tlog-proof@v1\nindex 1\n${HASH}\n\n${NOTE}`],
     parsers: { parseNote, parseCheckpoint, parseTlogProof },
+  },
+  {
+    name: 'the output of a feed',
+    samples: [
+      '{"qed.version":"1"}',
+      '{"resourceLogs":[{"scopeLogs":[{"logRecords":[{"attributes":[{}]}]}]}]}',
+    ],
+    parsers: { readFeedLine },
   },
   {
     name: 'public keys',

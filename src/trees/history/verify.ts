@@ -144,6 +144,28 @@ export function growthFromHalf(
 }
 
 /**
+ * Makes a consistency proof for a perfect old tree out of the proof for one more entry, which
+ * contains the old root. Returns that root and the proof, or undefined if they do not lead to
+ * `endRoot`.
+ */
+export function growthFromNext(
+  hash: Hash,
+  startSize: number,
+  endSize: number,
+  endRoot: Uint8Array,
+  next: readonly Uint8Array[],
+): { readonly startRoot: Uint8Array; readonly hashes: readonly Uint8Array[] } | undefined {
+  const at = consistencySpans(startSize + 1, endSize).findIndex(({ to }) => to === startSize);
+  const startRoot = next[at];
+  if (startRoot === undefined) return undefined;
+  // The hashes before the old root are the left edge of its sibling, from the bottom up.
+  const sibling = next.slice(0, at).reduce((left, right) => nodeHash(hash, left, right));
+  const hashes = [sibling, ...next.slice(at + 1)];
+  const isValid = checkConsistency(hash, startSize, startRoot, endSize, endRoot, hashes);
+  return isValid ? { startRoot, hashes } : undefined;
+}
+
+/**
  * Computes the roots of the old and the new tree at once, starting at the last whole subtree of the
  * old one. Hashes to the left of it belong to both trees. Hashes to the right belong only to the
  * new one.

@@ -131,14 +131,32 @@ export function contradiction(
   const [startSize, endSize] = [older.snapshot.version + 1, newer.snapshot.version + 1];
   if (startSize === endSize) return splitView(log, older.checkpoint, newer.checkpoint);
   const hashes = ifValid(() => parseIncremental(incremental).hashes) ?? [];
-  const startRoot = startRootOf(hash, startSize, endSize, newer.snapshot.historyDigest, hashes);
-  const leaf = leafHash(hash, encodeEntry(newer.snapshot));
-  const growth = startRoot
-    ? { startRoot, hashes }
-    : growthFromHalf(hash, startSize, endSize, leaf, newer.audit);
+  const growth = provenPrefix(hash, startSize, newer, hashes);
   // Without a different start root, this proof is merely invalid. A valid one may exist.
   const isFork = growth && !equalBytes(growth.startRoot, older.snapshot.historyDigest);
   return inconsistent(log, older.checkpoint, newer.checkpoint, isFork ? growth : { startRoot: null, hashes });
+}
+
+/** A consistency proof that verifies from `startRoot`. */
+export interface Growth extends PrefixProof {
+  readonly startRoot: Uint8Array;
+}
+
+/**
+ * The root of the first `size` entries of a verified snapshot, if `hashes` or the snapshot's own
+ * audit proof show it.
+ */
+export function provenPrefix(
+  hash: Hash,
+  size: number,
+  { snapshot, audit }: SignedSnapshot,
+  hashes: readonly Uint8Array[],
+): Growth | undefined {
+  const [endSize, root] = [snapshot.version + 1, snapshot.historyDigest];
+  if (size === endSize) return { startRoot: root, hashes: [] };
+  const startRoot = startRootOf(hash, size, endSize, root, hashes);
+  if (startRoot) return { startRoot, hashes };
+  return growthFromHalf(hash, size, endSize, leafHash(hash, encodeEntry(snapshot)), audit);
 }
 
 export interface FalseBatchInput {

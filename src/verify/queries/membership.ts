@@ -23,6 +23,7 @@ import { membershipCheck, unprovenTenant } from '../checks.ts';
 import {
   alreadyBlinded,
   expectedDigest,
+  OTHER_KEY_MEANING,
   tenantOmitted,
   type SavedContext,
   type SavedQuery,
@@ -78,6 +79,13 @@ export interface SavedMembership extends ProvenMembership {
   readonly time: number | null;
 }
 
+const UNMATCHED = {
+  name: 'event',
+  status: 'incomplete',
+  code: 'tenant-unproven',
+  message: `the proof is for another event, or has another tenant key than the given one. ${OTHER_KEY_MEANING}`,
+} as const;
+
 export function* savedMembership(
   json: unknown,
   { expected, hash }: SavedContext,
@@ -94,10 +102,15 @@ export function* savedMembership(
   // Without the tenant's key, a blinded digest can neither match an event nor contradict it.
   if (name !== undefined && expected.tenant === undefined && !equalBytes(wanted, digest))
     throw tenantOmitted({ name });
-  const found = yield* membershipQuery(wanted, expected.version ?? version, hash);
+  // The file has no tenant key, so another event cannot be told from another key.
+  const isUnmatched =
+    typeof expected.tenant === 'object' && expected.tenant.name === name && !equalBytes(wanted, digest);
+  const found = yield* membershipQuery(isUnmatched ? digest : wanted, expected.version ?? version, hash);
   return {
     content: { kind: 'membership', ...found, time: found.proof.entry?.time ?? null },
-    checks: [membershipCheck(found), ...unprovenTenant(found.exists, expected.tenant)],
+    checks: isUnmatched
+      ? [UNMATCHED]
+      : [membershipCheck(found), ...unprovenTenant(found.exists, expected.tenant)],
     assumed: expected.eventDigest ? undefined : 'event',
   };
 }

@@ -116,6 +116,8 @@ export function* savedReceipt(json: unknown, context: SavedContext): SavedQuery<
     if (owner && expected.tenant === undefined) throw tenantOmitted(owner);
     throw new QedError('query-mismatch', 'the receipt is for another event or tenant');
   }
+  // The events have one tenant name, but may differ in its key.
+  const tenants = new Map(events.map(({ tenant }) => [encodeHex(tenantIdOf(tenant)), tenant]));
   const range = { from, to: from + sent.length - 1 };
   return {
     content: { kind: 'receipt', ...range, writer: first.header.writer, time: first.time, events },
@@ -123,7 +125,9 @@ export function* savedReceipt(json: unknown, context: SavedContext): SavedQuery<
       appendCheck(range),
       ...(expected.eventDigest ? [presenceCheck(first, snapshot.version, expected)] : []),
       ...givenLabelChecks(events, expected),
-      ...(expected.tenant === undefined ? [] : tenantChecks(first.tenant, true, expected)),
+      ...(expected.tenant === undefined ? [] : [...tenants.values()]).flatMap((tenant) =>
+        tenantChecks(tenant, true, expected),
+      ),
     ],
     assumed: expected.eventDigest ? undefined : 'event',
   };

@@ -16,6 +16,8 @@ import { type Expected } from './kind.ts';
 
 const MALFORMED = 'proof-malformed: the proof is malformed:';
 const UNKNOWN_FORMAT = `${MALFORMED} the file is not qed-proof/v3, a tlog-proof or evidence`;
+const NOT_A_PROOF = 'option-malformed: the file is not a saved proof, an export, a tlog-proof or evidence';
+const ONLY_EVENTS = 'option-malformed: the file has events, but no proof';
 
 const log = sampleLog();
 const head = log.signedSnapshot();
@@ -36,9 +38,12 @@ it.each(readVectorFile('saved').cases)(
 
 describe('any file', () => {
   it.each([
-    ['is empty', '', `${MALFORMED} the file is empty`],
-    ['is other JSON', '{}\n', UNKNOWN_FORMAT],
-    ['has only events', '{"version":1}\n', 'bad-request: the file has events, but no proof'],
+    ['is empty', '', 'option-malformed: the file is empty'],
+    ['is other JSON', '{}\n', NOT_A_PROOF],
+    ['is a proof with a damaged first line', savedText('snapshot', {}, head).slice(0, 40), UNKNOWN_FORMAT],
+    ['is a checkpoint', head.checkpoint, 'option-malformed: the file is a checkpoint, not a proof'],
+    ['has an event that imitates a proof', '{"format":"qed-proof/v3","qed.version":"1"}\n', ONLY_EVENTS],
+    ['has only events', '{"version":1}\n', ONLY_EVENTS],
     ['is of an unknown kind', savedText('constructor', {}, head), `${MALFORMED} its kind is unknown`],
   ])('is rejected if it %s', (_name, file, outcome) => expect(verify(file)).toBe(outcome));
 
@@ -49,8 +54,15 @@ describe('any file', () => {
     expect(verify(`${evidence}\n`.padEnd(EVIDENCE_BYTES_MAX + 1))).toBe(UNKNOWN_FORMAT);
   });
 
+  it('is damaged if it is not UTF-8, but only if it starts like a proof', async () => {
+    const read = (start: string) =>
+      splitLines([start.slice(0, 5), start.slice(5), Uint8Array.of(0xff, 10)]).next();
+    await expect(read('{"format":"qed-proof/v3"')).rejects.toMatchObject({ code: 'proof-malformed' });
+    await expect(read('%PDF-1.7')).rejects.toMatchObject({ code: 'option-malformed' });
+  });
+
   it('is rejected if a line exceeds 64 MiB', async () => {
-    const chunks = new Array<string>(64).fill('x'.repeat(2 ** 20));
+    const chunks = new Array<string>(64).fill('{"format":"qed-proof/v3"'.padEnd(2 ** 20));
     const firstLength = async (file: string[]) => (await splitLines(file).next()).value?.length;
     expect(await firstLength(chunks)).toBe(64 * 2 ** 20);
     await expect(firstLength([...chunks, 'x'])).rejects.toMatchObject({
@@ -152,6 +164,11 @@ describe('a saved label query', () => {
     const verifyFor = (tenant?: string) => verify(file, { label: 'qed:erasure', tenant });
     expect(verifyFor('acme')).toBe('accepted');
     expect(verifyFor('globex')).toBe('query-mismatch: the proof is for another tenant');
+    const withKey = (name: string, key: string) =>
+      verify(file, { tenant: { name, key: unhex(tenantKey(key)) } });
+    expect(withKey('acme', 'acme')).toBe('accepted');
+    expect(withKey('acme', 'globex')).toMatch(/^tenant-unproven: .* another tenant key for "acme"/);
+    expect(withKey('globex', 'acme')).toBe('query-mismatch: the proof is for another tenant');
     expect(verifyFor()).toMatch('tenant-unproven: could not verify: the file is for the tenant "acme"');
   });
 });

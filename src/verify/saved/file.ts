@@ -1,6 +1,6 @@
 // Verifies a saved proof, a tlog-proof or evidence against the caller's request. The file cannot
 // remove a check: if its kind does not cover a part of the request, the verdict is incomplete.
-import { QedError } from '../../base/errors.ts';
+import { QedError, usage } from '../../base/errors.ts';
 import { fieldOf } from '../../base/json.ts';
 import { decodeJson } from '../../crypto/encoding.ts';
 import { formatVkey } from '../../crypto/vkey.ts';
@@ -21,7 +21,9 @@ import { EVIDENCE_BYTES_MAX, EVIDENCE_FORMAT } from '../evidence/evidence.ts';
 import { verifyEvidence, type CheckedEvidence } from '../evidence/verify.ts';
 import { listedKey, pastOf, type Head } from '../head.ts';
 import { type TrustRoot } from '../trust.ts';
-import { PROOF_FORMAT, startsProof } from './format.ts';
+import { START_OF_CHECKPOINT, type SavedCheckpoints } from './checkpoints.ts';
+import { isFeedLine } from './feed-output.ts';
+import { claimsProof, notAProof, PROOF_FORMAT, startsProof } from './format.ts';
 import { FileHistory } from './history.ts';
 import { type Expected, type Statement } from './kind.ts';
 import { readHeader, replay, type LineReader, type SavedContent } from './replay.ts';
@@ -31,6 +33,7 @@ import { ProofRecord } from '../proof-record.ts';
 export type FileContent =
   | SavedContent
   | SavedTlogProof
+  | SavedCheckpoints
   | { readonly kind: 'evidence'; readonly origin: string; readonly evidence: CheckedEvidence };
 
 export interface FileContext {
@@ -42,7 +45,10 @@ export interface FileContext {
 
 /** A file that is read but not authenticated yet: pass it to `concludeFile`. */
 export interface OpenedFile extends Statement<FileContent> {
-  /** The file's signed heads. Undefined for evidence, whose heads contradict each other. */
+  /**
+   * The file's signed heads. Undefined for evidence, whose heads contradict each other, and for bare
+   * checkpoints, which only the log can link.
+   */
   readonly history: FileHistory | undefined;
   /**
    * The record of what the file's query has read. Undefined for evidence and tlog-proofs, which
@@ -70,14 +76,15 @@ export function openFile(context: FileContext) {
   };
 }
 
-/** Matches the start of a checkpoint: an origin, a size and a root hash, each on its own line. */
-const START_OF_CHECKPOINT = /^\S+\r?\n\d+\r?\n[A-Za-z\d+/]{43}=\r?\n/;
-
 function* readFile(context: FileContext): LineReader<OpenedFile> {
   const { expected, trust, primitives, now } = context;
   const { hash } = primitives;
   let text = yield;
-  if (text === undefined) throw malformed('the file', 'is empty');
+  if (text === undefined) throw usage('the file is empty');
+  if (isFeedLine(text) || /^(?:"?version"?,|\{"version":)/i.test(text))
+    throw usage('the file has events, but no proof', {
+      hint: 'Use qed search --save. To compare the output of a feed with the log, use qed verify with --compare URL.',
+    });
   if (startsProof(text)) {
     const header = readHeader(text);
     const history = new FileHistory(trust, header.head, primitives);
@@ -85,29 +92,28 @@ function* readFile(context: FileContext): LineReader<OpenedFile> {
     const record = new ProofRecord();
     return { history, record, ...(yield* replay(header, { expected, history, hash, clock, record })) };
   }
-  if (/^(?:"?version"?,|\{"version":)/i.test(text))
-    throw new QedError('bad-request', 'the file has events, but no proof', {
-      hint: 'Use qed search --save.',
-    });
   for (let line = yield; line !== undefined; line = yield) {
     text += line;
-    if (text.length > EVIDENCE_BYTES_MAX) throw unknownFormat();
+    if (text.length > EVIDENCE_BYTES_MAX) throw unknownFormat(text);
   }
   if (START_OF_CHECKPOINT.test(text))
-    throw new QedError('bad-request', 'the file is a checkpoint, not a proof', {
-      hint: 'Pass it to qed audit with --compare.',
-    });
-  if (!text.startsWith(TLOG_PROOF_MARK)) return openEvidence(decodeJson(text), context);
+    throw usage('the file is a checkpoint, not a proof', { hint: COMPARE_HINT });
+  if (!text.startsWith(TLOG_PROOF_MARK)) return openEvidence(text, context);
   const proof = parseTlogProof(text);
   const history = new FileHistory(trust, proof.checkpoint, primitives);
   return { history, ...checkTlogProof(proof, history.head, expected, hash) };
 }
 
-const unknownFormat = (): QedError =>
-  malformed('the file', `is not ${PROOF_FORMAT}, a tlog-proof or evidence`);
+const COMPARE_HINT = 'To check that the log still extends it, use qed verify with --compare URL.';
 
-function openEvidence(json: unknown, { trust, primitives }: FileContext): OpenedFile {
-  if (fieldOf(json, 'format') !== EVIDENCE_FORMAT) throw unknownFormat();
+function unknownFormat(text: string): QedError {
+  if (!claimsProof(text)) return notAProof();
+  return malformed('the file', `is not ${PROOF_FORMAT}, a tlog-proof or evidence`);
+}
+
+function openEvidence(text: string, { trust, primitives }: FileContext): OpenedFile {
+  const json = decodeJson(text);
+  if (fieldOf(json, 'format') !== EVIDENCE_FORMAT) throw unknownFormat(text);
   const log = listedKey(trust, fieldOf(json, 'vkey')) ?? trust.log;
   const evidence = verifyEvidence(json, { log }, primitives);
   const content = { kind: 'evidence', origin: log.name, evidence } as const;
@@ -133,12 +139,12 @@ export function concludeFile(
 ): CheckedFile {
   const { by, quorumTime = null } = history?.authenticate() ?? {};
   // A policy does not apply to evidence: the log's own signatures prove the misbehaviour.
-  const policy = by && trust.policy;
+  const policy = content.kind === 'evidence' ? undefined : trust.policy;
   const requested = requestedChecks(expected);
   const missing = requested.filter((name) => !checks.some((check) => check.name === name));
   const results = [
     ...(by ? [signatureCheck(by.key, by.size)] : []),
-    ...(needsQuorum(policy) ? [QUORUM_CHECK] : []),
+    ...(by && needsQuorum(policy) ? [QUORUM_CHECK] : []),
     ...checks,
     ...missing.map((name): Check => ({
       name,

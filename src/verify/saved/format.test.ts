@@ -22,5 +22,7 @@ it('reads a long line after V8 has stopped optimizing regular expressions', asyn
 it('does not call a file forged because PowerShell has saved it as UTF-16', async () => {
   const converted = Buffer.from('\ufeff{}\r\n', 'utf16le');
   await expect(linesOf([converted])).rejects.toMatchObject({ code: 'bad-request' });
-  await expect(linesOf([Buffer.from('{}\n'), converted])).rejects.toMatchObject({ code: 'proof-malformed' });
+  await expect(linesOf([Buffer.from('{"format":"qed-proof/v3"}\n'), converted])).rejects.toMatchObject({
+    code: 'proof-malformed',
+  });
 });

@@ -84,10 +84,13 @@ export function tenantOmitted({ name }: Pick<Tenant, 'name'>): QedError {
   );
 }
 
+/** Compares only the name. `tenantChecks` compares the key. */
 export function isExpectedTenant(found: Tenant | undefined, expected: Expected['tenant']): boolean {
-  if (typeof expected !== 'object') return found?.name === expected;
-  return found?.name === expected.name && equalBytes(found.key, expected.key);
+  return found?.name === (typeof expected === 'object' ? expected.name : expected);
 }
+
+/** A log that was rebuilt has new tenant keys, so another key does not show that a file is false. */
+export const OTHER_KEY_MEANING = 'The log may have been rebuilt since, or the file is for another tenant';
 
 /** The digest under which the expected event is logged. */
 export function expectedDigest(hash: Hash, { eventDigest, tenant }: Expected): Uint8Array | undefined {
@@ -133,7 +136,12 @@ export function tenantChecks(
 ): readonly Check[] {
   if (!tenant) return [];
   const name = JSON.stringify(tenant.name);
-  if (typeof request.tenant === 'object') return [passed('tenant', `${name}, by the given tenant key`)];
+  if (typeof request.tenant === 'object') {
+    if (equalBytes(tenant.key, request.tenant.key))
+      return [passed('tenant', `${name}, by the given tenant key`)];
+    const message = `the file has another tenant key for ${name} than the given one. ${OTHER_KEY_MEANING}`;
+    return [{ name: 'tenant', status: 'incomplete', code: 'tenant-unproven', message }];
+  }
   const message = `${name} (id ${encodeHex(tenant.id)}), unconfirmed without the tenant key`;
   return [
     hasEvents

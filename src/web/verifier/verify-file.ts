@@ -58,6 +58,16 @@ export function describeFile(
     const detail = [summary.detail, ...indexNotes(verdict).map(sentence)].join(' ');
     return { title, detail, tone: verified ? 'good' : 'warn', verdict, scope, events };
   }
+  const failure = verdict.checks.find(({ status }) => status === 'failed');
+  if (failure)
+    return {
+      title: 'Verification failed',
+      detail: sentence(failure.message),
+      tone: 'bad',
+      scope,
+      verdict,
+      events,
+    };
   const detail = verdict.checks.some(({ code }) => code === 'payload-withheld')
     ? 'The file lacks payloads that are neither erased nor expired.'
     : 'Some checks below could not be completed.';
@@ -119,6 +129,11 @@ function summarize(proven: FileContent, { log }: TrustRoot): Summary {
       return {
         title: `A signed snapshot of ${formatCount(proven.snapshot.version + 1, 'entry', 'entries')}`,
         detail: `The log signed it; its newest entry was logged at ${formatInstant(proven.snapshot.time)}.`,
+      };
+    case 'checkpoints':
+      return {
+        title: `The log extends ${formatCount(proven.count, 'checkpoint')}`,
+        detail: 'The file proves no event.',
       };
     case 'erasure':
       return {

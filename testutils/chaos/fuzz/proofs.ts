@@ -189,7 +189,7 @@ export function savedTargets(fixture: Fixture): Target[] {
     {
       name: 'verifyFile of a tlog-proof',
       weight: 4,
-      kinds: ['verification'],
+      kinds: ['verification', 'caller'],
       run(random) {
         const { tlog, eventDigest } = random.pick(tlogs);
         const found = verifySaved(mutatedText(random, formatTlogProof(tlog), texts), { eventDigest }, trust);

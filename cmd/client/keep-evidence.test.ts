@@ -1,0 +1,94 @@
+// Stages a dispute with the commands of the customer's page, and only a tenant's credentials.
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { createClient } from '../../src/client/index-node.ts';
+import { API_KEY, withMemoryServer, type MemoryServer } from '../../testutils/fixtures/memory-server.ts';
+import { runQed } from '../../testutils/fixtures/run-client.ts';
+import { withTempDir } from '../../testutils/fixtures/temp.ts';
+import { verifySavedFile } from '../../src/web/verifier/verify-file.ts';
+import { parseBoundCredential } from '../../src/verify/live/bound-credential.ts';
+import { parseTrust } from '../../src/verify/trust.ts';
+
+const page = readFileSync(join(import.meta.dirname, '../../docs/guides/keep-evidence.md'), 'utf8');
+const commands = Array.from(page.matchAll(/^ *qed (.*)$/gm), ([, line]) => line!);
+const [save = '', compare = '', prove = ''] = commands;
+
+/** Logs these actions as the operator, and returns the customer's API key. */
+async function operate({ url, vkey }: MemoryServer, ...actions: string[]): Promise<string> {
+  const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
+  for (const action of actions) await client.record({ tenant: 'acme', action, actor: { id: 'u1' } });
+  const key = ['key', 'create', 'reader', '--tenant', 'acme', '--scope', 'read'];
+  return (await runQed([...key, '-e', url, '--trust', vkey, '-k', API_KEY])).out.trim();
+}
+
+function customerIn(directory: string) {
+  return async (line: string, url?: string, key?: string) => {
+    const args = line
+      .split(' ')
+      .map((word) =>
+        /^\w+\.\w+$/.test(word) ? join(directory, word) : word.replace('"$QED_ENDPOINT"', url!),
+      );
+    const environment = [...(url ? ['-e', url] : []), ...(key ? ['-k', key] : [])];
+    const { exitCode, out, err } = await runQed([...args, ...environment], { configHome: directory });
+    return [exitCode, (out + err).replace(/\s+/g, ' ')] as const;
+  };
+}
+
+const saying = (exitCode: number, text: string) => [exitCode, expect.stringContaining(text) as string];
+
+it.each([
+  ['an export', save],
+  ['a feed', 'search --trust trust.txt --format ndjson --cursor feed.cursor'],
+])('lets a customer prove a rewrite with %s', (_name, keep) =>
+  withTempDir(async (directory) => {
+    expect(commands).toHaveLength(3);
+    const run = customerIn(directory);
+    const oldKey = await withMemoryServer(async (log) => {
+      const key = await operate(log, 'user.login', 'money.sent');
+      writeFileSync(join(directory, 'trust.txt'), log.vkey);
+      if (keep === save) expect((await run(save, log.url, key))[0]).toBe(0);
+      else {
+        const args = keep.split(' ').map((word) => (word.includes('.') ? join(directory, word) : word));
+        writeFileSync(
+          join(directory, 'kept.ndjson'),
+          (await runQed([...args, '-e', log.url, '-k', key])).out,
+        );
+      }
+      for (const given of [key, undefined])
+        expect(await run(compare, log.url, given)).toEqual(saying(0, 'the log extends the file'));
+      return key;
+    });
+    await withMemoryServer(async (log) => {
+      const newKey = await operate(log, 'user.login', 'user.logout', 'user.login');
+      for (const given of [oldKey, newKey, undefined])
+        expect(await run(compare, log.url, given)).toEqual(saying(1, `Evidence is in ${directory}`));
+    });
+    expect(await run(prove)).toEqual(saying(0, ' PROVEN: the log misbehaved'));
+  }),
+);
+
+it('does not blame a genuine file for the new tenant key of a rebuilt log', () =>
+  withTempDir(async (directory) => {
+    const run = customerIn(directory);
+    const newKey = await withMemoryServer((log) => operate(log, 'user.login'));
+    await withMemoryServer(async (log) => {
+      const key = await operate(log, 'user.login');
+      writeFileSync(join(directory, 'trust.txt'), log.vkey);
+      await run(save, log.url, key);
+      await run('add paid --tenant acme --trust trust.txt --save-receipt receipt.json', log.url, API_KEY);
+      await run('client membership --event absent --trust trust.txt --save absent.json', log.url, key);
+      for (const file of ['kept.ndjson', 'receipt.json --event paid', 'absent.json --event absent']) {
+        const verify = `verify ${file} --trust trust.txt`;
+        expect(await run(verify, undefined, key)).toEqual(saying(0, 'Verify: OK'));
+        for (const line of [verify, `${verify} --compare ${log.url}`])
+          expect(await run(line, undefined, newKey)).toEqual(saying(2, 'another tenant key'));
+        expect(await run(`${verify} --tenant globex --tenant-key ${'0'.repeat(32)}`)).toEqual(
+          saying(1, 'KO'),
+        );
+      }
+      const { tenant } = parseBoundCredential(newKey);
+      const text = readFileSync(join(directory, 'kept.ndjson'), 'utf8');
+      const shown = await verifySavedFile(text, parseTrust(log.vkey), Date.now(), { tenant });
+      expect(shown).toMatchObject({ tone: 'warn', verdict: { status: 'incomplete' }, events: [] });
+    });
+  }));
