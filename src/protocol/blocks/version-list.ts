@@ -1,5 +1,5 @@
 // The list of versions that precedes a block of payloads, in files and in responses.
-import { ByteReader, ByteWriter } from '../../base/bytes.ts';
+import { type ByteReader, type ByteWriter } from '../../base/bytes.ts';
 
 /** Writes ascending versions as runs: (length, gap before the run)*, then 0. */
 export function writeVersions(writer: ByteWriter, versions: readonly number[]): ByteWriter {

@@ -5,7 +5,7 @@
 //
 // A descriptor repeats the summary and adds hashes, so whoever trusts it can trust the footer.
 // Blocks have only checksums: verify their content against the history tree.
-import { ByteReader, ByteWriter, parserOf } from '../../base/bytes.ts';
+import { type ByteReader, ByteWriter, parserOf } from '../../base/bytes.ts';
 import { concatAll, encodeUtf8, equalBytes } from '../../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
 import { frame, unframe, type Codec } from './codec.ts';
