@@ -1,5 +1,6 @@
-// Serves an agent's witness over HTTP: POST /add-checkpoint (tlog-witness) and GET /vkey. No API
-// key is needed, because only checkpoints signed by the log are accepted.
+// Serves an agent's witness over HTTP: POST /add-checkpoint and GET /<origin hash>/checkpoint
+// (tlog-witness), and GET /vkey. No API key is needed, because only checkpoints signed by the log
+// are accepted.
 //
 // The agent's key signs both cosignatures and alerts. Distinct prefixes provide domain separation.
 import { createCosigner } from '../../src/crypto/signer.ts';
@@ -105,6 +106,11 @@ export async function buildWitness(
     const { type, body } = formatResponse(response);
     if (response.status === 503) reply.header('retry-after', '1');
     return reply.code(response.status).header('content-type', type).send(body);
+  });
+  app.get<{ Params: { originHash: string } }>('/:originHash/checkpoint', { config }, (request, reply) => {
+    const note = witness.cosignedNote(request.params.originHash);
+    reply.code(note === undefined ? 404 : 200).header('content-type', TEXT);
+    return reply.send(note ?? 'no checkpoint of this log has been cosigned\n');
   });
   app.get('/vkey', { config }, (_request, reply) => reply.header('content-type', TEXT).send(`${vkey}\n`));
   return app;

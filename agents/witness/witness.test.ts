@@ -1,5 +1,6 @@
 // Protocol conformance: exact responses, concurrent requests, and a crash between persisting and
 // responding.
+import { hash } from 'node:crypto';
 import pino from 'pino';
 import { sign } from '../../src/crypto/ed25519-node.ts';
 import { addSignatures, formatNote } from '../../src/crypto/note.ts';
@@ -145,7 +146,7 @@ describe('responses', () => {
     ['an old size that is not the last one', grow(4, 9), 409, 5],
     ['an old size that is not known yet', grow(6, 9), 409, 5],
     ['a size query', grow(0, 9), 409, 5],
-    ['the same size, another tree', body(5, [], note(5, forked)), 409],
+    ['the same size, another tree', body(5, [], note(5, forked)), 422],
     ['an old size behind the new one', body(5, [], note(3)), 400],
     ['a proof of another tree', grow(5, 9, forked), 422],
     ['a proof that is too short', body(5, proof(5, 9).slice(1), note(9)), 422],
@@ -282,7 +283,7 @@ it('persists the checkpoint before responding', async () => {
   expect(again.size()).toBe(9);
   expect(await again.addCheckpoint(grow(5, 9))).toEqual({ status: 409, size: 9 });
   expect((await again.addCheckpoint(body(9, [], note(9)))).status).toBe(200);
-  expect((await again.addCheckpoint(body(9, [], note(9, forked)))).status).toBe(409);
+  expect((await again.addCheckpoint(body(9, [], note(9, forked)))).status).toBe(422);
 });
 
 it('does not cosign when the write fails', async () => {
@@ -319,6 +320,29 @@ it.each([
   expect(at.conflicts.map((one) => verdictOf(one).conclusive)).toEqual([true]);
 });
 
+it('serves its latest checkpoint with the cosignature that it returned, also after a crash', async () => {
+  const at = world();
+  let store = openMemoryStore(at.disk);
+  async function get(origin = log.trust.log.name) {
+    const app = await buildWitness(silent, open(at, store), cosigner.vkey, () => undefined);
+    const { statusCode, body: text } = await app.inject(`/${hash('sha256', origin)}/checkpoint`);
+    await app.close();
+    return statusCode === 200 ? text : statusCode;
+  }
+  expect(await get()).toBe(404);
+  // The state of an earlier release has no cosignature.
+  const key = encodeUtf8(`w${log.trust.log.name}`);
+  await store.write([{ type: 'put', key, value: encodeUtf8(note(5)) }]);
+  expect(await get()).toBe(404);
+  const { lines } = (await open(at, store).addCheckpoint(grow(5, 9))) as { lines: string };
+  await open(at, store).addCheckpoint(body(9, [], note(9, forked)));
+  crashDisk(at.disk);
+  store = openMemoryStore(at.disk);
+  at.now += 60_000;
+  expect(await get()).toBe(note(9) + lines);
+  expect(await get('example.org/other')).toBe(404);
+});
+
 it('implements the tlog-witness HTTP protocol', async () => {
   const statuses: number[] = [];
   const at = world();
@@ -334,12 +358,12 @@ it('implements the tlog-witness HTTP protocol', async () => {
     '5\n',
   ]);
   const other = await post(body(5, [], note(5, forked)));
-  expect([other.statusCode, other.headers['content-type']]).toEqual([409, 'text/plain; charset=utf-8']);
+  expect([other.statusCode, other.headers['content-type']]).toEqual([422, 'text/plain; charset=utf-8']);
   expect((await post(new Uint8Array(64 * 1024))).statusCode).toBe(413);
   expect((await app.inject({ method: 'GET', url: '/add-checkpoint' })).statusCode).toBe(404);
   const vkey = (await app.inject({ method: 'GET', url: '/vkey' })).body;
   expect(parseVkey(vkey.trim())).toEqual(cosigner.verifier);
-  expect(statuses).toEqual([200, 409, 409]);
+  expect(statuses).toEqual([200, 409, 422]);
   await app.close();
 });
 

@@ -1,5 +1,5 @@
-// A witness (C2SP tlog-witness v1.0.0) for one log. It cosigns only checkpoints consistent with the
-// last one it cosigned.
+// A witness (C2SP tlog-witness) for one log. It cosigns only checkpoints consistent with the last
+// one it cosigned. docs/reference/spec.md names the revision of the protocol.
 //
 // It must never cosign conflicting checkpoints, or a smaller one after a larger one, even across a
 // crash. Requests are therefore serialised, and the checkpoint is persisted before responding. A
@@ -17,6 +17,7 @@ import {
   decodeBase64,
   decodeDecimal,
   decodeUtf8,
+  encodeHex,
   encodeUtf8,
   equalBytes,
 } from '../../src/crypto/encoding.ts';
@@ -64,7 +65,7 @@ export type WitnessResponse =
   | { readonly status: 200; readonly lines: string }
   /** The last cosigned size, which the request's old size must match. */
   | { readonly status: 409; readonly size: number }
-  | { readonly status: 400 | 403 | 404 | 409 | 422 | 503; readonly why: string };
+  | { readonly status: 400 | 403 | 404 | 422 | 503; readonly why: string };
 
 export interface Witness {
   /** Responds with a cosignature only after the checkpoint is persisted. */
@@ -73,6 +74,11 @@ export interface Witness {
   readonly size: () => number;
   /** The last cosigned checkpoint. */
   readonly latest: () => SignedCheckpoint | undefined;
+  /**
+   * The last cosigned checkpoint with the cosignature that was returned for it. Undefined unless
+   * `originHash` is the SHA-256 of its origin, in hex.
+   */
+  readonly cosignedNote: (originHash: string) => string | undefined;
   readonly recordHead: () => void;
 }
 
@@ -133,14 +139,23 @@ export function openWitness(options: WitnessOptions): Witness {
     const verdict = fork ? 'never' : await approve(signed);
     if (verdict === 'later') return rejected(503, 'checkpoint not verified yet');
     if (verdict === 'never') return rejected(422, 'checkpoint failed verification');
-    await store.write([put(keyOf(log), encodeUtf8(signed.note))]);
     const lines = options.cosigner.cosign(signed, timeOf(signed));
+    await store.write([put(keyOf(log), encodeUtf8(signed.note + lines))]);
     return { status: 200, lines } as const;
   }
 
   function lastCosigned(): SignedCheckpoint | undefined {
     const log = options.log();
     return log && latestOf(log);
+  }
+
+  function cosignedNote(originHash: string): string | undefined {
+    const log = options.log();
+    if (!log || originHash !== encodeHex(primitives.hash.digest(encodeUtf8(log.name)))) return undefined;
+    const latest = latestOf(log);
+    const stored = latest && decodeUtf8(store.get(keyOf(log))!);
+    // Earlier releases stored no cosignature. The next request of the log adds it.
+    return stored === latest?.note ? undefined : stored;
   }
 
   return {
@@ -161,6 +176,7 @@ export function openWitness(options: WitnessOptions): Witness {
     },
     size: () => lastCosigned()?.size ?? 0,
     latest: lastCosigned,
+    cosignedNote,
     recordHead,
   };
 }
@@ -222,7 +238,7 @@ function rejectionOf(
   const known = latest?.size ?? 0;
   if (oldSize !== known) return { status: 409, size: known };
   if (latest && size === known && !equalBytes(latest.root, root))
-    return rejected(409, 'another tree of that size was cosigned');
+    return rejected(422, 'another tree of that size was cosigned');
   const follows = latest && known > 0 && size >= known;
   const holds = follows ? checkConsistency(hash, known, latest.root, size, root, proof) : proof.length === 0;
   return holds ? undefined : rejected(422, 'invalid consistency proof');
@@ -238,7 +254,7 @@ function parseRejection(error: unknown): WitnessResponse {
   return rejected(400, error.message);
 }
 
-function rejected(status: 400 | 403 | 404 | 409 | 422 | 503, reason: string): WitnessResponse {
+function rejected(status: 400 | 403 | 404 | 422 | 503, reason: string): WitnessResponse {
   return { status, why: reason };
 }
 
