@@ -39,8 +39,10 @@ function writeTypes() {
 
 rmSync(PACKAGE, { recursive: true, force: true });
 const options = { ...JSON.parse(read('scripts/client-bundle.json')), absWorkingDir: ROOT, metafile: true };
+// Only the browser bundle leaves out ML-DSA, which it imports from ml-dsa.js if a policy needs it.
+const whole = { ...options, alias: {}, external: [] };
 const forNode = {
-  ...options,
+  ...whole,
   entryPoints: ['src/client/index-node.ts'],
   platform: 'node',
   target: 'node20',
@@ -49,6 +51,7 @@ const forNode = {
 };
 const bundles = await Promise.all([
   build({ ...options, outfile: join(PACKAGE, 'index.js') }),
+  build({ ...whole, entryPoints: ['@noble/post-quantum/ml-dsa.js'], outfile: join(PACKAGE, 'ml-dsa.js') }),
   build({ ...forNode, outfile: join(PACKAGE, 'node.js') }),
   build({ ...forNode, format: 'cjs', outfile: join(PACKAGE, 'node.cjs') }),
 ]);

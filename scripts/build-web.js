@@ -13,6 +13,7 @@ const COPIED = ['index.html', 'console.svg'];
 const WEB = join(ROOT, 'src/web');
 const SWAGGER = 'node_modules/swagger-ui-dist';
 const SWAGGER_FILES = ['swagger-ui.css', 'swagger-ui-bundle.js', 'swagger-ui-bundle.js.LICENSE.txt'];
+const ML_DSA = '@noble/post-quantum/ml-dsa.js';
 const SCENARIOS = join(WEB, 'watch/scenarios');
 
 const shared = {
@@ -29,8 +30,12 @@ const shared = {
 };
 
 rmSync(OUT, { recursive: true, force: true });
+// The console imports ML-DSA only if a policy needs it. The offline verifier has to contain it.
+const mlDsa = await build({ ...shared, entryPoints: [{ in: ML_DSA, out: 'ml-dsa' }], metafile: true });
 const { metafile } = await build({
   ...shared,
+  alias: { [ML_DSA]: './ml-dsa.js' },
+  external: ['./ml-dsa.js'],
   entryPoints: [
     { in: 'src/web/console/main.tsx', out: 'console' },
     { in: 'src/web/console/console.css', out: 'console' },
@@ -63,7 +68,7 @@ const guide = readFileSync(join(ROOT, 'docs/guides/keep-evidence.md'), 'utf8');
 writeFileSync(join(OUT, 'keep-evidence.html'), renderGuide(guide));
 for (const name of SWAGGER_FILES) copyFileSync(join(ROOT, SWAGGER, name), join(OUT, name));
 
-const licenses = bundledLicenses({ ...metafile.inputs, ...lab.metafile.inputs });
+const licenses = bundledLicenses({ ...metafile.inputs, ...mlDsa.metafile.inputs, ...lab.metafile.inputs });
 const swaggerLicenses = bundledLicenses({ [SWAGGER]: {} });
 writeFileSync(join(OUT, 'LICENSES'), [...licenses, ...swaggerLicenses].join('\n\n'));
 const scenarios = readdirSync(SCENARIOS).map((name) => readFileSync(join(SCENARIOS, name), 'utf8'));

@@ -46,6 +46,7 @@ const TOOLS = {
   },
   generate: {
     chart: 'generate/chart.ts',
+    cosignatures: 'vectors/record-cosignatures.ts',
     fixture: 'compatibility/generate.ts',
     scenarios: 'sim/record-scenarios.ts',
     screenshots: 'generate/screenshots.ts',

@@ -46,7 +46,7 @@ export {
 export type * from './erasure/api.ts';
 export { type Evidence } from '../verify/evidence/evidence.ts';
 export { verifyEvidence, type CheckedEvidence } from '../verify/evidence/verify.ts';
-export { parsePolicy, thresholdPolicy, type Policy } from '../crypto/policy.ts';
+export { loadAlgorithms, parsePolicy, thresholdPolicy, type Policy } from '../crypto/policy.ts';
 export { type FindOptions, type LabelResult } from './find.ts';
 export { parseTrust, type TrustInput, type TrustRoot } from '../verify/trust.ts';
 export { HistoryLostError, type HeadStore } from '../verify/live/verified-head.ts';

@@ -1,6 +1,7 @@
 // Streams a file through the verifier of src/verify/saved.
 import { QedError } from '../base/errors.ts';
 import { rejectUnknownOptions, SWITCH, type OptionNames } from '../base/options.ts';
+import { loadAlgorithms } from '../crypto/policy.ts';
 import { notExtended, PORTABLE } from '../protocol/proofs/verify.ts';
 import { requireComplete } from '../verify/checks.ts';
 import { concludeFile, openFile, type CheckedFile } from '../verify/saved/file.ts';
@@ -52,6 +53,7 @@ export async function verifyFile(
   primitives = PORTABLE,
 ): Promise<CheckedFile> {
   const context = { ...readRequest(request), trust: toTrustRoot(trust), primitives };
+  await loadAlgorithms(context.trust.policy);
   const reader = openFile(context);
   for await (const line of splitLines(file)) reader.push(line);
   const checked = concludeFile(reader.end(), context);
@@ -67,6 +69,7 @@ export async function* refresh(
 ): AsyncGenerator<string, void> {
   const { trust, primitives } = session;
   if (!trust) throw new QedError('vkey-unknown', 'cannot refresh a proof without a trusted key');
+  await loadAlgorithms(trust.policy);
   const reader = openFile({ ...readRequest(request), trust, primitives });
   let isCopied: boolean | undefined;
   for await (const line of splitLines(file)) {

@@ -7,14 +7,26 @@
 // The standard allows extension lines, but witnesses do not attest to them, so qed neither writes
 // nor accepts them. Size and root are parsed only after the log signature is verified.
 //
-// A cosignature (C2SP tlog-cosignature v1.0.1, type 0x04) attests that a node or witness observed
-// the checkpoint at a given time.
+// A cosignature (C2SP tlog-cosignature v1.1.0-rc.1) attests that a node or witness observed the
+// checkpoint at a given time. Its key is Ed25519 (type 0x04) or ML-DSA-44 (type 0x06).
 import { QedError } from '../base/errors.ts';
-import { decodeBase64, decodeDecimal, encodeBase64, encodeDecimal, isSize, readU64 } from './encoding.ts';
+import {
+  concat,
+  decodeBase64,
+  decodeDecimal,
+  encodeBase64,
+  encodeDecimal,
+  encodeU64,
+  encodeUtf8,
+  isSize,
+  readU64,
+  U64_BYTES,
+} from './encoding.ts';
 import { portableVerify, type Verify } from './ed25519.ts';
 import { DIGEST_BYTES } from './hash.ts';
-import { openNote, parseNote, verifySignatures } from './note.ts';
-import { checkName, COSIGNER_KEY, isName, LOG_KEY, type Verifier } from './vkey.ts';
+import { verifyMlDsa } from './ml-dsa.ts';
+import { isEd25519Signature, openNote, parseNote, verifySignatures } from './note.ts';
+import { checkName, isName, LOG_KEY, ML_DSA_COSIGNER_KEY, NAME_BYTES_MAX, type Verifier } from './vkey.ts';
 
 export interface Checkpoint {
   /** The name of the log, and of its key. */
@@ -70,15 +82,42 @@ export function openCosignatures(
   cosigners: readonly Verifier[],
   verify: Verify = portableVerify,
 ): readonly Cosignature[] {
-  const log = cosigners.find(({ type }) => type !== COSIGNER_KEY);
+  const log = cosigners.find(({ type }) => type === LOG_KEY);
   if (log) throw new QedError('key-malformed', `${log.name} is a log key, not a cosigner key`);
   const { text, signatures } = parseNote(note);
+  const isValid = (cosigner: Verifier, signature: Uint8Array) =>
+    cosigner.type === ML_DSA_COSIGNER_KEY
+      ? isMlDsaCosignature(cosigner, parseCheckpoint(text), signature)
+      : isEd25519Signature(cosigner, text, signature, verify);
   const latest = new Map<string, Cosignature>();
-  for (const { name, id, signature } of verifySignatures(text, signatures, cosigners, verify)) {
+  for (const { name, id, signature } of verifySignatures(signatures, cosigners, isValid)) {
     const key = `${name} ${id}`;
     latest.set(key, { name, id, time: Math.max(readU64(signature)!, latest.get(key)?.time ?? 0) });
   }
   return [...latest.values()];
+}
+
+/**
+ * Verifies a signature of the subtree from 0 to the checkpoint's size. The message is built from
+ * the three fields. They cover the whole text only because `parseCheckpoint` accepts no other line.
+ */
+function isMlDsaCosignature(cosigner: Verifier, checkpoint: Checkpoint, signature: Uint8Array): boolean {
+  const [name, origin] = [encodeUtf8(cosigner.name), encodeUtf8(checkpoint.origin)];
+  const time = readU64(signature);
+  // The length of the origin must fit in one byte.
+  if (time === undefined || origin.length > NAME_BYTES_MAX) return false;
+  const message = concat(
+    encodeUtf8('subtree/v1\n\0'),
+    Uint8Array.of(name.length),
+    name,
+    encodeU64(time),
+    Uint8Array.of(origin.length),
+    origin,
+    encodeU64(0),
+    encodeU64(checkpoint.size),
+    checkpoint.root,
+  );
+  return verifyMlDsa(cosigner.publicKey, message, signature.subarray(U64_BYTES));
 }
 
 /** Formats the text of a checkpoint, which is what the log signs. */

@@ -8,10 +8,15 @@ import {
   verify as nodeVerify,
   type KeyObject,
 } from 'node:crypto';
+import { ml_dsa44 } from '@noble/post-quantum/ml-dsa.js';
 import { assert } from '../base/errors.ts';
 import { concat, decodeHex, encodeHex } from './encoding.ts';
 import { hasLowOrderR, PUBLIC_KEY_BYTES, SIGNATURE_BYTES, type Verify } from './ed25519.ts';
+import { installMlDsa } from './ml-dsa.ts';
 import { Lru } from '../base/lru.ts';
+
+// Verifiers on Node import this file, and so need not wait for `loadMlDsa`.
+installMlDsa(ml_dsa44);
 
 export const SEED_BYTES = 32;
 

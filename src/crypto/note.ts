@@ -24,19 +24,21 @@ import {
   U64_BYTES,
 } from './encoding.ts';
 import { portableVerify, SIGNATURE_BYTES, type Verify } from './ed25519.ts';
-import { idBytes, isName, LOG_KEY, type Verifier } from './vkey.ts';
+import { ML_DSA_SIGNATURE_BYTES } from './ml-dsa.ts';
+import { idBytes, isName, LOG_KEY, ML_DSA_COSIGNER_KEY, type Verifier } from './vkey.ts';
 
 export const NOTE_BYTES_MAX = 1024 * 1024;
 const SIGNATURES_MAX = 100;
-export const COSIGNATURE_BYTES = U64_BYTES + SIGNATURE_BYTES;
+const COSIGNATURE_BYTES = U64_BYTES + SIGNATURE_BYTES;
+const ML_DSA_COSIGNATURE_BYTES = U64_BYTES + ML_DSA_SIGNATURE_BYTES;
 
 /** The parts of a signature line. They prove nothing until the signature is verified. */
 export interface NoteSignature {
   readonly name: string;
   readonly id: number;
   /**
-   * The signature: 64 bytes for a log key, and 72 for a cosigner key: u64(time), then the Ed25519
-   * signature.
+   * The signature: 64 bytes for a log key. For a cosigner key, u64(time) and then the Ed25519 or
+   * ML-DSA-44 signature.
    */
   readonly signature: Uint8Array;
 }
@@ -57,7 +59,9 @@ export function openNote(
   verify: Verify = portableVerify,
 ): Note {
   const { text, signatures } = parseNote(note);
-  const verified = verifySignatures(text, signatures, verifiers, verify);
+  const verified = verifySignatures(signatures, verifiers, (verifier, signature) =>
+    isEd25519Signature(verifier, text, signature, verify),
+  );
   if (verified.length === 0) throw unsigned(signatures, verifiers);
   return { text, signatures: verified };
 }
@@ -76,10 +80,9 @@ function unsigned(signatures: readonly NoteSignature[], verifiers: readonly Veri
  * them does not verify.
  */
 export function verifySignatures(
-  text: string,
   signatures: readonly NoteSignature[],
   verifiers: readonly Verifier[],
-  verify: Verify,
+  isValid: (verifier: Verifier, signature: Uint8Array) => boolean,
 ): readonly NoteSignature[] {
   const known = new Map(verifiers.map((verifier) => [lineKey(verifier), verifier]));
   if (known.size !== verifiers.length) {
@@ -90,11 +93,29 @@ export function verifySignatures(
   return signatures.filter((signature) => {
     const verifier = known.get(lineKey(signature));
     if (verifier === undefined) return false;
-    const message = signedMessage(verifier, text, signature.signature);
-    const bare = signature.signature.subarray(-SIGNATURE_BYTES);
-    if (message !== undefined && verify(verifier.publicKey, message, bare)) return true;
+    if (isValid(verifier, signature.signature)) return true;
     throw new QedError('signature-invalid', `the signature of ${verifier.name} does not verify`);
   });
+}
+
+export function isEd25519Signature(
+  verifier: Verifier,
+  text: string,
+  signature: Uint8Array,
+  verify: Verify,
+): boolean {
+  const message = signedMessage(verifier, text, signature);
+  return message !== undefined && verify(verifier.publicKey, message, signature.subarray(-SIGNATURE_BYTES));
+}
+
+/** The length of a cosigner's `NoteSignature.signature`. */
+export function cosignatureBytes({ type }: Pick<Verifier, 'type'>): number {
+  return type === ML_DSA_COSIGNER_KEY ? ML_DSA_COSIGNATURE_BYTES : COSIGNATURE_BYTES;
+}
+
+/** True if a line has the length of a cosignature, and so begins with a time. Verifies nothing. */
+export function looksLikeCosignature({ signature }: NoteSignature): boolean {
+  return signature.length === COSIGNATURE_BYTES || signature.length === ML_DSA_COSIGNATURE_BYTES;
 }
 
 /** The bytes that `signature` must sign. Undefined if its form does not fit the type of the key. */
@@ -105,7 +126,7 @@ function signedMessage({ type }: Verifier, text: string, signature: Uint8Array):
 }
 
 /**
- * The message a cosigner signs (C2SP tlog-cosignature v1.0.1). The header provides domain
+ * The message that an Ed25519 cosigner signs (C2SP tlog-cosignature). The header provides domain
  * separation from log signatures.
  */
 export function cosignedMessage(text: string, timeSeconds: number): Uint8Array {
@@ -172,7 +193,7 @@ function noteText(note: string | Uint8Array): string {
   return text;
 }
 
-function parseSignatures(block: string): readonly NoteSignature[] {
+export function parseSignatures(block: string): readonly NoteSignature[] {
   if (!block.endsWith('\n')) throw malformed('its last line has no newline');
   const lines = block.slice(0, -1).split('\n');
   if (lines.length > SIGNATURES_MAX) throw malformed(`it has more than ${SIGNATURES_MAX} signatures`);

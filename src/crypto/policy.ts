@@ -13,11 +13,13 @@ import { QedError, usage } from '../base/errors.ts';
 import { openCosignatures, type Cosignature } from './checkpoint.ts';
 import { portableVerify, type Verify } from './ed25519.ts';
 import { decodeDecimal, equalBytes, isUnicode } from './encoding.ts';
+import { loadMlDsa } from './ml-dsa.ts';
 import {
   COSIGNER_KEY,
   formatVkey,
   isSameKey,
   LOG_KEY,
+  ML_DSA_COSIGNER_KEY,
   parseVkey,
   type KeyType,
   type Verifier,
@@ -89,7 +91,7 @@ class PolicyParser {
   #quorum: Quorum | undefined;
 
   parseLine(keyword: string, words: readonly string[]): void {
-    if (keyword === 'log') this.#parseKey(this.#logs, LOG_KEY, words);
+    if (keyword === 'log') this.#parseKey(this.#logs, [LOG_KEY], words);
     else if (keyword === 'witness') this.#parseWitness(words);
     else if (keyword === 'group') this.#parseGroup(words);
     else if (keyword === 'quorum') this.#parseQuorum(words);
@@ -101,10 +103,11 @@ class PolicyParser {
     return { logs: this.#logs, witnesses: this.#witnesses, quorum: this.#quorum };
   }
 
-  #parseKey(keys: PolicyKey[], type: KeyType, [vkey, url, ...more]: readonly string[]): Verifier {
+  #parseKey(keys: PolicyKey[], types: readonly KeyType[], [vkey, url, ...more]: readonly string[]): Verifier {
     if (vkey === undefined || more.length > 0) throw usage('expected a vkey and an optional URL');
     const verifier = parseVkey(vkey);
-    if (verifier.type !== type) throw usage(`the key of ${quoted(verifier.name)} has the wrong key type`);
+    if (!types.includes(verifier.type))
+      throw usage(`the key of ${quoted(verifier.name)} has the wrong key type`);
     checkNewKey(keys, verifier);
     if (keys.length >= KEYS_MAX) throw usage(`there are more than ${KEYS_MAX} keys`);
     keys.push({ verifier, url });
@@ -113,7 +116,7 @@ class PolicyParser {
 
   #parseWitness([name, ...words]: readonly string[]): void {
     const free = this.#freeName(name);
-    const verifier = this.#parseKey(this.#witnesses, COSIGNER_KEY, words);
+    const verifier = this.#parseKey(this.#witnesses, [COSIGNER_KEY, ML_DSA_COSIGNER_KEY], words);
     this.#names.set(free, { kind: 'witness', verifier });
   }
 
@@ -151,8 +154,8 @@ class PolicyParser {
 const NONE = 'none';
 
 /**
- * Throws if the public key is already listed. A signature does not cover its key's name, so one key
- * under two names would count twice.
+ * Throws if the public key is already listed. One key under two names would count twice, and an
+ * Ed25519 signature does not even cover the name.
  */
 function checkNewKey(earlier: readonly PolicyKey[], { name, publicKey }: Verifier): void {
   if (earlier.some(({ verifier }) => equalBytes(verifier.publicKey, publicKey)))
@@ -229,6 +232,14 @@ export function checkCovers(policy: Policy | undefined, log: Verifier): void {
 export function checkParsed(policy: Policy): void {
   if (typeof policy !== 'object' || (policy as Partial<Policy> | null)?.quorum === undefined)
     throw new QedError('bad-request', 'a policy must be the result of parsePolicy');
+}
+
+/**
+ * Loads the signature algorithms that the policy's keys need. Outside Node, a synchronous check of
+ * an ML-DSA-44 cosignature throws until this has resolved.
+ */
+export async function loadAlgorithms(policy: Policy | undefined): Promise<void> {
+  if (policy?.witnesses.some(({ verifier }) => verifier.type === ML_DSA_COSIGNER_KEY)) await loadMlDsa();
 }
 
 export interface QuorumResult {

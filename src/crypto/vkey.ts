@@ -17,6 +17,7 @@ import {
   isUnicode,
 } from './encoding.ts';
 import { checkPublicKey } from './ed25519.ts';
+import { ML_DSA_PUBLIC_KEY_BYTES } from './ml-dsa.ts';
 
 /** The type of a log key, which signs the note text as is. */
 export const LOG_KEY = 0x01;
@@ -25,9 +26,11 @@ export const LOG_KEY = 0x01;
  * (cosignature/v1).
  */
 export const COSIGNER_KEY = 0x04;
-export type KeyType = typeof LOG_KEY | typeof COSIGNER_KEY;
+/** The type of a witness's ML-DSA-44 key, which also signs its own name (subtree/v1). */
+export const ML_DSA_COSIGNER_KEY = 0x06;
+export type KeyType = typeof LOG_KEY | typeof COSIGNER_KEY | typeof ML_DSA_COSIGNER_KEY;
 
-const NAME_BYTES_MAX = 255;
+export const NAME_BYTES_MAX = 255;
 
 export interface Verifier {
   readonly name: string;
@@ -42,7 +45,11 @@ export interface Verifier {
 
 export function createVerifier(name: string, type: KeyType, publicKey: Uint8Array): Verifier {
   checkName(name);
-  checkPublicKey(publicKey);
+  if (type !== ML_DSA_COSIGNER_KEY) checkPublicKey(publicKey);
+  else if (publicKey.length !== ML_DSA_PUBLIC_KEY_BYTES)
+    throw malformed(
+      `an ML-DSA-44 public key must be ${ML_DSA_PUBLIC_KEY_BYTES} bytes, got ${publicKey.length}`,
+    );
   return { name, id: keyId(name, type, publicKey), type, publicKey };
 }
 
@@ -59,8 +66,8 @@ export function parseVkey(text: string): Verifier {
   const key = parts && decodeBase64(parts[3]!);
   if (!key) throw malformed('it is not of the form name+id+base64');
   const type = key[0];
-  if (type !== LOG_KEY && type !== COSIGNER_KEY) {
-    throw malformed('its type is not 1 (Ed25519) or 4 (cosignature/v1)');
+  if (type !== LOG_KEY && type !== COSIGNER_KEY && type !== ML_DSA_COSIGNER_KEY) {
+    throw malformed('its type is not 1 (Ed25519), 4 (Ed25519 cosigner) or 6 (ML-DSA-44 cosigner)');
   }
   const verifier = createVerifier(parts[1]!, type, key.subarray(1));
   if (formatVkey(verifier) !== text) throw malformed('the key id does not match the name and public key');

@@ -29,6 +29,7 @@ export const FILES: readonly FileName[] = [
   [VERIFIER, 'verifier.html', 'text/html; charset=utf-8'],
   ['/keep-evidence.html', 'keep-evidence.html', 'text/html; charset=utf-8'],
   ['/console.js', 'console.js', 'text/javascript; charset=utf-8'],
+  ['/ml-dsa.js', 'ml-dsa.js', 'text/javascript; charset=utf-8'],
   ['/console.css', 'console.css', 'text/css; charset=utf-8'],
   ['/console.svg', 'console.svg', 'image/svg+xml'],
   [ADMIN, 'admin.html', 'text/html; charset=utf-8'],

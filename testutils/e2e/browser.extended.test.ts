@@ -107,7 +107,7 @@ describe('the client library, bundled for a browser', () => {
   });
 
   it('contains no Node or server code', () => {
-    expect(made.imports).toEqual([]);
+    expect(made.imports).toEqual([{ path: './ml-dsa.js', kind: 'dynamic-import', external: true }]);
     expect(made.code).not.toMatch(/["']node:|\bBuffer\b|\bprocess\./);
     // The client reads tiles through the archive interface, and scans blocks as they are stored.
     const formats = [

@@ -1,4 +1,4 @@
-// The generator of each vector file except trees.json and the fixed sdk.json.
+// The generator of each vector file except trees.json, cosignatures.json and the fixed sdk.json.
 import { readFileSync } from 'node:fs';
 import { makeChainVectors } from './chains.ts';
 import { makeHeaderVectors } from './headers.ts';

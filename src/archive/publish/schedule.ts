@@ -1,6 +1,6 @@
 // Decides when to publish, to check an idle archive, to lock a checkpoint, and to sweep.
 import { readU64 } from '../../crypto/encoding.ts';
-import { COSIGNATURE_BYTES, parseNote } from '../../crypto/note.ts';
+import { looksLikeCosignature, parseNote } from '../../crypto/note.ts';
 import { sizeOf } from './extend.ts';
 import { type PublishedLog, type ArchiveWriter } from './archive-writer.ts';
 
@@ -104,8 +104,6 @@ export function createSchedule({
 
 /** The time of the latest cosignature, or 0. Unverified: an archive has no witness policy. */
 function cosignedAt(note: string): number {
-  const cosignatures = parseNote(note).signatures.filter(
-    ({ signature }) => signature.length === COSIGNATURE_BYTES,
-  );
+  const cosignatures = parseNote(note).signatures.filter(looksLikeCosignature);
   return Math.max(0, ...cosignatures.map(({ signature }) => readU64(signature) ?? 0));
 }

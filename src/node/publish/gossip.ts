@@ -10,6 +10,7 @@ import { sleep } from '../../base/sleep.ts';
 import { type SignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { nativeVerify } from '../../crypto/ed25519-node.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
+import { COSIGNER_KEY, type Verifier } from '../../crypto/vkey.ts';
 import { describeMembersEvent, registerGossipMetrics } from '../../gossip/metrics.ts';
 import { startMembership, type HeardMember } from '../../gossip/members.ts';
 import { openGossip, portOf } from '../../gossip/open.ts';
@@ -34,8 +35,8 @@ export interface ServerGossipOptions {
   readonly wanted: GossipConfig;
   /** API URLs announced to other members. */
   readonly qedUrls: readonly string[];
-  /** The public keys of the log's witnesses. An agent cosigns and gossips with one key. */
-  readonly witnessKeys: readonly Uint8Array[];
+  /** The keys of the log's witnesses. An agent cosigns and gossips with one Ed25519 key. */
+  readonly witnessKeys: readonly Verifier[];
   readonly logger: FastifyBaseLogger;
   readonly registry: Registry;
 }
@@ -70,6 +71,9 @@ export async function startGossip(options: ServerGossipOptions): Promise<ServerG
   const unsubscribeHeads = subscribeHeads(gossip, { ...verifying, receive: heads.check });
   /** The peer id at each address that has been dialled. */
   const ids = new Map<string, string>();
+  const witnessIds = options.witnessKeys
+    .filter(({ type }) => type === COSIGNER_KEY)
+    .map(({ publicKey }) => gossip.idOf(publicKey));
   function isJoined(): boolean {
     const others = wanted.join.map((address) => ids.get(address)).filter((id) => id !== gossip.id);
     // A node that only lists itself is the member that the others join.
@@ -105,7 +109,7 @@ export async function startGossip(options: ServerGossipOptions): Promise<ServerG
     publish: snapshots.publish,
     members: members.members,
     idOf: gossip.idOf,
-    isConfigured: (id) => [...ids.values(), ...options.witnessKeys.map(gossip.idOf)].includes(id),
+    isConfigured: (id) => [...ids.values(), ...witnessIds].includes(id),
     waitForHeads: async (signal: AbortSignal) => {
       while (!isJoined()) await wait(POLL_MS, undefined, { signal });
       await wait(HEAD_WAIT_MS, undefined, { signal });

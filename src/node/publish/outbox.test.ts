@@ -5,6 +5,7 @@ import { parseSignedSnapshot, type SignedSnapshot } from '../../protocol/proofs/
 import { crashDisk, memoryDisk, openMemoryStore, type MemoryDisk } from '../../storage/memory.ts';
 import { openOutbox, type Outbox, type OutboxOptions } from './outbox.ts';
 import { codeOf, codeOfPromise } from '../../../testutils/fixtures/error-code.ts';
+import { mlDsaWitness } from '../../../testutils/fixtures/ml-dsa-witness.ts';
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import { signedLog, type SignedLog, witness } from '../../../testutils/fixtures/signed-log.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
@@ -77,6 +78,32 @@ it('publishes at once when idle', async () => {
   for (const version of versions) await grow(at, outbox, version);
   expect(at.sent).toEqual(versions);
 });
+
+it.each([
+  ['keeps', 1, ['old-0', 'new-0']],
+  ['drops', 3, ['new-0', 'new-1', 'new-2']],
+])(
+  '%s the cosignatures of %i former ML-DSA-44 witnesses, as the size allows',
+  async (_verb, count, names) => {
+    const at = { ...fixture(), version: 3 };
+    const head = { origin: log.trust.log.name, size: 4, root: signedAt(3).snapshot.historyDigest };
+    async function publishWith(prefix: string): Promise<string> {
+      const lines = Array.from({ length: count }, (_, i) =>
+        mlDsaWitness(i, `${prefix}-${i}`).cosign(head, 1),
+      );
+      const outbox = await open(at, { repeatMs: 1, cosign: () => Promise.resolve(lines.join('')) });
+      await until(
+        'the cosignatures are stored',
+        () => outbox.version() === 3 && outbox.newest()!.checkpoint.includes(`— ${prefix}-0 `),
+      );
+      const { checkpoint } = outbox.newest()!;
+      await outbox.close();
+      return checkpoint;
+    }
+    await publishWith('old');
+    expect((await publishWith('new')).match(/(?<=^— )(old|new)-\d/gm)).toEqual(names);
+  },
+);
 
 it('repeats the cosigned snapshot, without asking witnesses, until they are due', async () => {
   const at = fixture();

@@ -18,6 +18,7 @@ import { setImmediate } from 'node:timers/promises';
 import { type SignedSnapshot, type Snapshot } from '../../protocol/proofs/proof.ts';
 import { concat, decodeUtf8, encodeU64, encodeUtf8, equalBytes, readU64 } from '../../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
+import { formatLine, SNAPSHOT_BYTES_MAX } from '../../gossip/snapshots.ts';
 import { mergeLines } from '../../crypto/note.ts';
 import { assert, QedError } from '../../base/errors.ts';
 import { del, put, type KeyRange, type Store, type Write } from '../../storage/store.ts';
@@ -186,11 +187,19 @@ class PublicationList {
     const { version, historyDigest } = snapshot;
     const key = encodeU64(version);
     const before = this.#options.store.get(key);
-    const value = concat(historyDigest, encodeUtf8(mergeLines(before ? linesOf(before) : '', lines)));
+    const merged = mergeLines(before ? linesOf(before) : '', lines);
+    // After a change of witnesses, the lines of the old and the new keys may not fit together.
+    const isTooLarge = merged.length > lines.length && !(await this.#fits(version, merged));
+    const value = concat(historyDigest, encodeUtf8(isTooLarge ? lines : merged));
     if (!before || !equalBytes(before, value))
       await this.#options.store.write([put(key, value)], { durable });
     if (this.#last === undefined || version > this.#last) this.#last = version;
     if (!before) this.#untilTrim -= 1;
+  }
+
+  async #fits(version: number, lines: string): Promise<boolean> {
+    const signedSnapshot = await this.#options.load([version], () => this.at(version, lines));
+    return Buffer.byteLength(formatLine(signedSnapshot)) <= SNAPSHOT_BYTES_MAX;
   }
 
   /** Drops the oldest. That reads the whole list, so it waits until it has grown by a sixteenth. */

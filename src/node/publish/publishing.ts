@@ -84,7 +84,12 @@ export async function openPublishing({ node, path, ...options }: PublishingOptio
   // A request to each peer listens, and its successor after a timeout.
   setMaxListeners(3 * MEMBERS_MAX, stop.signal);
   let gossip: ServerGossip | undefined;
-  if (options.witnesses) checkWitnessPolicy(options.witnesses.policy, node.identity.signer.verifier);
+  if (options.witnesses)
+    checkWitnessPolicy(
+      options.witnesses.policy,
+      node.identity.signer.verifier,
+      node.cluster.members().length,
+    );
   const witnesses =
     options.witnesses && createWitnessClient({ ...options.witnesses, ...witnessHooks(node, options) });
   const hasExternalWitnesses =
@@ -217,11 +222,10 @@ export async function openPublishing({ node, path, ...options }: PublishingOptio
     outbox,
     gossipView: () => gossip,
     join: async (wanted: GossipConfig, api: Address, scheme: 'http' | 'https'): Promise<Address> => {
-      const witnessKeys = options.witnesses?.policy.witnesses.map(({ verifier }) => verifier.publicKey) ?? [];
       gossip = await startGossip({
         node,
         wanted,
-        witnessKeys,
+        witnessKeys: cosigners ?? [],
         qedUrls: urlsOf(api, scheme),
         logger,
         registry,

@@ -1,14 +1,21 @@
 // The C2SP tlog-witness client against conforming and faulty witnesses.
 import { codeOf, codeOfPromise } from '../../../testutils/fixtures/error-code.ts';
 import { NATIVE, witness as cosignerOf } from '../../../testutils/fixtures/signed-log.ts';
+import { mlDsaWitness } from '../../../testutils/fixtures/ml-dsa-witness.ts';
 import { logOf } from '../../../testutils/fakes/stub-log.ts';
 import { parseIncremental, parseSignedSnapshot, type SignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { openCheckpoint, openCosignatures } from '../../crypto/checkpoint.ts';
 import { decodeBase64, decodeUtf8, encodeUtf8 } from '../../crypto/encoding.ts';
 import { parsePolicy, thresholdPolicy } from '../../crypto/policy.ts';
+import { formatLine } from '../../gossip/snapshots.ts';
 import { checkConsistency } from '../../trees/history/verify.ts';
 import { withLines } from './cosigning.ts';
-import { checkWitnessPolicy, createWitnessClient, type WitnessClientOptions } from './witness-client.ts';
+import {
+  checkWitnessPolicy,
+  createWitnessClient,
+  largestSnapshotBytes,
+  type WitnessClientOptions,
+} from './witness-client.ts';
 
 const log = logOf(12);
 const { log: verifier } = log.trust;
@@ -278,13 +285,95 @@ it('queries each witness before signing, and ignores forgeable rejections', asyn
 });
 
 it('rejects an unsatisfiable policy', () => {
-  const check = (text: string) => codeOf(() => checkWitnessPolicy(parsePolicy(text), verifier));
+  const check = (text: string) => codeOf(() => checkWitnessPolicy(parsePolicy(text), verifier, 1));
   expect(check(policyText)).toBe('accepted');
   expect(check(`log ${log.signer.vkey}\n${policyText}`)).toBe('accepted');
   expect(check(`log ${logOf(1, 2).signer.vkey}\n${policyText}`)).toBe('accepted');
   expect(check(policyText.replace('http://two.example', 'ftp://two.example'))).toBe('option-malformed');
   expect(check(policyText.replace('http://two.example', 'two.example'))).toBe('option-malformed');
-  expect(codeOf(() => checkWitnessPolicy(thresholdPolicy([one.verifier], 1), verifier))).toBe('accepted');
+  expect(codeOf(() => checkWitnessPolicy(thresholdPolicy([one.verifier], 1), verifier, 1))).toBe('accepted');
+});
+
+describe('a witness with two keys', () => {
+  const second = mlDsaWitness(1, one.verifier.name);
+  const both = {
+    ...one,
+    cosign: (...signing: Parameters<typeof one.cosign>) => one.cosign(...signing) + second.cosign(...signing),
+  };
+  const policyOf = (threshold: string) =>
+    parsePolicy(`witness A ${one.vkey} http://one.example/w/
+witness B ${second.vkey} http://one.example/w
+group G ${threshold} A B
+quorum G
+`);
+
+  it('is called once for both cosignatures', async () => {
+    const place = honest(both);
+    const at = fixtureOf(place.respond);
+    const witnesses = open(at, { policy: policyOf('all') });
+    for (const version of [2, 9])
+      expect((await witnesses.cosign(signed(version), '')).match(/^— /gm)).toHaveLength(2);
+    expect(place.requested).toEqual(['old 0', 'old 3']);
+    expect(at.reported).toEqual(['1 cosigned', 'reached', '1 cosigned', 'reached']);
+  });
+
+  it.each([
+    ['any', 'accepted'],
+    ['all', 'cosignatures-missing'],
+  ])('counts only for the key that it uses, and reports the other once: %s', async (threshold, code) => {
+    const at = fixtureOf(honest(one).respond);
+    const witnesses = open(at, { policy: policyOf(threshold) });
+    for (const version of [2, 9])
+      expect(await codeOfPromise(witnesses.cosign(signed(version), ''))).toBe(code);
+    expect(at.reported.filter((line) => line.includes('error'))).toEqual(['1 error signature-invalid']);
+  });
+
+  it('reports a conflict for both keys', async () => {
+    const conflicts: unknown[] = [];
+    const onConflict = (seen: unknown) => Promise.resolve(void conflicts.push(seen));
+    const witnesses = open(fixtureOf(responding(422, 'no')), { policy: policyOf('any'), onConflict });
+    expect(await codeOfPromise(witnesses.cosign(signed(2), ''))).toBe('cosignatures-missing');
+    expect(conflicts).toEqual(['other']);
+  });
+});
+
+describe('the size of a cosigned snapshot', () => {
+  const large = [1, 2, 3, 4].map((seed) => mlDsaWitness(seed, `example.net/"witness-${seed}"`));
+  const policyOf = (count: number, url = 'http://one.example') =>
+    parsePolicy(
+      `${large
+        .slice(0, count)
+        .map(({ vkey }, at) => `witness W${at} ${vkey} ${url}\n`)
+        .join('')}quorum none\n`,
+    );
+
+  it.each([
+    [3, 1, 'accepted'],
+    [3, 7, 'accepted'],
+    [3, 15, 'option-malformed'],
+    [4, 1, 'option-malformed'],
+    [1, 31, 'accepted'],
+  ])('with %i ML-DSA-44 keys and %i nodes is %s', (keys, nodes, code) => {
+    expect(codeOf(() => checkWitnessPolicy(policyOf(keys), verifier, nodes))).toBe(code);
+  });
+
+  it('leaves out keys without a URL, whose lines are never collected', () => {
+    expect(codeOf(() => checkWitnessPolicy(policyOf(4, ''), verifier, 1))).toBe('accepted');
+  });
+
+  it('is bounded closely for the largest log', () => {
+    const { snapshot } = signed(3);
+    const head = { origin: verifier.name, size: Number.MAX_SAFE_INTEGER, root: snapshot.historyDigest };
+    const lines = [cosignerOf(1, 'n'.repeat(64)), ...large.slice(0, 3)].map(({ cosign }) => cosign(head, 1));
+    const line = formatLine({
+      snapshot: { ...snapshot, version: head.size - 1, time: Number.MAX_SAFE_INTEGER },
+      audit: Array.from({ length: 53 }, () => head.root),
+      checkpoint: log.signer.signCheckpoint(head) + lines.join(''),
+    });
+    const slack = largestSnapshotBytes(policyOf(3), verifier, 1) - Buffer.byteLength(line);
+    expect(slack).toBeGreaterThanOrEqual(0);
+    expect(slack).toBeLessThan(200);
+  });
 });
 
 describe('a startup query', () => {

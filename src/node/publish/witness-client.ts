@@ -1,6 +1,8 @@
 // C2SP tlog-witness client: requests cosignatures before publication. A policy defines the
 // witnesses, their URLs and the quorum.
 //
+// Keys with the same URL belong to one witness, which is called once and responds for all of them.
+//
 // Each cosignature is verified against the witness's key and the checkpoint. Without a quorum
 // nothing is published, unless fail-open is set. Requests have timeouts, bounded retries and
 // backoff. Appends never wait for witnesses.
@@ -15,17 +17,21 @@ import { trimTrailingSlashes } from '../../base/address.ts';
 import { sleep } from '../../base/sleep.ts';
 import { backoffMs, isTransientStatus } from '../../base/retry.ts';
 import { type IncrementalProof, type SignedSnapshot } from '../../protocol/proofs/proof.ts';
+import { formatCheckpoint } from '../../crypto/checkpoint.ts';
+import { SIGNATURE_BYTES } from '../../crypto/ed25519.ts';
 import { nativeVerify } from '../../crypto/ed25519-node.ts';
-import { decodeDecimal, decodeUtf8, encodeBase64, encodeUtf8 } from '../../crypto/encoding.ts';
-import { addSignatures } from '../../crypto/note.ts';
+import { decodeDecimal, decodeUtf8, encodeBase64, encodeHex, encodeUtf8 } from '../../crypto/encoding.ts';
+import { DIGEST_BYTES } from '../../crypto/hash.ts';
+import { addSignatures, cosignatureBytes, formatSignature, parseSignatures } from '../../crypto/note.ts';
 import { coversLog, checkPolicy, quorumTime, type Policy } from '../../crypto/policy.ts';
-import { formatVkey, type Verifier } from '../../crypto/vkey.ts';
+import { COSIGNER_KEY, formatVkey, idBytes, type Verifier } from '../../crypto/vkey.ts';
+import { SNAPSHOT_BYTES_MAX } from '../../gossip/snapshots.ts';
 import { QedError, hasCode, usage } from '../../base/errors.ts';
 import { knownLines, withLines } from './cosigning.ts';
 import { type CheckpointSource } from '../safety/fork-guard.ts';
 
 /**
- * Sends a POST and returns the response, limited to a few kilobytes. Does not follow redirects.
+ * Sends a POST and returns the response, of limited size. Does not follow redirects.
  * Rejects on network errors.
  */
 export type Post = (
@@ -72,8 +78,12 @@ export interface SizedCheckpoint {
 }
 
 interface Witness {
-  readonly verifier: Verifier;
+  /** The name of the first key, for messages and metrics. */
+  readonly name: string;
+  readonly keys: readonly Verifier[];
   readonly url: string;
+  /** The keys that did not cosign in the last successful response. */
+  unused: readonly Verifier[];
   /** The size that it cosigned last, as far as is known. */
   size: number;
   isBusy: boolean;
@@ -88,28 +98,67 @@ const BACKOFF = { initialMs: 1_000, maxMs: 60_000 };
  * that changes.
  */
 const TRIES = 3;
+/**
+ * Upper bound for a snapshot as JSON, without its checkpoint: the entry, and an audit path of 53
+ * hashes.
+ */
+const SNAPSHOT_FIELDS_BYTES = 4_200;
+/** Minimum number of nodes whose cosignatures must fit, so that a small cluster can grow. */
+const NODES_RESERVED = 7;
+const LONGEST_NODE_ID = 'n'.repeat(64);
 
 /**
  * Throws if a policy can never be met, because it is about other logs or its witnesses have no
- * usable URL.
+ * usable URL, or if gossip and stores could refuse a snapshot with all its cosignatures.
  */
-export function checkWitnessPolicy(policy: Policy, log: Verifier): void {
+export function checkWitnessPolicy(policy: Policy, log: Verifier, nodes: number): void {
   if (!coversLog(policy, log))
     throw usage(`--witness-policy: the policy does not list this log, ${formatVkey(log)}`);
   for (const { verifier, url } of policy.witnesses) {
     if (url === undefined || (URL.canParse(url) && /^https?:$/.test(new URL(url).protocol))) continue;
     throw usage(`--witness-policy: ${url} of ${verifier.name} is not an http URL`);
   }
+  const bytes = largestSnapshotBytes(policy, log, Math.max(nodes, NODES_RESERVED));
+  if (bytes > SNAPSHOT_BYTES_MAX)
+    throw new QedError(
+      'option-malformed',
+      `--witness-policy: with all cosignatures, a snapshot could have ${bytes} bytes; the limit is ${SNAPSHOT_BYTES_MAX}`,
+      { hint: 'List fewer witness keys with a URL. An ML-DSA-44 cosignature takes 3,300 bytes.' },
+    );
+}
+
+/** Upper bound for a published snapshot that all nodes and witnesses have cosigned. */
+export function largestSnapshotBytes(policy: Policy, log: Verifier, nodes: number): number {
+  const lineOf = (name: string, bytes: number) =>
+    formatSignature({ name, id: 0, signature: new Uint8Array(bytes) });
+  const note = [
+    formatCheckpoint({ origin: log.name, size: Number.MAX_SAFE_INTEGER, root: new Uint8Array(DIGEST_BYTES) }),
+    '\n',
+    lineOf(log.name, SIGNATURE_BYTES),
+    lineOf(LONGEST_NODE_ID, cosignatureBytes({ type: COSIGNER_KEY })).repeat(nodes),
+    ...witnessesOf(policy).flatMap(({ keys }) => keys.map((key) => lineOf(key.name, cosignatureBytes(key)))),
+  ];
+  return SNAPSHOT_FIELDS_BYTES + encodeUtf8(JSON.stringify(note.join(''))).length;
+}
+
+/** The witnesses to call: one for each URL of the policy. */
+function witnessesOf(policy: Policy): readonly Witness[] {
+  const keysByUrl = new Map<string, Verifier[]>();
+  for (const { verifier, url } of policy.witnesses) {
+    if (url === undefined) continue;
+    const prefix = trimTrailingSlashes(url);
+    keysByUrl.set(prefix, [...(keysByUrl.get(prefix) ?? []), verifier]);
+  }
+  const initial = { unused: [], size: 0, isBusy: false, failures: 0, notBefore: -Infinity };
+  return [...keysByUrl].map(([url, keys]) => ({ name: keys[0]!.name, keys, url, ...initial }));
 }
 
 export function createWitnessClient(options: WitnessClientOptions) {
   const { policy, now, waitMs = WAIT_MS } = options;
-  const witnesses = policy.witnesses.flatMap(({ verifier, url }): Witness[] =>
-    url === undefined ? [] : [{ verifier, url, size: 0, isBusy: false, failures: 0, notBefore: -Infinity }],
-  );
+  const witnesses = witnessesOf(policy);
 
   /** States reported by witnesses that conflict with the local log. */
-  const foreign = new Map<Verifier, number | 'other'>();
+  const foreign = new Map<Witness, number | 'other'>();
   let dueAt = -Infinity;
 
   function allowsQuorumWithout(excluded: Pick<ReadonlySet<Verifier>, 'has'>): boolean {
@@ -119,28 +168,40 @@ export function createWitnessClient(options: WitnessClientOptions) {
     return quorum.kind === 'none' || quorumTime(quorum, remaining) !== undefined;
   }
 
-  async function recordConflict({ verifier }: Witness, seen: number | 'other', size: number): Promise<void> {
-    foreign.set(verifier, seen);
+  async function recordConflict(witness: Witness, seen: number | 'other', size: number): Promise<void> {
+    foreign.set(witness, seen);
     for (const [one, other] of foreign) if (other !== 'other' && other <= size) foreign.delete(one);
     // Honest witnesses are ahead of a lagging node too. Only the mildest report that is needed to
     // block the quorum counts, so that they do not confirm another witness's false one.
     const excluded = new Set<Verifier>();
     for (const [one, other] of [...foreign].toSorted(([, a], [, b]) => severityOf(b) - severityOf(a))) {
-      excluded.add(one);
+      for (const key of one.keys) excluded.add(key);
       if (allowsQuorumWithout(excluded)) continue;
       await options.onConflict?.(other, `the witness ${one.name}`).catch((error: unknown) => {
         // An unchecked report, for example without a leader, must not count as a response.
-        foreign.delete(verifier);
+        foreign.delete(witness);
         throw error;
       });
       return;
     }
   }
 
+  /** Reports a key once when its witness stops cosigning with it. The other keys still count. */
+  function recordUnusedKeys(witness: Witness, lines: string): void {
+    const signatures = parseSignatures(lines);
+    const unused = witness.keys.filter(
+      (key) => !signatures.some(({ name, id }) => name === key.name && id === key.id),
+    );
+    for (const { name, id } of unused.filter((key) => !witness.unused.includes(key))) {
+      const message = `${witness.name} returned no valid cosignature by ${name}+${encodeHex(idBytes(id))}`;
+      options.onError(witness.name, new QedError('signature-invalid', message));
+    }
+    witness.unused = unused;
+  }
+
   async function submit(witness: Witness, submission: SizedCheckpoint): Promise<string> {
     const { checkpoint } = submission;
-    const { verifier } = witness;
-    const url = `${trimTrailingSlashes(witness.url)}/add-checkpoint`;
+    const url = `${witness.url}/add-checkpoint`;
     // A startup query can overlap a publication, which changes the cached size.
     let oldSize = Math.min(witness.size, submission.size);
     for (let tries = 1; ; tries++) {
@@ -149,9 +210,10 @@ export function createWitnessClient(options: WitnessClientOptions) {
       const response = await options.post(url, body, signal);
       const text = decodeUtf8(response.bytes) ?? '';
       if (response.status === 200) {
-        const lines = linesBy(verifier, checkpoint, text);
+        const lines = linesBy(witness, checkpoint, text);
+        recordUnusedKeys(witness, lines);
         witness.size = submission.size;
-        foreign.delete(verifier);
+        foreign.delete(witness);
         return lines;
       }
       const size = response.status === 409 ? decodeDecimal(text.replace(/\n$/, '')) : undefined;
@@ -164,7 +226,7 @@ export function createWitnessClient(options: WitnessClientOptions) {
         if (isOther) await recordConflict(witness, 'other', submission.size);
         else if (size !== undefined && size > submission.size)
           await recordConflict(witness, size, submission.size);
-        throw responseError(verifier, response.status, text);
+        throw responseError(witness, response.status, text);
       }
       witness.size = size;
       oldSize = size;
@@ -172,7 +234,7 @@ export function createWitnessClient(options: WitnessClientOptions) {
   }
 
   async function requestCosignature(witness: Witness, signedSnapshot: SignedSnapshot): Promise<string> {
-    const { name } = witness.verifier;
+    const { name } = witness;
     witness.isBusy = true;
     try {
       const { snapshot, checkpoint } = signedSnapshot;
@@ -222,11 +284,12 @@ export function createWitnessClient(options: WitnessClientOptions) {
       const ready = witnesses.filter(({ isBusy, notBefore }) => !isBusy && now() >= notBefore);
       if (ready.length > 0) dueAt = now() + options.everyMs;
       // A heartbeat already has a quorum, but its time advances only with new cosignatures.
-      const unrenewed = new Set(witnesses.map(({ verifier }) => verifier));
+      const unrenewed = new Set(witnesses.flatMap(({ keys }) => keys));
       const requests = ready.map(async (witness) => {
         const more = await requestCosignature(witness, signedSnapshot);
         collected += more;
-        if (more !== '') unrenewed.delete(witness.verifier);
+        const renewed = more === '' ? [] : witness.keys.filter((key) => !witness.unused.includes(key));
+        for (const key of renewed) unrenewed.delete(key);
         if (allowsQuorumWithout(unrenewed) && hasQuorum(signedSnapshot, collected)) stop.abort();
       });
       const timeout = sleep(waitMs, stop.signal);
@@ -244,12 +307,12 @@ export function createWitnessClient(options: WitnessClientOptions) {
     /** Lets fork-guard.ts check whether any witness is ahead of this checkpoint. */
     sources: (submission: SizedCheckpoint): CheckpointSource[] =>
       witnesses.map((witness) => ({
-        name: witness.verifier.name,
+        name: witness.name,
         async query() {
           await submit(witness, submission).catch((error: unknown) => {
             // An on-path attacker can forge a rejection, so only a cosignature or a conflict counts
             // as a response.
-            if (!foreign.has(witness.verifier)) throw error;
+            if (!foreign.has(witness)) throw error;
           });
         },
       })),
@@ -270,18 +333,18 @@ async function formatRequest(
 }
 
 /** Extracts the witness's own cosignatures from its response. Throws if there are none. */
-function linesBy(verifier: Verifier, note: string, response: string): string {
+function linesBy({ name, keys }: Witness, note: string, response: string): string {
   let lines = '';
   try {
-    lines = knownLines(addSignatures(note, response), [verifier]);
+    lines = knownLines(addSignatures(note, response), keys);
   } catch {
     // A malformed response is reported below.
   }
   if (lines !== '') return lines;
-  throw new QedError('signature-invalid', `${verifier.name} returned an invalid cosignature`);
+  throw new QedError('signature-invalid', `${name} returned an invalid cosignature`);
 }
 
-function responseError({ name }: Verifier, status: number, text: string): QedError {
+function responseError({ name }: Witness, status: number, text: string): QedError {
   const detail = text
     .slice(0, 200)
     .replace(/\p{Control}/gu, ' ')

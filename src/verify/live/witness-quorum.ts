@@ -6,6 +6,7 @@
 // All snapshots here are mutually consistent (verified-head.ts), so a quorum also covers every
 // older snapshot. It does not prove their freshness: that takes a cosigned snapshot of equal or
 // smaller size.
+import { loadAlgorithms } from '../../crypto/policy.ts';
 import { SKEW_MS } from '../../protocol/limits.ts';
 import { parseSignedSnapshot, type SignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { checkCosignatures, type Primitives } from '../../protocol/proofs/verify.ts';
@@ -112,6 +113,7 @@ export function createQuorumTracker({ trust, primitives, sleep, now }: QuorumTra
 
   return {
     async waitForQuorum(signed: SignedSnapshot, source: QuorumSource) {
+      await loadAlgorithms(trust.policy);
       const { version } = signed.snapshot;
       const time = quorumTimeOf(signed);
       if (time !== undefined) return time === null ? null : quorumFor(version, record(signed, time));

@@ -1,5 +1,5 @@
 // The cosigners of a published checkpoint.
-import { COSIGNATURE_BYTES, parseNote } from '../../crypto/note.ts';
+import { looksLikeCosignature, parseNote } from '../../crypto/note.ts';
 import { openCosignatures } from '../../crypto/checkpoint.ts';
 import { readU64 } from '../../crypto/encoding.ts';
 import { openHead } from '../../verify/head.ts';
@@ -33,7 +33,7 @@ export function readPublished(note: string, trust: TrustRoot): Published {
     isChecked: true,
   }));
   const others = parseNote(note)
-    .signatures.filter(({ signature }) => signature.length === COSIGNATURE_BYTES)
+    .signatures.filter(looksLikeCosignature)
     .filter(({ name, id }) => !cosigners.some((one) => one.name === name && one.id === id))
     .map(({ name, signature }) => ({ name, time: (readU64(signature) ?? 0) * 1000, isChecked: false }));
   return { size, root, vouching: [...checked, ...others].sort((one, other) => other.time - one.time) };

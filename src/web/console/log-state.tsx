@@ -6,6 +6,7 @@ import { ErrorNotice } from './components.tsx';
 import { type LogConnection } from './connect.tsx';
 import { formatCount, formatAgo } from './format.ts';
 import { useNow, useQuery } from './hooks.tsx';
+import { loadAlgorithms } from '../../crypto/policy.ts';
 import { readPublished, type CosignatureStatus } from './cosignatures.ts';
 
 const COSIGNED_EVERY = 5_000;
@@ -14,6 +15,7 @@ const COSIGNED_EVERY = 5_000;
 async function fetchCosignatures(log: LogConnection): Promise<readonly CosignatureStatus[]> {
   const headers = log.apiKey === undefined ? {} : { 'api-key': log.apiKey };
   const response = await fetch('checkpoint', { headers, signal: AbortSignal.timeout(COSIGNED_EVERY) });
+  await loadAlgorithms(log.trust.policy);
   const { size, root, vouching } = readPublished(await response.text(), log.trust);
   const { snapshot } = await log.client.snapshot(size - 1);
   if (snapshot.version !== size - 1) return [];
