@@ -20,6 +20,8 @@ import (
 const (
 	logKey      = 1
 	cosignerKey = 4
+	// mlDSACosignerKey is the type of an ML-DSA-44 key, which is recognised only to be refused.
+	mlDSACosignerKey = 6
 
 	noteBytesMax  = 1 << 20
 	noteLinesMax  = 100
@@ -50,6 +52,10 @@ func parseVkey(text string) (*verifierKey, error) {
 		return nil, malformed("its name cannot be used")
 	}
 	data, ok := decodeBase64(parts[2])
+	if ok && len(data) > 0 && data[0] == mlDSACosignerKey {
+		return nil, fail("key-malformed", "the key of %q is an ML-DSA-44 key, which the Go SDK does not support: "+
+			"use a trust file without it, or verify with `qed verify` or the TypeScript SDK", name)
+	}
 	if !ok || len(data) != 1+ed25519.PublicKeySize || data[0] != logKey && data[0] != cosignerKey {
 		return nil, malformed("it holds no key of a log or cosigner")
 	}

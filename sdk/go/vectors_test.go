@@ -287,6 +287,27 @@ func TestPolicies(t *testing.T) {
 	}
 }
 
+func TestMLDSAIsRefusedInPoliciesAndIgnoredInNotes(t *testing.T) {
+	var vectors struct {
+		Trust      struct{ Ed25519, MLDSA string }
+		Membership struct{ SignedSnapshot struct{ Checkpoint string } }
+	}
+	readVectors(t, "cosignatures", &vectors)
+	_, err := parseTrustFile(vectors.Trust.MLDSA)
+	wantCode(t, err, "option-malformed")
+	if !strings.Contains(err.Error(), "ML-DSA-44 key, which the Go SDK does not support") {
+		t.Errorf("the message does not name the cause: %v", err)
+	}
+	trusted, err := parseTrustFile(vectors.Trust.Ed25519)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, signatures, err := openNote(vectors.Membership.SignedSnapshot.Checkpoint, append(trusted.witnesses, trusted.log))
+	if err != nil || len(signatures) != 2 || trusted.quorum.time(signatures) <= 0 {
+		t.Errorf("got %d signatures: %v", len(signatures), err)
+	}
+}
+
 func TestTrustHasOneSource(t *testing.T) {
 	_, err := parseTrust(someVKey, []byte{})
 	wantCode(t, err, "bad-request")

@@ -11,6 +11,7 @@ from .trees import digest_of
 
 LOG_KEY = 1
 COSIGNER_KEY = 4
+ML_DSA_COSIGNER_KEY = 6
 NUMBER_LIMIT = 2**53
 NOTE_BYTES_MAX = 2**20
 NOTE_LINES_MAX = 100
@@ -47,6 +48,12 @@ class Key:
 def parse_vkey(text: str) -> Key:
     name, key_id, encoded = (text.split("+", 2) + ["", ""])[:3]
     data = decode_base64(encoded) or b""
+    if data and data[0] == ML_DSA_COSIGNER_KEY:
+        raise QedError(
+            "key-malformed",
+            f"the key of {name[:80]!r} is an ML-DSA-44 key, which the Python SDK does not support: "
+            "use a trust file without it, or verify with `qed verify` or the TypeScript SDK",
+        )
     is_key = len(data) == 33 and data[0] in (LOG_KEY, COSIGNER_KEY)
     if not is_key or not _NAME.fullmatch(name) or _CONTROL.search(name) or len(name.encode()) > 255:
         raise QedError("key-malformed", f"{text[:80]!r} is not a valid vkey")

@@ -33,7 +33,7 @@ from qed_client.headers import (
     parse_header,
     tenant_id,
 )
-from qed_client.notes import COSIGNER_KEY, LOG_KEY, parse_vkey
+from qed_client.notes import COSIGNER_KEY, LOG_KEY, open_note, parse_vkey
 from qed_client.payloads import Context, check_list
 from qed_client.proofs import (
     CHAIN,
@@ -342,6 +342,16 @@ class ExampleTest(unittest.TestCase):
         }
         for why, key in weak.items():
             self.assertFalse(ed25519.is_public_key(unhex(key)), why)
+
+    def test_ml_dsa_is_refused_in_policies_and_ignored_in_notes(self) -> None:
+        vectors = load("cosignatures")
+        with self.assertRaisesRegex(QedError, "ML-DSA-44 key, which the Python SDK") as caught:
+            read_trust(vectors["trust"]["mlDsa"])
+        self.assertEqual(caught.exception.code, "option-malformed")
+        trust = read_trust(vectors["trust"]["ed25519"])
+        keys = [trust.log, *trust.witnesses]
+        _, signers = open_note(vectors["membership"]["signedSnapshot"]["checkpoint"], keys)
+        self.assertEqual(set(signers), set(keys))
 
     def test_policies(self) -> None:
         log, witness = self.vkeys
