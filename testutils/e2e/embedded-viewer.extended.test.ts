@@ -1,6 +1,6 @@
 // The exchange between the viewer and the page that mounts it, in a real browser. The page has no
 // bundler and its backend no SDK: it serves a copy of viewer.js, and passes on `POST /tokens`.
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import { join } from 'node:path';
@@ -341,6 +341,10 @@ describeInBrowser((browserPath) => {
       { state: 'remembered', 'qed.checkpoint': remembered.checkpoint },
       { state: 'current', 'qed.checkpoint': shorter.checkpoint },
     ]);
+    const path = join(log.directory, 'signed-states.ndjson');
+    writeFileSync(path, file);
+    const compared = await runQed(['verify', path, '--trust', log.vkey, '--compare', log.url]);
+    expect(compared).toMatchObject({ exitCode: 0 });
     expect(await activityCells(page)).toEqual([]);
     expect(await findA11yViolations(page)).toEqual([]);
   });
