@@ -63,7 +63,8 @@ it.each([
       for (const given of [oldKey, newKey, undefined])
         expect(await run(compare, log.url, given)).toEqual(saying(1, `Evidence is in ${directory}`));
     });
-    expect(await run(prove)).toEqual(saying(0, ' PROVEN: the log misbehaved'));
+    for (const given of [oldKey, undefined])
+      expect(await run(prove, undefined, given)).toEqual(saying(0, ' PROVEN: the log misbehaved'));
   }),
 );
 

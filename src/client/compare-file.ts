@@ -73,8 +73,6 @@ async function compareCheckpoints(
   const quorum = result.comparison.status === 'verified' ? await comparison.checkQuorum() : [];
   const checks = [...(signature ? [signature] : []), ...quorum, result.comparison];
   const statement = reader.statement({ kind: 'checkpoints', count, size: largest?.size ?? 0 }, checks);
-  // A checkpoint is about the whole log, whichever tenant the caller's API key is bound to.
-  const expected = { ...context.expected, tenant: undefined };
-  const checked = concludeFile({ ...statement, history: undefined }, { ...context, expected });
+  const checked = concludeFile({ ...statement, history: undefined }, context);
   return { ...checked, heads: largest ? [largest] : [], checkpoint, evidence };
 }

@@ -140,7 +140,9 @@ export function concludeFile(
   const { by, quorumTime = null } = history?.authenticate() ?? {};
   // A policy does not apply to evidence: the log's own signatures prove the misbehaviour.
   const policy = content.kind === 'evidence' ? undefined : trust.policy;
-  const requested = requestedChecks(expected);
+  // These kinds are about the whole log, whichever tenant the caller's API key is bound to.
+  const hasNoTenant = content.kind === 'evidence' || content.kind === 'checkpoints';
+  const requested = requestedChecks(hasNoTenant ? { ...expected, tenant: undefined } : expected);
   const missing = requested.filter((name) => !checks.some((check) => check.name === name));
   const results = [
     ...(by ? [signatureCheck(by.key, by.size)] : []),
