@@ -156,6 +156,14 @@ describe.each([
       );
     });
 
+    it('does not accuse a standby key that took over before the cut', async () => {
+      const standby = logOf(20, 9, { origin: 'example.org/log3', seed: 3 });
+      const both = `${trust}next ${standby.signer.vkey}\n`;
+      expect(await compare(keep(honest, 8), standby, { trust: both })).toMatchObject(
+        incomplete('standby origin'),
+      );
+    });
+
     it('does not accuse the log of what a thief has signed', async () => {
       expect(await compare(keep(rewritten, 8), recovered, { trust: trustOf(true) })).toMatchObject(
         incomplete('revoked'),

@@ -128,7 +128,7 @@ export class Comparison {
     if (live) await Promise.all(heads.map((head) => this.#attempt(() => this.#compare(head, live))));
   }
 
-  /** Fetches the latest snapshot, which must extend the one before, or else the trust file's cut. */
+  /** Fetches the latest snapshot, which must extend the one before, or the trust file's cut. */
   async #advance(): Promise<Check | undefined> {
     const [before, live] = [this.#live, await this.#fetchSnapshot('latest')];
     this.#live = live;
@@ -157,8 +157,8 @@ export class Comparison {
   }
 
   /**
-   * Undefined if `live` extends the tree. Otherwise the proof that the log has signed a history with
-   * another root at that size. Throws if the log proves neither.
+   * Undefined if `live` extends the tree. Otherwise the proof that the log has signed a history
+   * with another root at that size. Throws if the log proves neither.
    */
   async #otherPrefix({ size, root }: TreeHead, live: OpenedSnapshot) {
     const { hash } = this.#session.primitives;

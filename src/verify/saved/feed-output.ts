@@ -4,8 +4,8 @@
 //
 //   NDJSON, also flattened   the member `checkpoint`. The payload is in or below `event`.
 //   OTLP as JSON             the attribute `qed.checkpoint`. The payload is in the body.
-//   OTLP, flattened          the member `qed.checkpoint`. The payload's members are beside it, under
-//                            any name that does not start with `qed.`, including `checkpoint`.
+//   OTLP, flattened          the member `qed.checkpoint`. The payload's members are beside it,
+//                            under any name without the prefix `qed.`, including `checkpoint`.
 import { fieldOf, fieldsOf } from '../../base/json.ts';
 import { decodeDecimal, decodeJson } from '../../crypto/encoding.ts';
 

@@ -46,8 +46,8 @@ export interface FileContext {
 /** A file that is read but not authenticated yet: pass it to `concludeFile`. */
 export interface OpenedFile extends Statement<FileContent> {
   /**
-   * The file's signed heads. Undefined for evidence, whose heads contradict each other, and for bare
-   * checkpoints, which only the log can link.
+   * The file's signed heads. Undefined for evidence, whose heads contradict each other, and for
+   * bare checkpoints, which only the log can link.
    */
   readonly history: FileHistory | undefined;
   /**

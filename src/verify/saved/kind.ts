@@ -89,7 +89,7 @@ export function isExpectedTenant(found: Tenant | undefined, expected: Expected['
   return found?.name === (typeof expected === 'object' ? expected.name : expected);
 }
 
-/** A log that was rebuilt has new tenant keys, so another key does not show that a file is false. */
+/** A rebuilt log has new tenant keys, so another key does not show that a file is false. */
 export const OTHER_KEY_MEANING = 'The log may have been rebuilt since, or the file is for another tenant';
 
 /** The digest under which the expected event is logged. */
