@@ -1,4 +1,5 @@
 // qed verify: verifies a saved proof, an export or evidence against the caller's request.
+import { describeTenants } from '../../src/verify/queries/erasure.ts';
 import { createReadStream, statSync } from 'node:fs';
 import { type InferredOptionTypes } from 'yargs';
 import { hasCode, reasonOf } from '../../src/base/errors.ts';
@@ -303,7 +304,11 @@ function fieldsOf(proven: FileContent): Readonly<Record<string, string | number 
     case 'checkpoints':
       return { Checkpoints: proven.count, 'Largest size': proven.size };
     case 'erasure':
-      return { Erasures: proven.eventCount, 'Versions named': proven.versionCount };
+      return {
+        Erasures: proven.eventCount,
+        'Versions named': proven.versionCount,
+        ...(proven.tenants && { Tenants: describeTenants(proven.tenants) }),
+      };
     case 'matches':
       return { Query: proven.query, Events: proven.eventCount };
     case 'receipt':

@@ -2,13 +2,17 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import pino from 'pino';
+import { parseObjectName } from '../../src/archive/object-names.ts';
 import { openDirectory } from '../../src/archive/store/directory.ts';
 import { createClient } from '../../src/client/index-node.ts';
+import { fieldOf } from '../../src/base/json.ts';
 import { encodeHex } from '../../src/crypto/encoding.ts';
 import { LOCK_END, memoryObjectStore } from '../../testutils/fakes/memory-object-store.ts';
 import { filesContaining } from '../../testutils/fixtures/files-containing.ts';
 import { runCommand, runQed } from '../../testutils/fixtures/run-client.ts';
 import { add, isReady, OPERATOR_KEY, withTestCluster } from '../../testutils/fixtures/servers.ts';
+import { payloadRequest } from '../../testutils/fixtures/records.ts';
+import { manifestIn } from '../../testutils/fixtures/store-contents.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { eraseCommand } from './erase.ts';
 import { expectLocksReported } from './locked-objects.suite.ts';
@@ -121,4 +125,44 @@ it('reports a logged erasure that is not in the archive yet', () =>
     expect(err).not.toContain('outcome-unknown');
     expect(out).toContain('Erased 1 of 1 payloads');
     expect(exitCode).toBe(2);
+  }));
+
+it('lets a quick erasure wait for earlier erasures, but not for other events', () =>
+  withTestCluster(async ({ start }) => {
+    const server = await start('a', { archive: { store: memoryObjectStore(), everyMs: 3_600_000 } });
+    await until('it is ready', () => isReady(server));
+    const endpoint = `http://${server.addresses.httpAddr}`;
+    const trust = server.node.identity.signer.vkey;
+    await createClient({ endpoints: [endpoint], apiKey: OPERATOR_KEY, trust }).add('ann', { tenant: 'acme' });
+    const line = `erase --quick --yes --reason r --wait 0 -k ${OPERATOR_KEY} -e ${endpoint} --query`;
+    const exitCodes = [];
+    for (const query of ['bob', 'ann', 'ann'])
+      exitCodes.push((await runCommand(eraseCommand, [...line.split(' '), query])).exitCode);
+    expect(exitCodes).toEqual([0, 2, 2]);
+  }));
+
+it('reports how many archived segments the purge has rewritten', () =>
+  withTestCluster(async ({ start }) => {
+    const store = memoryObjectStore();
+    const server = await start('a', { archive: { store, everyMs: 20 }, segmentLength: 256 });
+    await until('it is ready', () => isReady(server));
+    await server.node.writer.add(payloadRequest(Array.from({ length: 800 }, (_, i) => `event ${i}`)));
+    await until('three segments are archived', () => manifestIn(store)?.catalog.at(-1)?.end === 768);
+    const erase = async (versions: string): Promise<unknown> => {
+      const line = `erase --json --reason r --wait 0 -k ${OPERATOR_KEY} -e ${server.addresses.httpAddr}`;
+      return JSON.parse((await runCommand(eraseCommand, [...line.split(' '), '--version', versions])).out);
+    };
+    // The tombstone of an earlier purge must not count as progress.
+    await erase('600');
+    await until('it is purged', () => manifestIn(store)!.purged > 800);
+    store.onCall = ({ method, name }) =>
+      method.startsWith('get') && fieldOf(parseObjectName(name), 'first') === 512 ? 'lost' : undefined;
+    const version = Number(fieldOf(await erase('1,601'), 'version'));
+    const expected = { archived: false, revertible: false, purge: { done: 1, total: 2 } };
+    await until('the first segment is rewritten', async () => {
+      const url = `http://${server.addresses.httpAddr}/erasures/archive?version=${version}`;
+      const response = await fetch(url, { headers: { 'api-key': OPERATOR_KEY, connection: 'close' } });
+      return (await response.text()) === JSON.stringify(expected);
+    });
+    store.onCall = undefined;
   }));

@@ -15,9 +15,7 @@ import { createBoundKey } from '../../testutils/fixtures/bound-key.ts';
 import { runQed } from '../../testutils/fixtures/run-client.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { type TestApi } from '../../testutils/fixtures/test-node.ts';
-import { planErasure } from '../../src/client/erasure/plan.ts';
-import { erasePlanned } from '../../src/client/erasure/run.ts';
-import { confirm } from './preview.ts';
+import { confirm, showProgress } from './preview.ts';
 import { splitErasures } from '../../src/client/erasure/ranges.ts';
 
 const HOUR = 3_600_000;
@@ -300,22 +298,6 @@ it('erases expired payloads that the index finds', () =>
     expect([exitCode, api.node.reader.erasedBy(version)]).toEqual([0, version + 1]);
   }));
 
-it('is incomplete if a match remains or the archive lags', () =>
-  withLog(async ({ client, add, erase }) => {
-    await add('alice');
-    const selection = { client, tenant: 'acme', query: 'alice', now: Date.now() };
-    const plan = await planErasure(selection);
-    async function statusIf(archived: boolean) {
-      const claim = { version: 9, archived, checks: [] } as const;
-      const submit = () => Promise.resolve(claim);
-      return (await erasePlanned(selection, plan, { reason: 'r', submit, awaitArchive: submit })).verdict
-        .status;
-    }
-    expect(await statusIf(true)).toBe('incomplete');
-    await erase();
-    expect([await statusIf(true), await statusIf(false)]).toEqual(['verified', 'incomplete']);
-  }));
-
 it('rejects a final query that is older than the erasure that it confirmed', () =>
   withLog(async ({ api, add, erase }) => {
     await add('a');
@@ -343,6 +325,60 @@ it('rejects a final query that is older than the erasure that it confirmed', () 
       proxy.close();
     }
   }));
+
+it('says that a quick erasure is partial, and which tenants its proof covers', () =>
+  withLog(async ({ api, add, erase, verify }) => {
+    const gone = await add('gone', 'initech', []);
+    await postAs(api, 'admin', '/erasures', { ranges: [[gone, gone]], reason: 'x', tenant: 'initech' });
+    const versions = [await add('alice'), await add('to alice', 'globex'), await add('jo.alice', 'acme', [])];
+    const { exitCode, out, err } = await erase('--query alice --quick --yes', 'admin');
+    expect(err).toMatch(/Found 2 events .* the node's word.*\nNote: 1 erased event could not be searched/);
+    expect(out).toMatch(/Erased 2 payloads.*PARTIAL.*Not erased: 1 event.*jo.alice/s);
+    expect(out).not.toContain('Verified');
+    expect([exitCode, versions.map((one) => api.node.reader.erasedBy(one) !== undefined)]).toEqual([
+      0,
+      [true, true, false],
+    ]);
+    expect((await verify()).out).toMatch(/Erasures: 2\n.*Tenants: only "acme", "globex"/s);
+    expect((await erase('--query alice --yes', 'admin')).out).toContain('Verified: the log serves no');
+    expect((await verify()).out).toMatch(/Erasures: 2\n(?!.*Tenants)/s);
+  }));
+
+it('keeps the errors and notes that need no scan in a quick erasure', () =>
+  withLog(async ({ add, erase }) => {
+    await add('{"email":"ann@ex.com","account":10.0}');
+    await add('{"to":"ann@ex.com"}');
+    const unknown = await erase('--query ann --quick --tenant acmee --yes', 'admin');
+    expect([unknown.exitCode, unknown.err]).toEqual([64, expect.stringContaining('has no events')]);
+    expect((await erase('--version 1 --quick')).exitCode).toBe(64);
+    for (const [query, note] of [
+      ['email="ann@*"', '\n  email:ann@*'],
+      ['account=10', '\n  account=10 OR account=10.0'],
+      ['email=ann@ex.com', '1 event with a value of the query in another spelling or place'],
+    ] as const)
+      expect((await erase(`--query ${query} --quick --dry-run`)).out).toContain(note);
+  }));
+
+it('mentions --quick once before a long scan, and shows the progress of a purge', () => {
+  const shown: unknown[] = [];
+  const context = {
+    err: (line: string) => shown.push(line),
+    progress: (...bar: unknown[]) => shown.push(bar),
+  };
+  for (const total of [99_999, 100_000])
+    showProgress(context, total < 100_000)({ phase: 'searching', done: 0, total });
+  expect(shown).toEqual([]);
+  const show = showProgress(context, true);
+  for (const done of [0, 1]) show({ phase: 'searching', done, total: 100_000 });
+  show({ phase: 'purging', done: 1, total: 2 });
+  expect(shown).toEqual([
+    expect.stringContaining('--quick'),
+    [0, 100_000],
+    [1, 100_000],
+    expect.stringContaining('archive'),
+    [1, 2, 'segments'],
+  ]);
+});
 
 it('splits versions by both limits of an erasure', () => {
   const split = (length: number, step: number) => splitErasures(Array.from({ length }, (_, at) => at * step));

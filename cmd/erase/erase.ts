@@ -10,20 +10,28 @@ import { isLoopbackUrl } from '../../src/base/address.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { checkFromError, decideVerdict, VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { decodeDecimal } from '../../src/crypto/encoding.ts';
+import { type Send } from '../../src/client/admin/change.ts';
 import { openSession, type Client } from '../../src/client/client.ts';
 import { type ErasurePreview, type ErasureResult } from '../../src/client/erasure/api.ts';
 import { previewErasure } from '../../src/client/erasure/erasure.ts';
 import { hasSalt } from '../../src/client/erasure/guessable.ts';
 import { type NearMisses } from '../../src/client/erasure/near-misses.ts';
 import { mergeRanges, rangesOf, type Ranges } from '../../src/client/erasure/ranges.ts';
-import { describeLocked, isSameErasure, requestErasure } from '../../src/client/erasure/requests.ts';
+import {
+  describeLocked,
+  followPurge,
+  isSameErasure,
+  POLL_SECONDS,
+  requestErasure,
+  STALL_SECONDS,
+} from '../../src/client/erasure/requests.ts';
 import { checkReason, readSelection } from '../../src/client/erasure/selection.ts';
 import { tenantOrAll } from '../../src/client/read-scope.ts';
 import { tenantName, type TenantOption } from '../../src/verify/live/session.ts';
 import { readWholeCredential } from '../../src/client/tenants.ts';
 import { readCredential } from '../../src/verify/live/bound-credential.ts';
 import { countVersions, erasureEvent } from '../../src/protocol/system-events/erasure.ts';
-import { confirm, describeGuessable, describeNearMisses, describePlan } from './preview.ts';
+import { confirm, describeGuessable, describeNearMisses, describePlan, showProgress } from './preview.ts';
 import { writeOutputParts } from '../cli/output-file.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { changeOptions, connectionFlagsOf, submitChange } from '../client/admin-change.ts';
@@ -42,13 +50,22 @@ const options = {
   },
   yes: { type: 'boolean', default: false, describe: 'With --query: do not ask for confirmation' },
   'dry-run': { type: 'boolean', default: false, describe: 'With --query: only show the preview' },
+  quick: {
+    type: 'boolean',
+    default: false,
+    describe: 'With --query: let the node select, without a scan; it could omit a match',
+  },
   save: { type: 'string', describe: 'With --query: file for a proof of the erasures with this reason' },
   tenant: {
     type: 'string',
     describe: 'Tenant of the events',
     defaultDescription: 'all tenants with --query, else the default tenant',
   },
-  wait: { type: 'string', default: '30s', describe: 'Seconds to wait for the archive, if the log has one' },
+  wait: {
+    type: 'string',
+    describe: 'Seconds to wait for the archive, if the log has one',
+    defaultDescription: 'as long as its purge advances',
+  },
   reason: {
     type: 'string',
     demandOption: true,
@@ -60,6 +77,8 @@ const options = {
     describe: 'API key with the scopes erase and read; prefer QED_API_KEY',
   },
 } as const;
+
+const PREFIXES = { failed: 'Failed', incomplete: 'Incomplete', partial: 'Not checked' } as const;
 
 type Flags = InferredOptionTypes<typeof options>;
 
@@ -80,7 +99,8 @@ export const eraseCommand: Command<typeof options> = {
     readWaitSeconds(flags);
     if (query !== undefined && version === undefined) return eraseByQuery(flags, query.trim(), context);
     if (version === undefined || query !== undefined) throw usage('specify either --version or --query');
-    if (flags['dry-run'] || flags.save !== undefined) throw usage('--dry-run and --save require --query');
+    if (flags['dry-run'] || flags.quick || flags.save !== undefined)
+      throw usage('--dry-run, --quick and --save require --query');
     return eraseByVersion(flags, readRanges(version), context);
   },
 };
@@ -97,7 +117,8 @@ async function eraseByVersion(flags: Flags, ranges: Ranges, context: ProcessCont
       hint: `No erasure was logged. To see the tenants of the events, run qed search --since ${ranges[0]![0]} --until ${ranges.at(-1)![1]}, then pass --tenant.`,
     });
   const guessable = tenantName(tenant) === undefined ? await countGuessable(reader, ranges) : 0;
-  const body = { ranges, reason: flags.reason, tenant: tenantName(tenant), wait: readWaitSeconds(flags) };
+  const wait = readWaitSeconds(flags);
+  const body = { ranges, reason: flags.reason, tenant: tenantName(tenant), wait: wait ?? POLL_SECONDS };
   const { json, text, exitCode } = await submitChange(connectionFlagsOf(flags), context, {
     type: erasureEvent,
     tenant,
@@ -107,7 +128,14 @@ async function eraseByVersion(flags: Flags, ranges: Ranges, context: ProcessCont
     matches: (logged, { ignored }, client) =>
       isSameErasure(logged, body) && areErased(client, tenant, ranges, ignored),
   });
-  const { version, archived, locked, ignored } = json;
+  const { version, ignored } = json;
+  const archive =
+    wait === undefined
+      ? await followPurge(senderOf(flags, context), { since: version, version }, json, {
+          onProgress: showProgress(context, false),
+        })
+      : json;
+  const { archived, revertible, purge, locked } = archive;
   const named = countVersions(ranges);
   const lines = [
     `Erased ${named - ignored.length} of ${named} payloads (versions ${formatRanges(ranges)}), as recorded in event ${version}.`,
@@ -123,11 +151,16 @@ async function eraseByVersion(flags: Flags, ranges: Ranges, context: ProcessCont
     );
     context.exit(EXIT_INCOMPLETE);
   }
-  if (archived !== null) lines.push(archiveLine(archived, flags));
+  if (archived !== null) lines.push(archiveLine(archive, flags));
   if (locked) lines.push(`Incomplete: ${describeLocked(locked)}.`);
   if (archived === false || locked) context.exit(EXIT_INCOMPLETE);
   if (exitCode !== 0) context.exit(exitCode);
-  print(context, flags.json, { ...json, guessable }, [...lines, text].join('\n'));
+  print(
+    context,
+    flags.json,
+    { ...json, archived, revertible, purge, locked, guessable },
+    [...lines, text].join('\n'),
+  );
 }
 
 /**
@@ -207,9 +240,9 @@ async function eraseByQuery(flags: Flags, text: string, context: ProcessContext)
   if (flags.save !== undefined) checkReplaceable(flags.save);
   const connection = { ...connectionFlagsOf(flags), 'api-key': secret, tenant: undefined };
   const session = openSession((await connect(connection, context)).clientOptions);
-  const preview = await previewErasure(session, text, tenantOrAll(tenant), (request) =>
-    apiRequest(connectionFlagsOf(flags), context, request),
-  );
+  const { quick } = flags;
+  const scope = { ...tenantOrAll(tenant), quick, onProgress: showProgress(context, !quick) };
+  const preview = await previewErasure(session, text, scope, senderOf(flags, context));
   if (flags['dry-run']) {
     printPlan(preview, flags, context);
     return;
@@ -219,6 +252,7 @@ async function eraseByQuery(flags: Flags, text: string, context: ProcessContext)
   const { save, ...result } = await preview.run({
     reason: flags.reason,
     waitSeconds: readWaitSeconds(flags),
+    onProgress: showProgress(context, false),
   });
   const checks = [...result.verdict.checks];
   if (flags.save !== undefined) {
@@ -230,6 +264,10 @@ async function eraseByQuery(flags: Flags, text: string, context: ProcessContext)
   }
   const verdict = { ...result.verdict, ...decideVerdict(['search'], checks) };
   printResult({ ...result, verdict }, preview.nearMisses, flags, context);
+}
+
+function senderOf(flags: Flags, context: ProcessContext): Send {
+  return (request) => apiRequest(connectionFlagsOf(flags), context, request);
 }
 
 function nearMissesJson({ spared: { count, versions }, elsewhere, byText, identifiers, notes }: NearMisses) {
@@ -249,7 +287,8 @@ function nearMissesJson({ spared: { count, versions }, elsewhere, byText, identi
 
 function printPlan(plan: ErasurePreview, flags: Flags, context: ProcessContext): void {
   const json = {
-    matches: plan.status.matches,
+    matches: plan.matches,
+    strategy: plan.status.strategy,
     erasable: Array.from(plan.versions, ([tenant = null, versions]) => ({
       tenant,
       ranges: rangesOf(versions),
@@ -274,15 +313,19 @@ function printResult(
   const recorded = erasures.length > 0 ? ` (erasure events: ${formatRanges(rangesOf(erasures))})` : '';
   const lines = [`Erased ${counted(erased, 'payload')}${recorded}.`, ...describeGuessable(result.guessable)];
   for (const { status, message } of verdict.checks)
-    if (status !== 'verified') lines.push(`${status === 'failed' ? 'Failed' : 'Incomplete'}: ${message}.`);
+    if (status !== 'verified') lines.push(`${PREFIXES[status]}: ${message}.`);
+  if (verdict.status === 'partial')
+    lines.push(
+      'PARTIAL: the listed payloads are proven to be erased, but others may match.',
+      'To prove that none remains, repeat the command without --quick.',
+    );
   if (verified)
     lines.push(
       wrap(
         `${byIndex(`Verified: the log serves no payload that matches the query${nearMisses.spared.count > 0 ? ' strictly' : ''}`, verdict)}.`,
       ),
     );
-  if (archived !== null)
-    lines.push(archiveLine(archived, flags, erasures.length > 0 ? undefined : 'the latest earlier erasure'));
+  if (archived !== null) lines.push(archiveLine(result, flags, erasures.length === 0));
   print(
     context,
     flags.json,
@@ -292,10 +335,21 @@ function printResult(
   context.exit(VERDICT_EXIT_CODES[verdict.status]);
 }
 
-function archiveLine(archived: boolean | undefined, flags: Flags, subject = 'the erasure'): string {
+function archiveLine(
+  { archived, revertible }: Partial<Pick<ErasureResult, 'archived' | 'revertible'>>,
+  flags: Flags,
+  isEarlier = false,
+): string {
   if (archived === undefined) return 'No erasure was logged, so the archive was not checked.';
-  if (archived) return `Not verified: the node reports that ${subject} is in the archive.`;
-  return `Incomplete: ${subject} did not reach the archive within ${readWaitSeconds(flags)} s, so a restore could undo it. Run qed status.`;
+  if (archived)
+    return `Not verified: the node reports that ${isEarlier ? 'every earlier' : 'the'} erasure is in the archive.`;
+  const subject = isEarlier ? 'the latest earlier erasure' : 'the erasure';
+  const wait = readWaitSeconds(flags);
+  if (revertible !== false)
+    return `Incomplete: ${subject} did not reach the archive within ${wait ?? STALL_SECONDS} s, so a restore could undo it. Run qed status.`;
+  const cause =
+    wait === undefined ? `has not advanced for ${STALL_SECONDS} s` : `did not end within ${wait} s`;
+  return `Incomplete: the archive has ${subject}, so a restore applies it, but may still have the payloads: its purge ${cause}. Run qed status, or repeat the command later.`;
 }
 
 function formatRanges(ranges: Ranges): string {
@@ -312,6 +366,6 @@ function readRanges(given: readonly string[]): Ranges {
   return mergeRanges(ranges);
 }
 
-function readWaitSeconds({ wait }: Flags): number {
-  return readSeconds(wait, '--wait', 0, 600) / 1000;
+function readWaitSeconds({ wait }: Flags): number | undefined {
+  return wait === undefined ? undefined : readSeconds(wait, '--wait', 0, 600) / 1000;
 }

@@ -1,16 +1,18 @@
-// Shows what an erasure would remove, and asks for confirmation.
+// Shows what an erasure would remove, asks for confirmation, and shows the progress.
 import { type Match } from '../../src/search/verify/match.ts';
 import { usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { counted, eventLine, visible } from '../client/print-events.ts';
-import { type ErasurePreview } from '../../src/client/erasure/api.ts';
+import { type ErasurePreview, type ErasureProgress } from '../../src/client/erasure/api.ts';
 import { type DecidedByText, type NearMisses, type Listed } from '../../src/client/erasure/near-misses.ts';
+import { LONG_SCAN_EVENTS } from '../../src/client/search/status.ts';
 
 const SAMPLE_CHARS_MAX = 400;
 const ACTORS_MAX = 20;
 
 export function describePlan({
   status,
+  matches,
   erasable,
   versions,
   blocked,
@@ -20,7 +22,12 @@ export function describePlan({
   nearMisses,
 }: ErasurePreview): string {
   const lines = [
-    `Found ${status.summary}.`,
+    ...(status.strategy === 'node'
+      ? [
+          `Found ${counted(matches, 'event')} by a quick search. Each is authentic and matches, but the list is the node's word: others may be missing.`,
+          ...status.caveats.map((caveat) => `Note: ${caveat}.`),
+        ]
+      : [`Found ${status.summary}.`]),
     'Words match only whole identifiers, and name:text only whole values, as in qed search --strict.',
     ...status.hints,
     ...Array.from(blocked, ([cause, count]) => `Cannot erase ${counted(count, 'payload')}: ${cause}.`),
@@ -114,6 +121,29 @@ function describeIdentifiers({ values, overflow }: NearMisses['identifiers']): r
     ...values.map(({ value, count }) => `  ${visible(value)} (${counted(count, 'event')})`),
     ...(overflow > 0 ? [`  and ${counted(overflow, 'occurrence')} of others`] : []),
   ];
+}
+
+/** Returns a callback that shows progress. With `suggestsQuick`, a long scan is announced once. */
+export function showProgress(
+  context: Pick<ProcessContext, 'err' | 'progress'>,
+  suggestsQuick: boolean,
+): (progress: ErasureProgress) => void {
+  let isScanAnnounced = false;
+  let isPurgeAnnounced = false;
+  return ({ phase, done, total }) => {
+    if (phase === 'purging') {
+      if (!isPurgeAnnounced) context.err('The erasure is logged. Waiting while the archive is purged.');
+      isPurgeAnnounced = true;
+      if (total > 0) context.progress(done, total, 'segments');
+    } else if (phase === 'searching' && suggestsQuick && total >= LONG_SCAN_EVENTS) {
+      if (!isScanAnnounced)
+        context.err(
+          `Scanning up to ${total} events. With --quick the node selects, without a proof that it omits none.`,
+        );
+      isScanAnnounced = true;
+      context.progress(done, total);
+    }
+  };
 }
 
 /** Throws unless the user confirms at a terminal. */

@@ -253,6 +253,7 @@ const LIST: OptionNames<ListOptions> = {
 const ERASURE: OptionNames<ErasurePreviewOptions> = {
   ...TENANT_READ,
   allTenants: SWITCH,
+  quick: SWITCH,
   signal: true,
   onProgress: true,
 };

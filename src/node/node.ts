@@ -74,11 +74,21 @@ export interface Node {
   readonly close: () => Promise<void>;
 }
 
+/** Counts the archived segments that the unpurged erasures name, and those already rewritten. */
+export interface PurgeProgress {
+  readonly done: number;
+  readonly total: number;
+}
+
 export interface ArchiveProgress {
   /** The number of entries known to be archived. Undefined without an archive. */
   readonly archivedSize?: (() => number | undefined) | undefined;
   /** The version below which all erasures are known to be applied to the archive. */
   readonly archivePurged?: (() => number | undefined) | undefined;
+  /** The last erasure event within the range, if there is one. */
+  readonly archiveLastErasure?: ((events: VersionRange) => Promise<number | undefined>) | undefined;
+  /** How far the archive's current purge is. May ask the store. */
+  readonly archivePurgeProgress?: (() => Promise<PurgeProgress>) | undefined;
   /** The locked objects that may still have payloads of these purged erasures. Asks the store. */
   readonly archiveLocks?: ((erasures: VersionRange) => Promise<Locks | undefined>) | undefined;
 }

@@ -209,10 +209,17 @@ it('changes neither the result of a random query nor the counts of its near miss
 it.each([
   ['"Failed password"', [['password'], ['failed']]],
   ['errorCode:AccessDenied -root', [['accessdenied']]],
-  ['ip=10.1.2.3 OR "no route"', [['10.1.2.3', 'route']]],
+  [
+    'ip=10.1.2.3 OR "no route"',
+    [
+      ['10.1.2.3', 'route'],
+      ['10.1.2.3', 'no'],
+    ],
+  ],
   ['EventID=4624', [['4624']]],
   ['day=2026-03-02', undefined],
   ['ok OR size>1', undefined],
+  ['ann@example.com OR bob@example.com', [['example.com'], ['ann', 'bob']]],
   ['', undefined],
 ])('derives from %s the sieve %j', (text, sieve) => {
   expect(original.sieveOf(parseQuery(text), (field) => field === 'day')).toEqual(sieve);

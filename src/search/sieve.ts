@@ -66,8 +66,12 @@ function clausesOf(query: Query, mayBeDate: (field: string) => boolean): Sieve {
   const operands = query.operands.map((operand) => clausesOf(operand, mayBeDate));
   if (query.type === 'and') return best(operands.flat());
   if (operands.some(({ length }) => length === 0)) return [];
-  const union = [...new Set(operands.flatMap(([first]) => first!))];
-  return union.length > 0 && union.length <= CLAUSE_NEEDLES_MAX ? [union] : [];
+  // Any choice of one clause from each operand is a clause of their union. The first clauses alone
+  // would reduce a list of email addresses to their common domain.
+  const unions = Array.from({ length: Math.max(0, ...operands.map(({ length }) => length)) }, (_, i) => [
+    ...new Set(operands.flatMap((clauses) => clauses[i] ?? clauses[0]!)),
+  ]);
+  return unions.filter(({ length }) => length <= CLAUSE_NEEDLES_MAX);
 }
 
 function best(clauses: Sieve): Sieve {

@@ -172,6 +172,8 @@ async function composeServer(options: ServerOptions, { defer, close }: Cleanup):
     addresses: () => addresses,
     archivedSize: archive ? () => archive.pollProgress().size : unconfigured?.progress,
     archivePurged: archive ? () => archive.pollProgress().purged : unconfigured?.progress,
+    archivePurgeProgress: archive?.purgeProgress,
+    archiveLastErasure: archive?.lastErasure,
     archiveLocks: archive?.locks,
     archiveWarning: (archive ?? unconfigured)?.warning,
     archiveLoss: archive?.acceptedLoss,

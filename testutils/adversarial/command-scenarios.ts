@@ -193,6 +193,29 @@ export const COMMAND_SCENARIOS: readonly Scenario[] = [
       ),
     }),
   },
+  {
+    // A quick erasure may omit matches, so its claim is what it would erase falsely.
+    operation: 'qed erase',
+    variant: 'quick dry run',
+    profiles: ['key'],
+    async run(c) {
+      const connection = ['-e', c.log.url, `--timeout=${TIMEOUT_MS / 1000}`];
+      const flags = ['--query=theft', '--quick', '--dry-run', '--reason=test'];
+      const tenant = z.object({ ranges: z.array(z.tuple([z.int(), z.int()])) });
+      const { erasable } = z
+        .object({ erasable: z.array(tenant) })
+        .parse(decodeJson(await qed(c, ['erase', ...flags, ...connection])));
+      const versions = erasable
+        .flatMap(({ ranges }) => ranges)
+        .flatMap(([first, last]) => Array.from({ length: last - first + 1 }, (_, at) => first + at));
+      const isTheft = (version: number) =>
+        c.log.states.some((state) =>
+          state.events.some((event) => event.version === version && event.payload === 'theft'),
+        );
+      return versions.length > 0 ? { wrong: versions.filter((version) => !isTheft(version)) } : undefined;
+    },
+    truth: () => ({ wrong: [] }),
+  },
   search('theft --count', z.object({ count: z.int() }), (state) => ({
     count: eventsOf(state, ({ payload }) => payload?.includes('theft') === true).length,
   })),

@@ -9,11 +9,9 @@ import { erasureEvent } from '../../protocol/system-events/erasure.ts';
 import { requireComplete } from '../../verify/checks.ts';
 import { keysOf } from '../../verify/trust.ts';
 import { confirmChange, markChange, senderOf, type Send } from '../admin/change.ts';
-import { findByLabel } from '../find.ts';
 import { latest } from '../../verify/live/accept-snapshot.ts';
 import { checkScope, requireScope } from '../read-scope.ts';
 import { type WideScope } from '../../verify/live/read-scope.ts';
-import { search } from '../search/search.ts';
 import { type Session } from '../session.ts';
 import { selectTenant, tenantName } from '../../verify/live/session.ts';
 import { createTenantResolver } from '../../verify/live/tenant-keys.ts';
@@ -24,21 +22,28 @@ import type {
   ErasurePreviewOptions,
   ErasureResult,
 } from './api.ts';
-import { findNearMisses } from './near-misses.ts';
-import { planErasure, type Plan, type Selection } from './plan.ts';
-import { erasureProof } from './proof.ts';
-import { isSameErasure, requestArchiveStatus, requestErasure } from './requests.ts';
+import { completeFinder } from './complete-finder.ts';
+import { labelReaderOf, type Finder, type Selection } from './finder.ts';
+import { type Plan } from './plan.ts';
+import { quickFinder } from './quick-finder.ts';
+import {
+  followPurge,
+  isSameErasure,
+  POLL_SECONDS,
+  requestArchiveStatus,
+  requestErasure,
+  type ArchiveStatus,
+} from './requests.ts';
 import { erasePlanned, type Eraser } from './run.ts';
 import { checkReason, readSelection } from './selection.ts';
 
 const RUN: OptionNames<ErasureOptions> = { reason: true, waitSeconds: true, signal: true, onProgress: true };
-const WAIT_SECONDS = 30;
 const WAIT_SECONDS_MAX = 600;
 const REPEAT_HINT = 'Preview and run it again with the same reason, which erases what remains.';
 
 /** What a preview and its run have in common. */
-interface Target extends Pick<Selection, 'tenant' | 'query'> {
-  readonly session: Session;
+interface Target extends Pick<Selection, 'session' | 'tenant'> {
+  readonly finder: Finder;
   readonly send: Send;
   /** The origin that the versions were read from. A recovery can assign them to other events. */
   readonly origin: string;
@@ -53,23 +58,21 @@ export async function previewErasure(
   const origin = await currentOrigin(session);
   const tenant = await selectedTenant(session, options);
   const query = readSelection(text.trim(), Boolean(tenant));
-  const target = { session: readingSession(session), send, origin, tenant, query };
-  const selection = selectionOf(target, options);
-  const plan = await planErasure(selection);
-  const nearMisses = await findNearMisses(selection, plan);
-  options.signal?.throwIfAborted();
-  const { matched: _, ...shown } = plan;
+  let control: ErasureControl = options;
+  const selection = { session: readingSession(session), tenant, query, control: () => control };
+  const finder = (options.quick ? quickFinder : completeFinder)(selection);
+  const preview = await finder.preview();
   let hasRun = false;
   return {
-    ...shown,
-    nearMisses,
+    ...preview,
     async run(given) {
       const settings = { ...rejectUnknownOptions('run', given, RUN) };
       checkRunOptions(settings, query);
       if (hasRun)
         throw new QedError('bad-request', 'this erasure has already run', { hint: 'Take another preview.' });
       hasRun = true;
-      return requireErased(session, await run(target, plan, settings));
+      control = settings;
+      return requireErased(session, await run({ ...selection, finder, send, origin }, preview, settings));
     },
   };
 }
@@ -100,60 +103,49 @@ function readingSession(session: Session): Session {
   return reading;
 }
 
-function selectionOf({ session, tenant, query }: Target, { signal, onProgress }: ErasureControl): Selection {
-  const client: Selection['client'] = {
-    trust: session.trust,
-    tenant: undefined,
-    findByLabel: (labels, options) => findByLabel(session, labels, options),
-    search: (text, options) =>
-      search(session, text, {
-        ...options,
-        signal,
-        onProgress:
-          onProgress && (({ read, total }) => onProgress({ phase: 'searching', done: read, total })),
-      }),
-  };
-  return { client, tenant, query, signal, now: session.now() };
-}
-
-function checkRunOptions({ reason, waitSeconds = WAIT_SECONDS }: ErasureOptions, query: string): void {
+function checkRunOptions({ reason, waitSeconds = 0 }: ErasureOptions, query: string): void {
   checkReason(reason, query);
   if (!Number.isFinite(waitSeconds) || waitSeconds < 0 || waitSeconds > WAIT_SECONDS_MAX)
     throw new QedError('bad-request', `run: waitSeconds must be from 0 to ${WAIT_SECONDS_MAX}`);
 }
 
 async function run(target: Target, plan: Plan, options: ErasureOptions): Promise<ErasureResult> {
-  const { session, send, origin, tenant } = target;
-  const { reason, waitSeconds = WAIT_SECONDS, onProgress } = options;
-  const selection = selectionOf(target, options);
+  const { session, finder, send, origin, tenant } = target;
+  const { reason, waitSeconds, signal, onProgress } = options;
+  const wait = waitSeconds ?? POLL_SECONDS;
+  const keepWaiting = async (status: ArchiveStatus, since: number, version: number) =>
+    waitSeconds === undefined ? followPurge(send, { since, version }, status, options) : status;
   const eraser: Eraser = {
     reason,
     async submit(name, ranges, isLast, since) {
       const nonce = encodeHex(session.random(NONCE_BYTES));
-      const body = { ranges, reason, tenant: name, wait: isLast ? waitSeconds : 0, since };
+      const body = { ranges, reason, tenant: name, wait: isLast ? wait : 0, since };
       const response = await requestErasure((request) => send(markChange(request, nonce, origin)), body);
-      const checks = await confirmChange(selection.client, {
+      const checks = await confirmChange(labelReaderOf(session), {
         type: erasureEvent,
         tenant: tenant ?? name,
         version: response.version,
         nonce,
         matches: (logged) => isSameErasure(logged, body),
       }).catch((error: unknown) => [checkFromError('change', error)]);
-      return { ...response, checks };
+      const { version } = response;
+      const archive = isLast ? await keepWaiting(response, since ?? version, version) : response;
+      return { ...archive, version, checks };
     },
-    awaitArchive: (since, version) => requestArchiveStatus(send, since, version, waitSeconds),
+    awaitArchive: async (since, version) =>
+      keepWaiting(await requestArchiveStatus(send, since, version, wait), since, version),
     onErased: (done) => onProgress?.({ phase: 'erasing', done, total: plan.erasable }),
   };
-  const result = await erasePlanned(selection, plan, eraser);
+  const result = await erasePlanned(finder, plan, eraser, signal);
   return {
     ...result,
     verified: result.verdict.status === 'verified',
-    save: () => erasureProof(session, tenant, reason, result.erasures),
+    save: () => finder.save(reason, result.erasures),
   };
 }
 
 /**
- * Throws unless the erasure is verified. With `allowIncomplete`, even a failed check is returned:
+ * Throws unless every check has passed. With `allowIncomplete`, even a failed check is returned:
  * the caller must learn what is gone.
  */
 function requireErased(session: Session, result: ErasureResult): ErasureResult {

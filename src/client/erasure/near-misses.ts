@@ -1,19 +1,20 @@
 // Finds the events that an erasure leaves although they nearly match. They may be the same person's
-// data.
-import { type CheckResult } from '../../base/verdict.ts';
-import { tenantOrAll } from '../read-scope.ts';
+// data. The collector reads nothing itself: it observes the events of one search.
+import { unless } from '../../base/errors.ts';
 import { type Match } from '../../search/verify/match.ts';
 import { decodePayload, parseDocument, textsOf, valuesAtPath } from '../../search/document.ts';
-import { aliasOf } from '../../search/event.ts';
+import { evaluate, evaluateStrictly } from '../../search/evaluate.ts';
+import { aliasOf, type SearchedEvent } from '../../search/event.ts';
 import { ValueCounter, type ValueCounts } from '../../search/folds.ts';
 import { linesOf } from '../../search/line/line.ts';
 import { valuesInLine } from '../../search/line/lookup.ts';
-import { type Note, type NoteKind } from '../../search/notes/note.ts';
-import { mapTerms, parseQuery, QueryError, termsOf, type Query, type Term } from '../../search/parse.ts';
-import { longerIdentifiers, readingsOf } from '../../search/pattern.ts';
+import { NearMisses as NoteCounter } from '../../search/notes/near-misses.ts';
+import { notesOf, type Note, type NoteKind } from '../../search/notes/note.ts';
+import { mapTerms, parseQuery, termsOf, type Query, type Term } from '../../search/parse.ts';
+import { longerIdentifiers, readingsOf, type Pattern } from '../../search/pattern.ts';
 import { formatQuery } from '../../search/print.ts';
-import { requireComplete } from '../../verify/checks.ts';
-import { INCOMPLETE_HINT, SAMPLES_MAX, VERSIONS_MAX, type Plan, type Selection } from './plan.ts';
+import { type NodeNote } from '../../search/wire.ts';
+import { SAMPLES_MAX } from './plan.ts';
 import { isSelective, wordOf } from './selection.ts';
 
 const LISTED_MAX = 20;
@@ -60,68 +61,151 @@ export interface DecidedByText extends Listed {
   readonly query: string;
 }
 
-const NONE: Listed = { count: 0, versions: [], samples: [] };
+/** Another reading of the query's fields, and the events that it decides differently. */
+interface TextReading extends Pick<DecidedByText, 'kind' | 'query'> {
+  readonly parsed: Query;
+  readonly removed: List;
+  readonly added: List;
+}
 
-export async function findNearMisses(selection: Selection, plan: Plan): Promise<NearMisses> {
-  const query = parseQuery(selection.query);
-  const wider = mapTerms(query, (term, isNegated) => {
-    const word = isNegated ? undefined : withoutField(term);
-    return word && isSelective(word) ? { type: 'or', operands: [term, word] } : term;
-  });
-  const isWider = termsOf(wider).length > termsOf(query).length;
-  const { spared, notes } = await findSpared(selection, plan, termsOf(query));
-  const byText: DecidedByText[] = [];
-  for (const note of notes) byText.push(...(await findDecidedByText(selection, plan, note)));
-  return {
-    spared,
-    byText,
-    elsewhere: isWider ? await findElsewhere(selection, plan, formatQuery(wider)) : undefined,
-    identifiers: await findIdentifiers(selection, plan, termsOf(wider)),
-    notes: notes.filter(({ kind }) => MISREADINGS.includes(kind)),
-  };
+interface List {
+  count: number;
+  readonly versions: number[];
+  readonly samples: Match[];
+}
+
+const emptyList = (): List => ({ count: 0, versions: [], samples: [] });
+
+function addTo(list: List, match: Match): void {
+  if (++list.count <= SAMPLES_MAX) list.samples.push(match);
+  if (list.count <= LISTED_MAX) list.versions.push(match.version);
+}
+
+export class NearMissCollector {
+  /** The query with its values in any field, if that differs. It can be too long to parse. */
+  readonly #widerText: string | undefined;
+  /** The parsed `#widerText`. Words have a lower length limit than exact values. */
+  readonly #wider: Query | undefined;
+  readonly #query: Query;
+  /** The words to look for inside longer identifiers. */
+  readonly #words: readonly Pattern[];
+  readonly #wordTerms: readonly Term[];
+  readonly #fields: readonly string[];
+  readonly #notes: NoteCounter;
+  readonly #readings: readonly TextReading[];
+  readonly #spared = emptyList();
+  readonly #elsewhere = emptyList();
+  readonly #identifiers = new ValueCounter();
+
+  constructor(text: string) {
+    const query = (this.#query = parseQuery(text));
+    const wider = mapTerms(query, (term, isNegated) => {
+      const word = isNegated ? undefined : withoutField(term);
+      return word && isSelective(word) ? { type: 'or', operands: [term, word] } : term;
+    });
+    const isWider = termsOf(wider).length > termsOf(query).length;
+    this.#widerText = isWider ? formatQuery(wider) : undefined;
+    this.#wider = isWider ? tryParse(formatQuery(wider)) : undefined;
+    const terms = termsOf(this.#wider ?? query);
+    this.#wordTerms = terms.some(({ type }) => type === 'text')
+      ? terms.filter((term) => wordOf(term).length > 0)
+      : [];
+    this.#words = this.#wordTerms.flatMap(wordOf);
+    this.#fields = termsOf(query).flatMap((term) =>
+      'field' in term ? (aliasOf(term.field) ?? term.field) : [],
+    );
+    this.#notes = new NoteCounter({ query, bounds: {}, time: 'event' });
+    this.#readings = this.#notes.tally().alternatives.flatMap(({ kind, query: other }) => {
+      if ((kind !== 'in-line' && kind !== 'literal') || other === undefined) return [];
+      return { kind, query: other, parsed: parseQuery(other), removed: emptyList(), added: emptyList() };
+    });
+  }
+
+  /**
+   * The query whose candidates the collector needs to see: the sieve passes every event that has
+   * its words anywhere. Undefined if the terms have only one reading.
+   */
+  get observed(): Query | undefined {
+    if (termsOf(this.#query).every(({ type }) => type === 'label' || type === 'address')) return undefined;
+    return { type: 'or', operands: [this.#wider ?? this.#query, ...this.#wordTerms] };
+  }
+
+  /** The text of a query that also finds the values of the erasure's query in other fields. */
+  get widerQuery(): string | undefined {
+    return this.#wider && this.#widerText;
+  }
+
+  /** Records that the search has skipped an event, by its sieve or on the node. */
+  skip(): void {
+    this.#notes.skip();
+  }
+
+  /** Counts an event of the scope. `toMatch` is called only for an event that is listed. */
+  observe(event: SearchedEvent, toMatch: () => Match): void {
+    const isFound = evaluate(this.#query, event) === true;
+    this.#notes.observe(event, isFound);
+    const { payload, labels = [] } = event.data;
+    if (!payload) return;
+    const selects = (query: Query) => evaluateStrictly(query, event) === true;
+    const isSelected = isFound && selects(this.#query);
+    for (const { kind, parsed, removed, added } of this.#readings)
+      if (selects(parsed) !== isSelected && (kind === 'literal' || hasOnlyInMessage(payload, this.#fields)))
+        addTo(isSelected ? removed : added, toMatch());
+    if (isSelected) return;
+    if (isFound) addTo(this.#spared, toMatch());
+    if (this.#wider && selects(this.#wider)) addTo(this.#elsewhere, toMatch());
+    if (this.#words.length === 0) return;
+    const source = decodePayload(payload);
+    const text = [...labels, ...textsOf(source, parseDocument(source))]
+      .map((one) => readingsOf(one).at(-1)!)
+      .join('\n');
+    this.#identifiers.add(new Set(this.#words.flatMap((word) => longerIdentifiers(word, text))));
+  }
+
+  /**
+   * `isComplete` is false if the search could not read every event that it should have.
+   * `nodeNotes` are those of a quick search, whose node has seen more events than the collector.
+   */
+  result(isComplete: boolean, nodeNotes: readonly NodeNote[] = []): NearMisses {
+    const notes = notesOf(this.#notes.tally(), { isFinished: true, isBounded: false });
+    const { values, overflow } = this.#identifiers.result();
+    const query = this.#widerText;
+    return {
+      spared: this.#spared,
+      byText: this.#readings
+        .filter((reading) => notes.some((note) => note.kind === reading.kind && note.query === reading.query))
+        .flatMap(({ kind, query: other, removed, added }) => [
+          { ...removed, kind, query: other, isSelected: true },
+          { ...added, kind, query: other, isSelected: false },
+        ])
+        .filter(({ count }) => count > 0),
+      elsewhere:
+        query === undefined
+          ? undefined
+          : { ...this.#elsewhere, query, isComplete: isComplete && this.#wider !== undefined },
+      identifiers: {
+        values: values.slice(0, LISTED_MAX),
+        overflow: values.slice(LISTED_MAX).reduce((sum, { count }) => sum + count, overflow),
+      },
+      notes: [
+        ...notes.filter(({ kind }) => MISREADINGS.includes(kind)),
+        ...(notes.some(({ kind }) => kind === 'number') ? [] : nodeNotes.flatMap(asNumberNote)),
+      ],
+    };
+  }
+}
+
+const tryParse = (text: string): Query | undefined => unless('option-malformed', () => parseQuery(text));
+
+function asNumberNote({ kind, message, query }: NodeNote): readonly Note[] {
+  if (kind !== 'number' || query === null) return [];
+  return [{ kind, message, query, added: 0, removed: 0, isPartial: true }];
 }
 
 function withoutField(term: Term): Query | undefined {
   if ('value' in term) return { type: 'text', literals: [term.value] };
   if (term.type === 'pattern') return { type: 'text', literals: term.literals };
   return term.type === 'network' ? { type: 'address', range: term.range } : undefined;
-}
-
-/** Runs the query as an ordinary search, to find the matches that the erasure spares. */
-async function findSpared(selection: Selection, plan: Plan, terms: readonly Term[]) {
-  // These terms have only one reading, and no notes.
-  if (terms.every(({ type }) => type === 'label' || type === 'address')) return { spared: NONE, notes: [] };
-  const { found, checks, notes = [] } = await listMatches(selection, plan, false, isUnselected);
-  if (checks && terms.some(({ type }) => type === 'text' || type === 'contains'))
-    requireComplete({ trust: selection.client.trust }, checks, INCOMPLETE_HINT);
-  return { spared: found, notes };
-}
-
-/** Compares the erasure with an erasure for the query of a note. */
-async function findDecidedByText(
-  selection: Selection,
-  plan: Plan,
-  { kind, query }: Note,
-): Promise<DecidedByText[]> {
-  if ((kind !== 'in-line' && kind !== 'literal') || query === undefined) return [];
-  const fields = termsOf(parseQuery(selection.query)).flatMap((term) =>
-    'field' in term ? (aliasOf(term.field) ?? term.field) : [],
-  );
-  const isListed = (match: Match) => kind === 'literal' || hasOnlyInMessage(match.event!, fields);
-  const inBoth = new Set<number>();
-  const added = await listMatches({ ...selection, query }, plan, true, (match, isSelected) => {
-    if (isSelected) inBoth.add(match.version);
-    return !isSelected && isListed(match);
-  });
-  const removed = await listMatches(
-    selection,
-    plan,
-    true,
-    (match) => !inBoth.has(match.version) && isListed(match),
-  );
-  return [removed, added]
-    .filter(({ found }) => found.count > 0)
-    .map((one) => ({ ...one.found, kind, query, isSelected: one === removed }));
 }
 
 function hasOnlyInMessage(payload: Uint8Array, fields: readonly string[]): boolean {
@@ -132,74 +216,4 @@ function hasOnlyInMessage(payload: Uint8Array, fields: readonly string[]): boole
     (field) =>
       valuesAtPath(nodes, field).length === 0 && lines.some((line) => valuesInLine(line, field).length > 0),
   );
-}
-
-/**
- * Finds the events that match the wider query. This scan may be incomplete even if the erasure's
- * own search, which can use the index, is complete.
- */
-async function findElsewhere(selection: Selection, plan: Plan, query: string): Promise<Elsewhere> {
-  try {
-    parseQuery(query);
-  } catch (error) {
-    // The wider query may be too long, because words have a lower length limit than exact values.
-    if (error instanceof QueryError) return { ...NONE, query, isComplete: false };
-    throw error;
-  }
-  const { found, checks = [] } = await listMatches({ ...selection, query }, plan, true, isUnselected);
-  return { ...found, query, isComplete: checks.every(({ status }) => status === 'verified') };
-}
-
-const isUnselected = (_: Match, isSelected: boolean): boolean => !isSelected;
-
-/**
- * Lists the matches that `keep` accepts. `keep` receives each match that has a payload, and whether
- * the erasure selects it.
- */
-async function listMatches(
-  { client, tenant, query }: Selection,
-  { matched, status }: Plan,
-  strict: boolean,
-  keep: (match: Match, isSelected: boolean) => boolean,
-): Promise<{
-  readonly found: Listed;
-  readonly checks?: readonly CheckResult[];
-  readonly notes?: readonly Note[];
-}> {
-  const found = { count: 0, versions: [] as number[], samples: [] as Match[] };
-  const to = matched[VERSIONS_MAX - 1] ?? status.searched.to;
-  if (to < 0) return { found };
-  const search = client.search(query, { ...tenantOrAll(tenant), to, order: 'asc', system: false, strict });
-  let at = 0;
-  for await (const match of search) {
-    while ((matched[at] ?? Infinity) < match.version) at++;
-    if (!match.event || !keep(match, matched[at] === match.version)) continue;
-    if (++found.count <= SAMPLES_MAX) found.samples.push(match);
-    if (found.count <= LISTED_MAX) found.versions.push(match.version);
-  }
-  return { found, checks: search.status.verdict.checks, notes: search.status.notes };
-}
-
-async function findIdentifiers(
-  { client, tenant }: Selection,
-  plan: Plan,
-  terms: readonly Term[],
-): Promise<ValueCounts> {
-  const counter = new ValueCounter();
-  if (!terms.some(({ type }) => type === 'text')) return counter.result();
-  const words = terms.flatMap(wordOf);
-  const planned = new Set([...plan.versions.values()].flat());
-  for await (const { version, event, labels = [] } of client.search('', tenantOrAll(tenant))) {
-    if (!event || planned.has(version)) continue;
-    const source = decodePayload(event);
-    const text = [...labels, ...textsOf(source, parseDocument(source))]
-      .map((one) => readingsOf(one).at(-1)!)
-      .join('\n');
-    counter.add(new Set(words.flatMap((word) => longerIdentifiers(word, text))));
-  }
-  const { values, overflow } = counter.result();
-  return {
-    values: values.slice(0, LISTED_MAX),
-    overflow: values.slice(LISTED_MAX).reduce((sum, { count }) => sum + count, overflow),
-  };
 }

@@ -1,58 +1,85 @@
 // Writes a proof of erasure. It selects erasures by reason, so that it includes those of an
 // interrupted run, whose events no query finds any more.
 import { QedError } from '../../base/errors.ts';
-import { erasureIn } from '../../verify/queries/erasure.ts';
-import { END_OF_MATCHES, formatMatches, splitMatches } from '../../verify/queries/matches.ts';
+import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
+import { erasureIn, type SavedErasure } from '../../verify/queries/erasure.ts';
+import { END_OF_MATCHES, formatMatches, splitMatches, type PageProof } from '../../verify/queries/matches.ts';
 import { tenantOrAll } from '../read-scope.ts';
 import { proofLines } from '../save.ts';
 import { type SavedPart } from '../../verify/live/run-query.ts';
 import { type Session } from '../session.ts';
-import { type TenantOption } from '../../verify/live/session.ts';
+import { type AcceptedSnapshot, type TenantOption } from '../../verify/live/session.ts';
 import { openSource } from '../../search/verify/chain-source.ts';
 import { readRequest } from '../search/request.ts';
 import { withRecord } from '../../verify/live/recorded-session.ts';
+import { readVersions } from './reread.ts';
+
+/** Verified events. All pages of a proof are from one snapshot. */
+interface Page {
+  readonly pinned: AcceptedSnapshot;
+  readonly events: readonly VerifiedEvent[];
+  readonly proofs: () => readonly PageProof[];
+}
 
 /**
- * Yields the lines of the proof. Covers all tenants if none is given. Throws unless the proof has
- * the `required` versions.
+ * Yields the lines of the proof. Covers all tenants if none is given, which takes a scan. Throws
+ * unless the proof has the `required` versions. The file names the `tenants`, if they are given.
  */
-export async function* erasureProof(
+export function erasureProof(
   session: Session,
   tenant: TenantOption | null | undefined,
   reason: string,
   required: readonly number[],
+  tenants?: SavedErasure['tenants'],
 ): AsyncGenerator<string, void> {
-  const request = readRequest('label:qed:erasure', { ...tenantOrAll(tenant), order: 'asc' }, session.now());
-  const source = await openSource(withRecord(session), request, false);
-  const { pinned } = source;
-  const size = pinned.signedSnapshot.snapshot.version + 1;
-  const part = (response: object): SavedPart => ({
-    kind: 'erasure',
-    request: {},
-    pinned,
-    inputs: [{ response }],
-  });
-
-  async function* parts(): AsyncGenerator<SavedPart, void> {
-    const found = new Set<number>();
-    for await (const { events, proofs } of source.pages()) {
-      const erasures = events
-        .filter((event) => erasureIn(event)?.reason === reason)
-        .map((event) => ({ ...event, tenant: undefined }));
-      for (const { version } of erasures) found.add(version);
-      for (const group of splitMatches(erasures))
-        yield part(formatMatches(session.primitives.hash, group, proofs(), size));
-    }
-    if (found.size === 0 || !required.every((version) => found.has(version)))
-      throw new QedError(
-        'result-incomplete',
-        'no proof was saved: the log lacks an erasure with this reason',
-        {
-          hint: 'List the erasures with qed search label:qed:erasure.',
-        },
-      );
-    yield part(END_OF_MATCHES);
+  async function* pages(): AsyncGenerator<Page, void> {
+    const request = readRequest('label:qed:erasure', { ...tenantOrAll(tenant), order: 'asc' }, session.now());
+    const source = await openSource(withRecord(session), request, false);
+    for await (const page of source.pages()) yield { ...page, pinned: source.pinned };
   }
+  return proofLines(session, partsOf(session, pages(), reason, required, tenants));
+}
 
-  yield* proofLines(session, parts());
+/** Like `erasureProof`, for erasures whose versions are known. */
+export function proofOfVersions(
+  session: Session,
+  reason: string,
+  versions: readonly number[],
+  tenants?: SavedErasure['tenants'],
+): AsyncGenerator<string, void> {
+  async function* pages(): AsyncGenerator<Page, void> {
+    const ascending = [...new Set(versions)].sort((a, b) => a - b);
+    for await (const page of readVersions(session, ascending)) yield { ...page, proofs: () => [page.proof] };
+  }
+  return proofLines(session, partsOf(session, pages(), reason, versions, tenants));
+}
+
+async function* partsOf(
+  session: Session,
+  pages: AsyncIterable<Page>,
+  reason: string,
+  required: readonly number[],
+  tenants: SavedErasure['tenants'],
+): AsyncGenerator<SavedPart, void> {
+  const found = new Set<number>();
+  let head: Omit<SavedPart, 'inputs'> | undefined;
+  for await (const { pinned, events, proofs } of pages) {
+    const size = pinned.signedSnapshot.snapshot.version + 1;
+    const erasures = events
+      .filter((event) => erasureIn(event)?.reason === reason)
+      .map((event) => ({ ...event, tenant: undefined }));
+    for (const { version } of erasures) found.add(version);
+    for (const group of splitMatches(erasures)) {
+      head ??= { kind: 'erasure', request: tenants ? { tenants } : {}, pinned };
+      yield {
+        ...head,
+        inputs: [{ response: formatMatches(session.primitives.hash, group, proofs(), size) }],
+      };
+    }
+  }
+  if (!head || !required.every((version) => found.has(version)))
+    throw new QedError('result-incomplete', 'no proof was saved: the log lacks an erasure with this reason', {
+      hint: 'List the erasures with qed search label:qed:erasure. After a quick erasure, repeat it with --tenant or without --quick.',
+    });
+  yield { ...head, inputs: [{ response: END_OF_MATCHES }] };
 }

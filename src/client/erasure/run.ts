@@ -2,18 +2,17 @@
 import { counted } from '../counted.ts';
 import { errorTable, QedError } from '../../base/errors.ts';
 import { checkFromError, decideVerdict, type CheckResult, type ScopedVerdict } from '../../base/verdict.ts';
-import { countVersions, erasureEvent } from '../../protocol/system-events/erasure.ts';
-import { requireComplete } from '../../verify/checks.ts';
+import { countVersions } from '../../protocol/system-events/erasure.ts';
 import { type IndexReliance } from '../../verify/index-reliance.ts';
-import { tenantOrAll } from '../read-scope.ts';
-import { INCOMPLETE_HINT, planErasure, type Plan, type Selection } from './plan.ts';
+import { type Earlier, type Finder } from './finder.ts';
+import { type Plan } from './plan.ts';
 import { splitErasures, type Ranges } from './ranges.ts';
 import { describeLocked, type ArchiveStatus, type Locked } from './requests.ts';
 
 export interface Eraser {
   readonly reason: string;
   /**
-   * Logs one erasure, and confirms it through the selection's client, so the final search cannot
+   * Logs one erasure, and confirms it in the finder's session, so the final check cannot
    * precede it. Only the last erasure needs to wait for the archive, and it reports the locks for
    * all erasures from the version `since`.
    */
@@ -42,55 +41,37 @@ export interface QueryResult {
    * checked.
    */
   readonly archived: boolean | null | undefined;
+  /** True while a restore from the archive could undo the erasure, according to the node. */
+  readonly revertible: boolean | undefined;
   readonly locked: Locked | undefined;
   readonly indexedFields: readonly string[];
 }
 
-/** Erases only what was previewed, and then searches again. */
-export async function erasePlanned(selection: Selection, plan: Plan, eraser: Eraser): Promise<QueryResult> {
-  const { problems, ...logged } = await submitAll(
-    plan,
-    await earlierErasures(selection, eraser.reason),
-    eraser,
-    selection.signal,
-  );
-  const remaining =
+/** Erases only what was previewed, and then checks what remains. */
+export async function erasePlanned(
+  finder: Finder,
+  plan: Plan,
+  eraser: Eraser,
+  signal: AbortSignal | undefined,
+): Promise<QueryResult> {
+  const earlier = await finder.earlierErasures(eraser.reason);
+  const { problems, ...logged } = await submitAll(plan, earlier, eraser, signal);
+  const { verdict: found, ...left } =
     plan.erasable === 0
-      ? checkRemaining(plan)
-      : await planErasure(selection).then(checkRemaining, (error: unknown) => [
-          checkFromError('search', error),
-        ]);
-  const { notChecked, reliesOnIndex } = plan.status.verdict;
-  const verdict = { ...decideVerdict(['search'], [...remaining, ...problems]), notChecked, reliesOnIndex };
+      ? { ...plan, verdict: finder.verdict }
+      : await finder.recheck(plan).catch((error: unknown) => ({
+          erasable: 0,
+          blocked: plan.blocked,
+          verdict: { ...finder.verdict, checks: [checkFromError('search', error)] },
+        }));
+  const { notChecked, reliesOnIndex } = found;
+  const checks = [...found.checks, ...checkRemaining(left), ...problems];
   return {
-    verdict,
+    verdict: { ...decideVerdict(['search'], checks), notChecked, reliesOnIndex },
     ...logged,
     guessable: logged.erased > 0 ? plan.guessable : 0,
     indexedFields: [...plan.indexedFields],
   };
-}
-
-/** Versions of erasure events in the selected tenants. */
-interface Earlier {
-  readonly first?: number;
-  readonly firstWithReason?: number;
-  readonly last?: number;
-}
-
-/**
- * Finds the erasures of earlier runs. No query finds the payloads of an earlier run any more, but
- * the archive may still have them.
- */
-async function earlierErasures({ client, tenant, signal }: Selection, reason: string): Promise<Earlier> {
-  const search = client.search('label:qed:erasure', { ...tenantOrAll(tenant), order: 'asc' });
-  let earlier: Earlier = {};
-  for await (const { version, event } of search) {
-    const isSame = event !== undefined && erasureEvent.decode(event)?.reason === reason;
-    earlier = { first: version, ...(isSame && { firstWithReason: version }), ...earlier, last: version };
-  }
-  signal?.throwIfAborted();
-  requireComplete({ trust: client.trust }, search.status.verdict.checks, INCOMPLETE_HINT);
-  return earlier;
 }
 
 async function submitAll(
@@ -105,16 +86,15 @@ async function submitAll(
   const problems: CheckResult[] = [];
   const erasures: number[] = [];
   let erased = 0;
-  let archived: QueryResult['archived'];
-  let locked: Locked | undefined;
-  const since = earlier.firstWithReason;
-  if (requests.length === 0 && earlier.last !== undefined)
-    ({ archived, locked } = await awaitArchive(since ?? earlier.first!, earlier.last));
+  let archive: ArchiveStatus | undefined;
+  const [since] = earlier.withReason;
+  if (requests.length === 0 && earlier.range)
+    archive = await awaitArchive(since ?? earlier.range.from, earlier.range.to);
   try {
     for (const [at, { tenant, ranges }] of requests.entries()) {
       if (signal?.aborted) break;
       const response = await submit(tenant, ranges, at === requests.length - 1, since ?? erasures[0]);
-      ({ archived, locked } = response);
+      archive = response;
       problems.push(...response.checks.filter(({ status }) => status !== 'verified'));
       if (problems.length > 0) break;
       erasures.push(response.version);
@@ -126,18 +106,16 @@ async function submitAll(
     if (!(error instanceof QedError) || errorTable[error.code].status !== 409) throw error;
     problems.push(incomplete(`the request was rejected: ${error.message}`));
   }
+  const { archived, revertible, locked } = archive ?? {};
   if (archived === false) problems.push(incomplete('the archive is behind'));
   if (locked) problems.push(incomplete(describeLocked(locked)));
-  return { erased, erasures, archived, locked, problems };
+  return { erased, erasures, archived, revertible, locked, problems };
 }
 
-function checkRemaining({ status, blocked, erasable }: Plan): readonly CheckResult[] {
+function checkRemaining({ blocked, erasable }: Pick<Plan, 'blocked' | 'erasable'>): readonly CheckResult[] {
   const causes = [...blocked];
   if (erasable > 0) causes.push(['repeat the erasure', erasable]);
-  return [
-    ...status.verdict.checks,
-    ...causes.map(([cause, count]) => incomplete(`${counted(count, 'payload')} not erased: ${cause}`)),
-  ];
+  return causes.map(([cause, count]) => incomplete(`${counted(count, 'payload')} not erased: ${cause}`));
 }
 
 const incomplete = (message: string): CheckResult => ({ name: 'erasure', status: 'incomplete', message });

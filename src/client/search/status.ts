@@ -11,7 +11,7 @@ import { otherSpellings } from '../../search/notes/query-notes.ts';
 import { requiredLabels } from '../../search/plan.ts';
 import { rulesAt } from '../../search/rule-history.ts';
 import { EMPTY_LOG } from '../../search/verify/empty-log.ts';
-import { type SearchConclusion } from '../../search/verify/progress.ts';
+import { type SearchConclusion, type SearchObserver } from '../../search/verify/progress.ts';
 import { SearchRun } from '../../search/verify/run.ts';
 import { type Owner, type SearchRequest, type Source } from '../../search/verify/source.ts';
 import { totalOf } from '../../search/verify/unsearched.ts';
@@ -29,7 +29,8 @@ import { type FieldCounts, type SearchBounds, type SearchOptions, type SearchSta
 import { unstatedLimits } from './limits.ts';
 import { describeUnsearched } from './unsearched.ts';
 
-const LONG_SCAN_EVENTS = 100_000;
+/** Minimum size of a scan for which the user is told of faster ways. */
+export const LONG_SCAN_EVENTS = 100_000;
 /** Maximum number of label rules that a status names. Each tenant can have its own. */
 const RULES_NAMED_MAX = 8;
 
@@ -57,13 +58,29 @@ export class DescribedRun {
   readonly #countNotes: Note[] = [];
   #rulesChangedAt: number | undefined;
 
-  constructor(session: Session, request: SearchRequest, onProgress: SearchOptions['onProgress']) {
+  /** `other` is a second observer of the run. */
+  constructor(
+    session: Session,
+    request: SearchRequest,
+    onProgress: SearchOptions['onProgress'],
+    other: Partial<Omit<SearchObserver, 'report'>> = {},
+  ) {
     this.#request = request;
     this.#nearMisses = request.notes ? new NearMisses(request) : undefined;
     this.run = new SearchRun(session, request, {
-      begin: (source) => this.#begin(source),
-      observe: (event, owner, isMatch) => this.#observe(event, owner, isMatch),
-      skip: () => this.#nearMisses?.skip(),
+      begin: (source) => {
+        this.#begin(source);
+        other.begin?.(source);
+      },
+      observe: (read, isMatch) => {
+        this.#observe(read.searched, read.owner, isMatch);
+        other.observe?.(read, isMatch);
+      },
+      pass: (event) => other.pass?.(event),
+      skip: () => {
+        this.#nearMisses?.skip();
+        other.skip?.();
+      },
       report: () => onProgress?.(this.status),
     });
   }

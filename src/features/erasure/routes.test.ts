@@ -123,6 +123,24 @@ it.each([
   });
 });
 
+it.each(['--version 0', '--query alice --yes'])(
+  'warns after %s that a restore could undo it only until the archive has the erasure',
+  async (selection) => {
+    let size = 1;
+    await withApi({ api: { access, archivePurged: () => 0, archivedSize: () => size } }, async (api) => {
+      await clientOf(api, { apiKey: 'wendy' }).add('alice');
+      const url = await api.app.listen({ host: '127.0.0.1', port: 0 });
+      const run = () =>
+        runCommand(eraseCommand, `erase -e ${url} -k wendy --wait 0 --reason r ${selection}`.split(' '));
+      expect((await run()).out).toContain('a restore could undo it');
+      size = 100;
+      const { out, exitCode } = await run();
+      expect([exitCode, out]).toEqual([2, expect.stringContaining('may still have the payloads')]);
+      expect(out).not.toContain('undo');
+    });
+  },
+);
+
 it('applies the minimum age to the youngest version, however many older ones are named', () => {
   const [oldEvents, minimumAgeMs] = [1_100, 60_000];
   let now = Date.now();

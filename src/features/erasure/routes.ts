@@ -20,7 +20,7 @@ import { pollUntil } from '../../base/sleep.ts';
 const JSON_LIMITS = { ...DEFAULT_JSON_LIMITS, valuesMax: 4_000 };
 const WAIT_SECONDS = 30;
 const WAIT_SECONDS_MAX = 600;
-const LOCKS_MS_MIN = 2_000;
+const STORE_MS_MIN = 2_000;
 
 const erasureBody = z
   .strictObject({
@@ -42,6 +42,18 @@ const erasureBody = z
 export const erasedResponse = systemEventResponse
   .extend({
     archived: z.boolean().nullable().describe('null if the log has no archive'),
+    revertible: z
+      .boolean()
+      .optional()
+      .describe(
+        'unless `archived`: true while the archive lacks the erasure event, so a restore could undo it',
+      ),
+    purge: z
+      .object({ done: z.int(), total: z.int() })
+      .optional()
+      .describe(
+        'unless `archived`: the archived segments that the current purge has rewritten, and must rewrite',
+      ),
     locked: z
       .object({
         objects: z.int(),
@@ -56,22 +68,32 @@ export const erasedResponse = systemEventResponse
   })
   .meta({ id: 'Erased' });
 
-const archiveStatus = erasedResponse.pick({ archived: true, locked: true });
+const archiveStatus = erasedResponse.pick({ archived: true, revertible: true, purge: true, locked: true });
 type ArchiveStatus = z.infer<typeof archiveStatus>;
 
 const archiveQuery = z.strictObject({
-  version: decimal(Number.MAX_SAFE_INTEGER).unwrap().describe('the version of an erasure event'),
+  version: decimal(Number.MAX_SAFE_INTEGER).unwrap().describe('the last version whose erasures to report'),
   since: decimal(Number.MAX_SAFE_INTEGER).describe('as in POST /erasures'),
   wait: decimal(WAIT_SECONDS_MAX).describe('seconds to wait for the archive; default: 0'),
 });
 
-export function eraseRoute(app: App, node: Node, { archivePurged, archiveLocks }: ArchiveProgress): void {
+export function eraseRoute(app: App, node: Node, archive: ArchiveProgress): void {
+  const { archivedSize, archivePurged, archivePurgeProgress, archiveLastErasure, archiveLocks } = archive;
   const turns = createTurns();
   let isClosing = false;
   app.addHook('preClose', (done) => {
     isClosing = true;
     done();
   });
+
+  /** The status of an erasure that is not known to be complete in the archive. */
+  async function pendingStatus(version: number): Promise<ArchiveStatus> {
+    const reading = archivePurgeProgress?.().catch((err: unknown) =>
+      app.log.debug({ err }, 'cannot read the progress of the purge'),
+    );
+    const purge = reading && (await waitAtMost(STORE_MS_MIN, reading));
+    return { archived: false, revertible: (archivedSize?.() ?? 0) <= version, ...(purge && { purge }) };
+  }
 
   async function waitForArchive(
     { socket }: FastifyRequest,
@@ -83,16 +105,17 @@ export function eraseRoute(app: App, node: Node, { archivePurged, archiveLocks }
     const deadline = performance.now() + seconds * 1000;
     const isPurged = () => (archivePurged() ?? 0) > version;
     await pollUntil(() => isClosing || socket.destroyed || isPurged(), seconds * 1000);
-    if (socket.destroyed || !isPurged()) return { archived: false };
+    if (socket.destroyed) return { archived: false };
+    if (!isPurged()) return pendingStatus(version);
     async function findLocks(): Promise<ArchiveStatus> {
-      const locks = await archiveLocks?.({ first: Math.min(since, version), end: version + 1 });
+      const locks = await archiveLocks?.({ first: Math.max(0, Math.min(since, version)), end: version + 1 });
       const until = locks?.until === Infinity ? null : (locks?.until ?? null);
       return { archived: true, ...(locks && { locked: { objects: locks.objects, until } }) };
     }
     const finding = findLocks().catch((err: unknown) => app.log.warn({ err }, 'cannot list locked objects'));
-    const status = await waitAtMost(Math.max(LOCKS_MS_MIN, deadline - performance.now()), finding);
+    const status = await waitAtMost(Math.max(STORE_MS_MIN, deadline - performance.now()), finding);
     // Without the store's answer, a copy may remain that the response would not mention.
-    return status ?? { archived: false };
+    return status ?? { archived: false, revertible: false };
   }
 
   app.get(
@@ -109,12 +132,16 @@ export function eraseRoute(app: App, node: Node, { archivePurged, archiveLocks }
     },
     async (request) => {
       const { version, since = version, wait = 0 } = validate(archiveQuery, request.query);
-      if (archivePurged?.() === undefined) return { archived: null };
+      const purged = archivePurged?.();
+      if (purged === undefined) return { archived: null };
       // The request waits and lists the store, as an erasure does.
       if (request.credential.tenant !== undefined) node.writer.chargeErasure(request.credential.tenant);
       // A follower finds the locks only for erasures that it has applied.
       await node.reader.linearize();
-      return waitForArchive(request, since, version, wait);
+      if (!archiveLastErasure || purged > version) return waitForArchive(request, since, version, wait);
+      // Events after the last erasure need not be archived.
+      const last = await archiveLastErasure({ first: purged, end: version + 1 });
+      return waitForArchive(request, since, last ?? purged - 1, wait);
     },
   );
 
@@ -156,8 +183,8 @@ export function eraseRoute(app: App, node: Node, { archivePurged, archiveLocks }
       });
       const { version, ignored } = await keepReserved(reply.raw, erased);
       const signed = node.reader.signed(version);
-      const archive = await waitForArchive(request, since, version, wait);
-      return sendJson(reply.code(201), withSnapshot({ version, ...archive, ignored }, signed));
+      const status = await waitForArchive(request, since, version, wait);
+      return sendJson(reply.code(201), withSnapshot({ version, ...status, ignored }, signed));
     },
   );
 }

@@ -5,17 +5,24 @@
 // 3. It calls `startPublishing`. While it leads, it archives up to the last cosigned checkpoint.
 // 4. It closes that task. A last round archives the rest of the log, cosigned or not.
 import { type Contents } from '../../archive/manifest.ts';
+import { openArchive } from '../../archive/open-archive.ts';
 import { ArchiveWriter } from '../../archive/publish/archive-writer.ts';
 import { createSchedule } from '../../archive/publish/schedule.ts';
 import { type Locks, type ObjectStore } from '../../archive/store/object-store.ts';
 import { waitAtMost } from '../../base/clock.ts';
-import { type BackgroundTask, type Node, type NodeContext } from '../node.ts';
+import { KIND } from '../../protocol/entry-kinds.ts';
+import { type BackgroundTask, type Node, type NodeContext, type PurgeProgress } from '../node.ts';
 import { acceptedParts } from '../maintenance/repair/archive-repair.ts';
 import { startPublishLoop, type PublishLoop } from '../maintenance/publish-loop.ts';
 import { ManifestCache, type Progress } from './manifest-cache.ts';
 import { publishedLog } from './published-log.ts';
 import { archivedCheckpoint, checkLocation, STARTUP_CHECK_MS } from './startup-checks.ts';
-import { erasedSegments, findLocked, incompleteParts } from '../maintenance/unreferenced-objects.ts';
+import {
+  erasedSegments,
+  findLocked,
+  incompleteParts,
+  purgeProgress,
+} from '../maintenance/unreferenced-objects.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
 import { gauge } from '../../base/metrics.ts';
 import { hasCode, unless } from '../../base/errors.ts';
@@ -52,6 +59,10 @@ export interface NodeArchive {
    * may also start a read of the manifest, whose result a later call returns.
    */
   readonly pollProgress: () => Progress;
+  /** How far the current purge is. Unless this node is the writer, it asks the store. */
+  readonly purgeProgress: () => Promise<PurgeProgress>;
+  /** The last erasure event within the range, if there is one. */
+  readonly lastErasure: (events: VersionRange) => Promise<number | undefined>;
   /** What Object Lock retains in the segments that the erasures within the range name. */
   readonly locks: (erasures: VersionRange) => Promise<Locks | undefined>;
   /** A failure, or missing payloads. Undefined on followers, which do not write the archive. */
@@ -108,6 +119,13 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
     return manifest.progress;
   }
 
+  async function lastErasure({ first, end }: VersionRange): Promise<number | undefined> {
+    let last: number | undefined;
+    for await (const { kind, version } of state.systemEvents(first, Math.min(end, state.balloon.size)))
+      if (kind === KIND.erasure) last = version;
+    return last;
+  }
+
   // The stale size of a former leader would hide a rollback.
   gauge(
     metrics.registry,
@@ -123,6 +141,8 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
     checkLocation: checkLocationAtStart,
     startPublishing,
     pollProgress,
+    purgeProgress: async () => purgeProgress(state, writer.contents ?? (await openArchive(store, key))),
+    lastErasure,
     locks: async (erasures) => findLocked(store, key, await erasedSegments(state, erasures)),
     warning: () => loop?.failure() ?? missingWarning(writer.contents, store),
     acceptedLoss: () => ({

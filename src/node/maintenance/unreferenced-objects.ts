@@ -19,6 +19,7 @@ import { unlessDamaged } from '../../storage/sealed/damage.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
 import { bundleOf, groupBy } from '../../storage/segments/layout.ts';
 import { type NewPayload } from '../../storage/segments/types.ts';
+import { type PurgeProgress } from '../node.ts';
 import { absencesIn, payloadsOf } from './archived-objects.ts';
 import { findCopies } from './refill.ts';
 
@@ -44,6 +45,18 @@ export async function erasedSegments(state: StateReader, events: VersionRange): 
     return object?.kind === 'payloads' && includes(object.first);
   }
   return { isEmpty: numbers.size === 0, includes, hasObject };
+}
+
+/** Derived from the archive's contents, so that any node can answer. */
+export async function purgeProgress(
+  state: StateReader,
+  { purged, size, segments }: Pick<Contents, 'purged' | 'size' | 'segments'>,
+): Promise<PurgeProgress> {
+  const affected = await erasedSegments(state, { first: purged, end: Math.min(size, state.balloon.size) });
+  const due = segments.filter(({ first }) => affected.includes(first));
+  const isRewritten = ({ objects }: Part): boolean =>
+    objects.some((object) => object.kind === 'payloads' && object.erased > 0 && object.lastErasure >= purged);
+  return { done: due.filter(isRewritten).length, total: due.length };
 }
 
 /**

@@ -1,6 +1,7 @@
 // Evaluates a query on the events of any source.
 import { Lru } from '../../base/lru.ts';
 import { type Hash } from '../../crypto/hash.ts';
+import { KIND } from '../../protocol/entry-kinds.ts';
 import { labelDigest } from '../../protocol/labels.ts';
 import { listsPayload } from '../../protocol/proofs/list-proof.ts';
 import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
@@ -54,7 +55,8 @@ export async function* evaluatePages(source: Source, progress: Progress): AsyncG
       if (owner) progress.countPayload(event);
       const searched = owner && open(event, owner);
       const result = searched ? matches(searched) : false;
-      if (searched) progress.observer.observe(searched, owner, result === true);
+      if (searched) progress.observer.observe({ event, searched, owner }, result === true);
+      else if (event.kind !== KIND.client) progress.observer.pass(event);
       progress.advance(event.version);
       if (result === undefined) {
         progress.unsearched[causeOf(event)]++;

@@ -10,7 +10,8 @@ import { dependsOnRules } from '../plan.ts';
 import { isByEventTime } from '../time.ts';
 import { NOTHING_UNSEARCHED, type Unsearched } from '../wire.ts';
 import { acceptEmptyLog, EMPTY_LOG_CHECKS } from './empty-log.ts';
-import { type Exclusion, type Owner, type SearchRequest, type SearchSession, type Source } from './source.ts';
+import { type Hit } from './evaluate-pages.ts';
+import { type Exclusion, type SearchRequest, type SearchSession, type Source } from './source.ts';
 import { totalOf } from './unsearched.ts';
 
 /** An observer gathers advice from what a search reads. It has no way to change the result. */
@@ -18,7 +19,9 @@ export interface SearchObserver {
   /** Called with each source. A search that follows the log has one for each poll. */
   readonly begin: (source: Source) => void;
   /** Called only with events of the scope, so that advice tells nothing of other tenants. */
-  readonly observe: (event: SearchedEvent, owner: Owner, isMatch: boolean) => void;
+  readonly observe: (read: Hit, isMatch: boolean) => void;
+  /** Called with each system event that a scan reads, but that is outside the scope. */
+  readonly pass: (event: VerifiedEvent) => void;
   /** Called for each event of the scope that the sieve has excluded. */
   readonly skip: () => void;
   /** Called once the search is planned, and after the matches of each page are consumed. */

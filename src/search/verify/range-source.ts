@@ -12,7 +12,7 @@ import { parseList } from '../../protocol/proofs/list-proof.ts';
 import { headerOf } from '../../protocol/proofs/listed-entry.ts';
 import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
 import { isDefaultTenant, tenantIdOf } from '../../protocol/tenant.ts';
-import { termsOf } from '../parse.ts';
+import { termsOf, type Query } from '../parse.ts';
 import { labelClauses } from '../plan.ts';
 import { effectiveHistory, mayHaveDateRule, rulesAt, type RuleHistory } from '../rule-history.ts';
 import { sieveOf } from '../sieve.ts';
@@ -95,7 +95,7 @@ export async function rangeSource(
   async function* pages() {
     // A sieve would hide the events that have a field of the query, but with other values.
     const readsAll =
-      request.notes &&
+      (request.notes || request.observed !== undefined) &&
       total <= Math.min(SMALL_SCOPE_EVENTS, request.budget) &&
       termsOf(request.query).some((term) => 'field' in term);
     const openFilter = () =>
@@ -141,10 +141,11 @@ export async function rangeSource(
  */
 async function filterOf(
   session: SearchSession,
-  { query }: SearchRequest,
+  { query: asked, observed }: SearchRequest,
   heads: Heads,
   owner: Owner | undefined,
 ): Promise<Filter | undefined> {
+  const query: Query = observed ? { type: 'or', operands: [asked, observed] } : asked;
   if (!sieveOf(query, () => false)) return undefined;
   const mayHaveTenants = heads.length({ kind: KIND['tenant-secret'] }) !== 0;
   // Across tenants, each tenant's rules are known only once one of its events is read.

@@ -3,6 +3,7 @@
 import { type Interval } from '../../protocol/proofs/chain-query.ts';
 import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
 import { type Tenant } from '../../protocol/tenant.ts';
+import { type Query } from '../parse.ts';
 import { type PlanRequest } from '../plan.ts';
 import { type RuleHistory } from '../rule-history.ts';
 import { type Check } from '../../verify/checks.ts';
@@ -36,6 +37,11 @@ export interface SearchRequest extends PlanRequest, WideScope {
   readonly notes: boolean;
   /** Labels whose chain lengths the client wants for its advice. They do not affect the result. */
   readonly extraLabels: readonly string[];
+  /**
+   * A scan also evaluates the events that may match this query, for its observer. It does not
+   * affect the result.
+   */
+  readonly observed?: Query | undefined;
   /** Whether all system events are in the scope, not only those that the query names. */
   readonly system: boolean;
   /** The kinds of system events in the scope. */

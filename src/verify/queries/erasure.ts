@@ -1,9 +1,10 @@
 // A proof of erasure: erasure events and their inclusion. It has no header of an erased event and
 // no tenant key, with which its recipient could test guesses of the erased values.
 import { QedError } from '../../base/errors.ts';
+import { fieldOf } from '../../base/json.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { type ListedEntry } from '../../protocol/proofs/listed-entry.ts';
-import { malformed, readObject } from '../../protocol/proofs/proof.ts';
+import { list, malformed, nullable, readObject, readText } from '../../protocol/proofs/proof.ts';
 import { countVersions, erasureEvent, type Erasure } from '../../protocol/system-events/erasure.ts';
 import { passed } from '../checks.ts';
 import { type SavedContext, type SavedEvents, type SavedQuery } from '../saved/kind.ts';
@@ -13,6 +14,20 @@ export interface SavedErasure extends SavedEvents {
   readonly kind: 'erasure';
   /** The total number of versions that the erasures name. */
   readonly versionCount: number;
+  /**
+   * Set if the erasures of only these tenants were looked for. The default tenant is null. The list
+   * is not verified.
+   */
+  readonly tenants?: readonly (string | null)[] | undefined;
+}
+
+const TENANTS_MAX = 1_000_000;
+const readTenants = list(nullable(readText), TENANTS_MAX);
+
+/** The tenants that a file covers, in words. */
+export function describeTenants(tenants: NonNullable<SavedErasure['tenants']>): string {
+  const names = tenants.map((name) => (name === null ? 'the default tenant' : JSON.stringify(name)));
+  return `only ${names.join(', ')}, according to the file`;
 }
 
 export function erasureIn({ kind, payload }: ListedEntry): Erasure | undefined {
@@ -20,7 +35,8 @@ export function erasureIn({ kind, payload }: ListedEntry): Erasure | undefined {
 }
 
 export function* savedErasure(json: unknown, context: SavedContext): SavedQuery<SavedErasure> {
-  readObject(json, 'request', []);
+  const { tenants } = readObject(json, 'request', fieldOf(json, 'tenants') === undefined ? [] : ['tenants']);
+  const covered = tenants === undefined ? {} : { tenants: readTenants(tenants, 'tenants') };
   let versionCount = 0;
   yield* includedPages('asc', context, (event) => {
     const erasure = erasureIn(event);
@@ -32,7 +48,7 @@ export function* savedErasure(json: unknown, context: SavedContext): SavedQuery<
   const tally = context.tally();
   if (tally.eventCount === 0) throw malformed('the file', 'has no erasure');
   return {
-    content: { kind: 'erasure', versionCount, ...tally },
+    content: { kind: 'erasure', versionCount, ...covered, ...tally },
     checks: [passed('inclusion', `the log contains the erasures of this file: ${tally.eventCount}`)],
   };
 }

@@ -3,13 +3,14 @@ import { useRef, useState } from 'preact/hooks';
 import { createClient } from '../../client/client.ts';
 import { type ErasurePreview, type ErasureProgress, type ErasureResult } from '../../client/erasure/api.ts';
 import { tenantOrAll } from '../../client/read-scope.ts';
+import { LONG_SCAN_EVENTS } from '../../client/search/status.ts';
 import { ErrorNotice, fieldOf, Note, onSubmit } from '../console/components.tsx';
 import { formatCount, formatNumber } from '../console/format.ts';
 import { useCounter, useQuery } from '../console/hooks.tsx';
 import { ActionDialog } from './action-dialog.tsx';
 import { useAdmin } from './context.tsx';
 import { ErasureHistory, ProofButton } from './erasure-history.tsx';
-import { NearMissNotes, Preview } from './erasure-preview.tsx';
+import { Caveats, NearMissNotes, Preview } from './erasure-preview.tsx';
 import { Heading, Problems, Untrusted } from './page.tsx';
 import { describeTenant, TenantSwitch } from './tenant-field.tsx';
 
@@ -33,7 +34,7 @@ export function ErasurePage() {
 function NewErasure({ onRun }: { readonly onRun: () => void }) {
   const { log, tenant } = useAdmin();
   // Any change of the input discards the preview, so that only what is shown can be erased.
-  const [request, setRequest] = useState<{ readonly query: string }>();
+  const [request, setRequest] = useState<{ readonly query: string; readonly quick?: boolean }>();
   const [progress, onProgress] = useState<ErasureProgress>();
   const [isConfirming, setConfirming] = useState(false);
   const { value: preview, error } = useQuery(
@@ -43,6 +44,7 @@ function NewErasure({ onRun }: { readonly onRun: () => void }) {
         request &&
         createClient(log.options).previewErasure(request.query, {
           ...tenantOrAll(tenant),
+          quick: request.quick,
           signal,
           onProgress,
         })
@@ -88,6 +90,15 @@ function NewErasure({ onRun }: { readonly onRun: () => void }) {
       </p>
       {error && <ErrorNotice error={error} />}
       {request && !preview && !error && <Progress progress={progress} onStop={discard} />}
+      {request && !request.quick && !preview && !error && (progress?.total ?? 0) >= LONG_SCAN_EVENTS && (
+        <p class="quiet">
+          This search reads every event, to prove that it misses none.{' '}
+          <button type="button" class="link" onClick={() => setRequest({ ...request, quick: true })}>
+            Use a quick search
+          </button>{' '}
+          to let the node select, without that proof.
+        </p>
+      )}
       {preview && <Preview preview={preview} onErase={() => setConfirming(true)} />}
       {request && preview && isConfirming && (
         <EraseDialog query={request.query} preview={preview} onClose={close} />
@@ -95,6 +106,8 @@ function NewErasure({ onRun }: { readonly onRun: () => void }) {
     </>
   );
 }
+
+const PHASES = { searching: 'Searching', erasing: 'Erasing', purging: 'Purging the archive' } as const;
 
 function Progress({
   progress,
@@ -107,8 +120,10 @@ function Progress({
   return (
     <div class="ask">
       <label>
-        {phase === 'searching' ? 'Searching' : 'Erasing'}
-        {total > 0 ? `: ${formatNumber(done)} of ${formatCount(total, 'event')}` : '…'}
+        {PHASES[phase]}
+        {total > 0
+          ? `: ${formatNumber(done)} of ${formatCount(total, phase === 'purging' ? 'segment' : 'event')}`
+          : '…'}
         <progress value={done} max={Math.max(total, 1)} />
       </label>
       <button type="button" onClick={onStop}>
@@ -177,7 +192,7 @@ function EraseDialog({ query, preview, onClose }: EraseDialogProps) {
 }
 
 function Outcome({ result, preview }: { readonly result: ErasureResult; readonly preview: ErasurePreview }) {
-  const { verified, verdict, erased, erasures, archived, save } = result;
+  const { verified, verdict, erased, erasures, archived, revertible, save } = result;
   return (
     <>
       {verified ? (
@@ -186,6 +201,14 @@ function Outcome({ result, preview }: { readonly result: ErasureResult; readonly
             Verified: the erasure is logged, and a new search finds nothing left to erase
             {verdict.reliesOnIndex && ", by the log's index"}.
           </p>
+        </Note>
+      ) : verdict.status === 'partial' ? (
+        <Note tone="warn" title={`Erased ${formatCount(erased, 'event')}; others may match`}>
+          <p>
+            Verified: these events are erased. That the node found every match is not proven. To prove that
+            none remains, preview again without the quick search.
+          </p>
+          <Caveats preview={preview} />
         </Note>
       ) : (
         <>
@@ -200,6 +223,8 @@ function Outcome({ result, preview }: { readonly result: ErasureResult; readonly
       <NearMissNotes nearMisses={preview.nearMisses} />
       <p>
         {archived && 'The node reports that the erasure has reached the archive. '}
+        {revertible === true && 'The erasure has not reached the archive, so a restore could undo it. '}
+        {revertible === false && 'The archive has the erasure, but may still have the content. '}
         Exports and other copies are not affected.
       </p>
       {erasures.length > 0 && <ProofButton version={erasures[0]!} save={save} />}

@@ -29,7 +29,8 @@ export function Preview({
   readonly preview: ErasurePreview;
   readonly onErase: () => void;
 }) {
-  const { erasable, versions, actors, blocked, samples, indexedFields, guessable, status } = preview;
+  const { erasable, versions, actors, blocked, samples, indexedFields, guessable, matches, status } = preview;
+  const isQuick = status.strategy === 'node';
   const tenants = Array.from(versions, ([value = 'the default tenant', { length }]) => ({
     value,
     count: length,
@@ -39,11 +40,17 @@ export function Preview({
       <div role="status">
         <h2>{erasable === 0 ? 'Nothing to erase' : `${events(erasable)} would be erased`}</h2>
       </div>
+      {isQuick && (
+        <Note tone="warn" title="This list is the node's word">
+          <p>Each event is authentic and matches the query, but a quick search can miss others.</p>
+          <Caveats preview={preview} />
+        </Note>
+      )}
       {erasable === 0 && blocked.size === 0 && (
         <p>
-          {status.matches > 0
+          {matches > 0
             ? 'The content of the matching events is already gone.'
-            : 'No event matches. An erasure matches only whole identifiers and values.'}
+            : `${isQuick ? 'The node reports no match' : 'No event matches'}. An erasure matches only whole identifiers and values.`}
         </p>
       )}
       {erasable > 0 && (
@@ -83,6 +90,11 @@ export function Preview({
       )}
     </section>
   );
+}
+
+/** The events that the preview's search could not decide, such as expired ones. */
+export function Caveats({ preview }: { readonly preview: ErasurePreview }) {
+  return preview.status.caveats.map((caveat) => <p key={caveat}>{caveat}.</p>);
 }
 
 /** A standard event is summarized as who did what to what. */

@@ -1,4 +1,5 @@
 // Describes a verified proof, export or evidence file.
+import { describeTenants } from '../../verify/queries/erasure.ts';
 import { hasPassed } from '../../base/verdict.ts';
 import { verifyFile, type FileRequest } from '../../client/verify-file.ts';
 import { type ClientVerdict } from '../../verify/checks.ts';
@@ -138,7 +139,7 @@ function summarize(proven: FileContent, { log }: TrustRoot): Summary {
     case 'erasure':
       return {
         title: `${formatCount(proven.eventCount, 'logged erasure')} of ${formatCount(proven.versionCount, 'version')}`,
-        detail: 'The file does not prove what these versions contained, or that no copy remains.',
+        detail: `${proven.tenants ? `Tenants: ${describeTenants(proven.tenants)}. ` : ''}The file does not prove what these versions contained, or that no copy remains.`,
       };
     case 'matches':
       return {

@@ -190,6 +190,7 @@ export class NodeRun {
       if (truth === true) {
         const match = matchOf(session, { event, searched, owner }, request);
         this.#checkPlace(match, matches.at(-1));
+        request.observe?.({ event, searched, owner });
         matches.push(match);
       } else if (truth === undefined) {
         // A large event can come without the label names by which the node has decided it.

@@ -1,5 +1,6 @@
 // The request of a quick search, and which requests a node cannot answer.
 import { QedError } from '../../../base/errors.ts';
+import { type Hit } from '../evaluate-pages.ts';
 import { namedKinds } from '../scope.ts';
 import { type SearchRequest } from '../source.ts';
 import { type Cursor } from './cursor.ts';
@@ -11,6 +12,8 @@ export interface QuickRequest extends SearchRequest {
   readonly now: number;
   /** Where the previous page has ended. */
   readonly cursor: Cursor | undefined;
+  /** Called with each verified match, before it is returned. */
+  readonly observe?: ((hit: Hit) => void) | undefined;
   /** Called after the matches of each page are consumed. */
   readonly report: () => void;
 }
