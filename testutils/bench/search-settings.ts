@@ -16,6 +16,7 @@ export const PART_NAMES = [
   'victoria',
   'recent',
   'text',
+  'erasure',
   'tools',
 ] as const;
 
@@ -34,7 +35,7 @@ const schema = z.object({
   file: z.string().optional(),
   /** A stopped node's data directory with those records, to copy instead of loading them. */
   log: z.string().optional(),
-  /** A built checkout to compare with, in the parts from `cpu` to `import`. */
+  /** A built checkout to compare with, in the parts from `cpu` to `import`, and `erasure`. */
   baseline: z.string().optional(),
   /** The duration of each measurement under load. */
   seconds: z.coerce.number().positive().default(15),

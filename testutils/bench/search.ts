@@ -13,10 +13,12 @@
 //   victoria  beside VictoriaLogs: each question warm and after a restart, import rate and disk
 //   recent    the last hour of a log, and of one four times as long
 //   text      lines of free text
+//   erasure   the bytes that an erasure reads, against one complete search and --baseline
 //   tools     complete and quick searches beside grep, jq and VictoriaLogs
 import { withProcesses } from '../e2e/harness/processes.ts';
 import { describeMachine, elapsed } from './machine.ts';
 import { measureFairness, measureSteady } from './search-contention.ts';
+import { compareErasures } from './search-erasure.ts';
 import { comparePresets, measureSize, measureText } from './search-idle.ts';
 import { compareRecent } from './search-recent.ts';
 import { PART_NAMES, settings } from './search-settings.ts';
@@ -43,6 +45,7 @@ const PARTS = {
   victoria: compareVictoria,
   recent: compareRecent,
   text: measureText,
+  erasure: compareErasures,
   tools: compareTools,
 };
 
