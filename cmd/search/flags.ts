@@ -45,7 +45,8 @@ export const options = {
     },
     quick: {
       type: 'boolean',
-      describe: 'Let the node answer: each match is verified, but counts and completeness are not',
+      describe:
+        'Let the node answer: each match is verified, but counts and completeness are not. --no-quick scans even for a small tenant',
     },
     tenant: { ...tenantOptions.tenant, defaultDescription: 'all readable tenants' },
     'tenant-key': tenantOptions['tenant-key'],

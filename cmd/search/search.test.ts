@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { createClient, verifyFile } from '../../src/client/index-node.ts';
 import { type Match } from '../../src/search/verify/match.ts';
 import { fetchTransport, type Transport } from '../../src/client/transport/transport.ts';
+import { SHORTCUT } from '../../src/search/verify/chain-source.ts';
 import { type LoggedEvent } from '../../src/verify/logged-event.ts';
 import { administrators, clientOf, withApi } from '../../testutils/fixtures/api-client.ts';
 import { createBoundKey } from '../../testutils/fixtures/bound-key.ts';
@@ -64,6 +65,24 @@ describe('results', () => {
       expect([out.replaceAll(/^\S+ +(\d).*\n/gm, '$1'), exitCode]).toEqual([versions, 0]);
     }),
   );
+
+  it("scans with --no-quick and in a feed, where a search follows the tenant's chain", () =>
+    withLog((log) =>
+      withTempDir(async (dir) => {
+        const limits = (['versionsMin', 'versionsPerEventMin'] as const).map((name) =>
+          jest.replaceProperty(SHORTCUT, name, 0),
+        );
+        const verdict = async (...args: string[]) =>
+          (await search(log, ['help', '--tenant', 'acme', ...args])).err;
+        try {
+          expect(await verdict('--verbose')).toMatch(/relies on the log's index.*--no-quick/s);
+          expect(await verdict('--no-quick')).toMatch(/, complete\n$/);
+          expect(await verdict('--cursor', join(dir, 'cursor'))).toMatch(/, complete\n$/);
+        } finally {
+          for (const limit of limits) limit.restore();
+        }
+      }),
+    ));
 
   it.each([
     ['alice --count', '2\n'],

@@ -82,7 +82,11 @@ async function searchOnce(
         flags,
         context,
       )
-    : completeAnswer(client.search(query, { ...settings, onProgress }), flags, context);
+    : completeAnswer(
+        client.search(query, { ...settings, scan: flags.quick === false, onProgress }),
+        flags,
+        context,
+      );
   try {
     if (flags.json) {
       const document = await answer.document();

@@ -226,7 +226,7 @@ const FIND: OptionNames<FindOptions> = {
   digestsOnly: SWITCH,
   keepProof: SWITCH,
 };
-const ANY_SEARCH: OptionNames<Omit<SearchOptions, 'budget' | 'notes'>> = {
+const ANY_SEARCH: OptionNames<Omit<SearchOptions, 'scan' | 'budget' | 'notes'>> = {
   strict: SWITCH,
   tenant: SCOPE,
   allTenants: SWITCH,
@@ -242,7 +242,7 @@ const ANY_SEARCH: OptionNames<Omit<SearchOptions, 'budget' | 'notes'>> = {
   signal: true,
   onProgress: true,
 };
-const SEARCH: OptionNames<SearchOptions> = { ...ANY_SEARCH, budget: true, notes: SWITCH };
+const SEARCH: OptionNames<SearchOptions> = { ...ANY_SEARCH, scan: SWITCH, budget: true, notes: SWITCH };
 const QUICK_SEARCH: OptionNames<QuickSearchOptions> = { ...ANY_SEARCH, cursor: true };
 const LIST: OptionNames<ListOptions> = {
   ...EVENT,

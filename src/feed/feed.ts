@@ -64,6 +64,8 @@ export async function deliverMatches<Item>(
     since: undefined,
     order: 'asc',
     notes: false,
+    // The cursor would pass for good an event that the tenant's chain omits.
+    scan: true,
     onProgress,
     signal: batches.failed,
   });
@@ -106,7 +108,12 @@ async function firstVersion({ client, query, scope, limit, wantsHistory }: Feed)
     if (from > to) return first;
     const history = { ...scope, to, time: 'log', notes: false } as const;
     if (limit === undefined && since !== undefined)
-      for await (const { version } of client.search('', { ...history, system: true, order: 'asc' }))
+      for await (const { version } of client.search('', {
+        ...history,
+        system: true,
+        order: 'asc',
+        scan: true,
+      }))
         return version;
     if (limit !== undefined && limit > 0)
       for await (const { version } of client.search(query, { ...history, limit })) first = version;

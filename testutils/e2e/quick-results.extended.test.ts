@@ -75,8 +75,8 @@ describeInBrowser((browserPath) => {
     await page.close();
   });
 
-  /** An unbound key scans all versions, so its scope is large. */
-  async function searchConsole(view = 'tenant=acme&q=denied'): Promise<void> {
+  /** A search of all tenants scans all versions, so its scope is large. */
+  async function searchConsole(view = 'q=denied'): Promise<void> {
     await page.addInitScript(`sessionStorage.setItem('qed.api-key', '${API_KEY}')`);
     await page.goto(`${log.url}/#/?${view}`);
   }
@@ -111,6 +111,11 @@ describeInBrowser((browserPath) => {
     release();
     await waitForVerdict(page, 'verified', /^2 events for denied, all verified, none missing/);
     expect(errors).toEqual([]);
+  });
+
+  it('verifies a small tenant of a large log by its chain, without being asked', async () => {
+    await searchConsole('tenant=acme&q=denied');
+    await waitForVerdict(page, 'verified', /^2 events for denied, .* relies on the log's index$/);
   });
 
   it('fails in the viewer if the node omits a match', async () => {
@@ -194,7 +199,7 @@ describeInBrowser((browserPath) => {
   });
 
   it('runs the correction of a refused query', async () => {
-    await searchConsole('tenant=acme&q=denied | stats count by user');
+    await searchConsole('q=denied | stats count by user');
     await waitForText(page, 'the top values of user in the field list');
     await page.getByRole('combobox').fill('/denied.*bob/');
     await page.keyboard.press('Enter');

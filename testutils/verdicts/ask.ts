@@ -21,7 +21,7 @@ export interface Answer {
   readonly verdict: Pick<ClientVerdict, 'status' | 'reliesOnIndex' | 'notChecked'>;
   /** The number of events that the answer says it could not search. */
   readonly unknown?: number;
-  readonly search?: Pick<SearchStatus, 'strategy' | 'headline' | 'isScopeEmpty'>;
+  readonly search?: Pick<SearchStatus, 'strategy' | 'headline' | 'summary' | 'isScopeEmpty'>;
 }
 
 export async function ask(log: FaultyLog, question: Question): Promise<readonly Answer[] | QedError> {

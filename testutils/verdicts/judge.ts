@@ -38,7 +38,8 @@ interface Case {
 /** `hollow` is an event that was returned without the payload that the log owes. */
 type Difference = 'missing' | 'surplus' | 'hollow';
 
-export function judge(log: FaultyLog, answer: Answer | QedError): Judgement {
+/** `allowsShortcut` is true if the client was free to read a tenant's chain instead of scanning. */
+export function judge(log: FaultyLog, answer: Answer | QedError, allowsShortcut = false): Judgement {
   if (answer instanceof QedError) return judgeError(log, answer);
   if (answer.verdict.status === 'failed') return { outcomes: [], violations: ['a failure was not thrown'] };
   // A file proves a search term only if it has the whole result, and shows that the rule exists.
@@ -52,7 +53,7 @@ export function judge(log: FaultyLog, answer: Answer | QedError): Judgement {
   const truth = isComplete ? (reliesOnIndex ? 'complete by the index' : 'complete') : 'true';
   return {
     outcomes: outcomes.length > 0 ? outcomes : [truth],
-    violations: [...violations, ...checkStrength(one)],
+    violations: [...violations, ...checkStrength(one, allowsShortcut)],
   };
 }
 
@@ -65,7 +66,7 @@ function judgeError({ fault }: FaultyLog, { kind, code }: QedError): Judgement {
 }
 
 /** Finds the opposite mistake. Needless caveats teach readers to ignore all of them. */
-function* checkStrength({ log, question, answer }: Case): Generator<string> {
+function* checkStrength({ log, question, answer }: Case, allowsShortcut: boolean): Generator<string> {
   const { search, verdict } = answer;
   if (search && verdict.status !== 'verified' && /, complete\b/.test(search.headline))
     yield `the headline says complete, but the verdict is ${verdict.status}`;
@@ -75,7 +76,8 @@ function* checkStrength({ log, question, answer }: Case): Generator<string> {
   if (!search || method === 'saved search' || credential === 'label token') return;
   if (verdict.status !== 'verified' && !search.isScopeEmpty) yield 'an honest search is not verified';
   const isUnbounded = [from, to, period, limit].every((bound) => bound === undefined);
-  const isScan = search.strategy === 'scan' || (credential === 'unbound key' && 'word' in query);
+  const isScan =
+    search.strategy === 'scan' || (credential === 'unbound key' && 'word' in query && !allowsShortcut);
   if (isUnbounded && isScan && verdict.reliesOnIndex) yield 'a full scan relies on the index';
 }
 

@@ -1,6 +1,7 @@
 // No verdict claims too much. Each seed builds a log that is honest or commits one fault, and reads
 // it in every way with every kind of credential. `-t 'seed 12,'` repeats one seed.
 import { QedError } from '../../src/client/index.ts';
+import { SHORTCUT } from '../../src/search/verify/chain-source.ts';
 import { seededRandom } from '../fixtures/random.ts';
 import { seedList } from '../fixtures/seeds.ts';
 import { ask, type Answer } from './ask.ts';
@@ -16,6 +17,7 @@ const SEEDS = seedList(2 * FAULT_KINDS.length).map(
 interface Reached extends Pick<Question, 'credential' | 'method'> {
   readonly kind: FaultKind;
   readonly outcome: Outcome;
+  readonly isShortcut: boolean;
 }
 
 const reached: Reached[] = [];
@@ -32,18 +34,37 @@ function describeCase({ fault }: FaultyLog, question: Question, answer: Answer |
   });
 }
 
+const mayTakeShortcut = ({ credential, tenant, method }: Question): boolean =>
+  credential === 'unbound key' &&
+  tenant !== undefined &&
+  ['search', 'count', 'saved search'].includes(method);
+
+/** Asks as if the log were so large that the tenant's chain replaces every scan. */
+async function askWithShortcut(log: FaultyLog, question: Question): ReturnType<typeof ask> {
+  const limits = { ...SHORTCUT };
+  Object.assign(SHORTCUT, { versionsMin: 0, versionsPerEventMin: 0 });
+  try {
+    return await ask(log, question);
+  } finally {
+    Object.assign(SHORTCUT, limits);
+  }
+}
+
 it.each(SEEDS)('seed %i, fault: %s', async (seed, kind) => {
   const random = seededRandom(seed);
   const { history, fault } = drawFaultyHistory(random, kind);
   const findings: string[] = [];
   await withFaultyLog(history, fault, async (log) => {
     for (const question of drawQuestions(random, log)) {
-      for (const answer of [await ask(log, question)].flat()) {
-        const { outcomes, violations } = judge(log, answer);
-        const { credential, method } = question;
-        reached.push(...outcomes.map((outcome) => ({ kind, credential, method, outcome })));
-        if (violations.length > 0)
-          findings.push(`${violations.join('; ')}: ${describeCase(log, question, answer)}`);
+      const { credential, method } = question;
+      for (const allowsShortcut of mayTakeShortcut(question) ? [false, true] : [false]) {
+        for (const answer of [await (allowsShortcut ? askWithShortcut : ask)(log, question)].flat()) {
+          const { outcomes, violations } = judge(log, answer, allowsShortcut);
+          const isShortcut = 'search' in answer && answer.search.summary.includes('--no-quick');
+          reached.push(...outcomes.map((outcome) => ({ kind, credential, method, outcome, isShortcut })));
+          if (violations.length > 0)
+            findings.push(`${violations.join('; ')}: ${describeCase(log, question, answer)}`);
+        }
       }
     }
   });
@@ -85,6 +106,11 @@ describe('the seeds reach', () => {
 
   it.each(FAULT_KINDS)('the effects of the fault: %s', (kind) => {
     expect(outcomesOf({ kind })).toEqual(expect.arrayContaining([...EFFECTS[kind]]));
+  });
+
+  it("a tenant's chain in place of every scan, also one that omits an event", () => {
+    const outcomes = outcomesOf({ isShortcut: true, method: 'search' });
+    expect(outcomes).toEqual(expect.arrayContaining(['complete by the index', 'relies on the index']));
   });
 
   it('a complete history of an object', () => {

@@ -47,6 +47,12 @@ export interface SearchOptions extends SearchBounds, WideScope {
    */
   readonly strict?: boolean | undefined;
   /**
+   * Reads every version even where one tenant's chain is much cheaper, so that the verdict does not
+   * rely on the index. Has no effect on a query by labels or indexed fields, or with a credential
+   * that is bound to a tenant. `strict` and `follow` never replace a long scan either.
+   */
+  readonly scan?: boolean | undefined;
+  /**
    * Which time the range and order use. Writers can backdate `event` time, which each payload
    * states. Default: `event`.
    */
@@ -163,7 +169,10 @@ export interface Search extends AsyncIterable<Match> {
   readonly follow: (onError?: (error: QedError) => void) => AsyncGenerator<Match, void>;
 }
 
-export interface QuickSearchOptions extends Omit<SearchOptions, 'sort' | 'budget' | 'notes' | 'onProgress'> {
+export interface QuickSearchOptions extends Omit<
+  SearchOptions,
+  'sort' | 'scan' | 'budget' | 'notes' | 'onProgress'
+> {
   /** The sort key: position in the log, or time. Default: `version`. */
   readonly sort?: 'version' | 'time' | undefined;
   /** Continues in the same snapshot, from the `status.cursor` of a search with the same options. */

@@ -27,6 +27,7 @@ export function readRequest(text: string, options: SearchOptions, now: number): 
     text,
     query,
     strict: options.strict ?? false,
+    scan: options.scan ?? false,
     bounds: readBounds(options, now),
     time,
     sort,

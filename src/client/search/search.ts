@@ -76,8 +76,10 @@ export function search(session: Session, text: string, options: SearchOptions): 
     },
     follow(onError) {
       requireLogOrder(request, 'follow');
-      // By event time, `since` would let a writer hide an event by backdating it.
-      return follow(session, start({ order: 'asc', notes: false, time: 'log' }).run, request, onError);
+      // By event time, `since` would let a writer hide an event by backdating it. A stream scans,
+      // because it never returns to an event that the index has omitted.
+      const { run } = start({ order: 'asc', notes: false, time: 'log', scan: true });
+      return follow(session, run, request, onError);
     },
   };
 }

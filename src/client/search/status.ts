@@ -44,6 +44,9 @@ const TENANT_HINT =
 /** The hint for a label token whose history may have gaps, which none of its queries can close. */
 const WIDER_CREDENTIAL_HINT = 'A complete export needs a key or token for the whole tenant.';
 
+const SHORTCUT_NOTE =
+  "the tenant's chain was read instead of every version (to scan, use qed search --no-quick, or the option scan)";
+
 /** A run of a search, with its status. */
 export class DescribedRun {
   readonly run: SearchRun;
@@ -186,7 +189,7 @@ export class DescribedRun {
     return verified ? byIndex(found, verdict) : found;
   }
 
-  #summarize({ scope, checks }: Source, reliance: IndexReliance): string {
+  #summarize({ scope, checks, isShortcut }: Source, reliance: IndexReliance): string {
     const { searched, unsearched, saved } = this.run.result;
     const system = this.#request.system ? ' with system events' : '';
     const where = `${scope}${system} ${describeInterval(searched)}, ${describeTime(this.#request)}`;
@@ -195,6 +198,8 @@ export class DescribedRun {
     if (saved === 'completeness')
       parts.push(`the file proves completeness${reliance.reliesOnIndex ? `, which ${RELIES_ON_INDEX}` : ''}`);
     else parts.push(...indexNotes(reliance));
+    // A scan would not strengthen a saved file.
+    if (isShortcut && !saved) parts.push(SHORTCUT_NOTE);
     if (saved === 'inclusion') parts.push('the file proves inclusion, but not completeness');
     return parts.join('; ');
   }

@@ -1,5 +1,6 @@
 // Chooses the source of a search on a live log, and reads the planned chains of one tenant.
-// A log can link past an event, so a scan reads versions instead wherever the credential allows.
+// A log can link past an event, so a scan reads versions instead wherever the credential allows,
+// unless the scan is long and the tenant's chain is much cheaper.
 import { kindOfChainName } from '../../protocol/entry-kinds.ts';
 import {
   CHAINS_MAX,
@@ -25,6 +26,17 @@ import { rangeSource, SMALL_SCOPE_EVENTS } from './range-source.ts';
 import { describeScope, hasSuppliedKey, resolveScope, SECRET, withoutTenants, type Scope } from './scope.ts';
 import { type SearchRequest, type Source, type SearchSession } from './source.ts';
 import { checkLabelGaps } from './label-gaps.ts';
+
+/** When a tenant's chain replaces a scan. Tests lower these limits. */
+export const SHORTCUT = {
+  /** Minimum number of versions. A shorter scan takes seconds, and gives the stronger verdict. */
+  versionsMin: 50_000,
+  /**
+   * Minimum number of versions for each event of the chain. An event costs about 17 times as much
+   * in a chain as in a scan, so the chain then saves at least half.
+   */
+  versionsPerEventMin: 34,
+};
 
 /**
  * Opens the source of a search's events. `wantsEvents` is false if the first response need not have
@@ -150,7 +162,13 @@ async function chainSource(
   const only = scope.isWholeLog ? undefined : { owner, inherited, isKeySupplied };
   const kinds = system.map(({ kind }) => kind!);
   const range = await rangeSource(session, { ...request, kinds }, heads, only);
-  return { ...byChains, isScan: true, total: range.total, pages: range.pages };
+  if (scope.allowsShortcut && isMuchCheaper(total, range.total)) return { ...byChains, isShortcut: true };
+  const count = request.scan ? undefined : byChains.count;
+  return { ...byChains, isScan: true, total: range.total, pages: range.pages, count };
+}
+
+function isMuchCheaper(chainEvents: number, versions: number): boolean {
+  return versions >= Math.max(SHORTCUT.versionsMin, chainEvents * SHORTCUT.versionsPerEventMin);
 }
 
 /**

@@ -18,6 +18,8 @@ export interface Scope {
   readonly isWholeLog: boolean;
   /** Whether a scan reads versions instead of `chain`. */
   readonly scansByVersion: boolean;
+  /** Whether `chain` may replace a long scan by version. The verdict then relies on the index. */
+  readonly allowsShortcut: boolean;
 }
 
 export const SECRET: ChainSelector = { kind: KIND['tenant-secret'] };
@@ -33,8 +35,10 @@ export async function resolveScope(session: VerifierSession, request: SearchRequ
     isTenantKind(kind) || (!tenant && !session.token && listsPayload(kind));
   const system = label === undefined ? request.kinds.filter(isReadable).map((kind) => ({ kind })) : [];
   const isAll = isWholeLog(session, request);
-  const scansByVersion = !session.isBound && (isAll || !isBrowsing(request));
-  return { tenant, chain: { label }, system, isWholeLog: isAll, scansByVersion };
+  const scansByVersion = !session.isBound && (isAll || request.scan || !isBrowsing(request));
+  // A strict search selects events for an erasure, which must not miss what the index omits.
+  const allowsShortcut = !isAll && !request.scan && !request.strict;
+  return { tenant, chain: { label }, system, isWholeLog: isAll, scansByVersion, allowsShortcut };
 }
 
 /**

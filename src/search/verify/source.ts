@@ -29,6 +29,8 @@ export interface SearchRequest extends PlanRequest, WideScope {
   readonly signal: AbortSignal | undefined;
   readonly text: string;
   readonly strict: boolean;
+  /** Whether the caller refuses a tenant's chain in place of a scan. */
+  readonly scan: boolean;
   readonly sort: 'version' | 'time';
   readonly order: 'asc' | 'desc';
   readonly limit: number;
@@ -89,6 +91,8 @@ export interface ProvenScope {
 export interface Source extends ProvenScope {
   /** True if `pages` reads every version of its range, and false if it follows chains. */
   readonly isScan: boolean;
+  /** True if `pages` follows the tenant's chain only because a scan would cost much more. */
+  readonly isShortcut?: boolean;
   /** True if `pages` skips events of the scope by their labels. */
   readonly isNarrowed?: boolean;
   /** The length of a label's chain, if its head was proven. */
