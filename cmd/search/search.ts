@@ -1,6 +1,6 @@
 // qed search: lists, counts, saves or follows the events that match a query.
 import { type Client } from '../../src/client/client.ts';
-import { type SearchStatus } from '../../src/client/search/api.ts';
+import { type QuickStatus, type SearchStatus } from '../../src/client/search/api.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { SUMMARIES } from '../cli/summaries.ts';
@@ -72,12 +72,20 @@ async function searchOnce(
     isLong ||= scan.notice !== undefined;
     if (isLong) context.progress(scan.read, scan.total);
   }
+  let isCounting = false;
+  function onQuickProgress({ counting }: QuickStatus): void {
+    output.flush();
+    if (!counting) return;
+    if (!isCounting && !flags.json) context.err(`Counting in ${counting.total} events. Ctrl-C stops.`);
+    isCounting = true;
+    context.progress(counting.read, counting.total);
+  }
   const limit = flags['count-by'] === undefined ? flags.limit : undefined;
   const { order = flags.save === undefined ? 'desc' : 'asc' } = flags;
   const settings = { ...scope, limit, sort: flags.sort, order, signal: output.failed };
   const answer = flags.quick
     ? quickAnswer(
-        client.quickSearch(query, { ...settings, onProgress: () => output.flush() }),
+        client.quickSearch(query, { ...settings, onProgress: onQuickProgress }),
         (size) => client.quickSearch(query, { ...settings, limit: size, onProgress: undefined }),
         flags,
         context,

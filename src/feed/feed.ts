@@ -107,14 +107,10 @@ async function firstVersion({ client, query, scope, limit, wantsHistory }: Feed)
     let first = Math.max(from, to + 1);
     if (from > to) return first;
     const history = { ...scope, to, time: 'log', notes: false } as const;
-    if (limit === undefined && since !== undefined)
-      for await (const { version } of client.search('', {
-        ...history,
-        system: true,
-        order: 'asc',
-        scan: true,
-      }))
-        return version;
+    if (limit === undefined && since !== undefined) {
+      const logged = client.search('', { ...history, system: true, order: 'asc', scan: true });
+      for await (const { version } of logged) return version;
+    }
     if (limit !== undefined && limit > 0)
       for await (const { version } of client.search(query, { ...history, limit })) first = version;
     return first;

@@ -225,4 +225,43 @@ describeInBrowser((browserPath) => {
     await press(page, 'Live');
     await waitForVerdict(page, 'verified', /^3 events for denied/);
   });
+
+  it('shows the progress of a long count, and can stop it', async () => {
+    const slow = (route: Route) => {
+      const { from } = route.request().postDataJSON() as { from?: number };
+      if (from === undefined) return refuse('search-timeout')(route);
+      return from > 25_000 ? route.continue() : undefined;
+    };
+    await page.route(`**${STATS_PATH}`, slow);
+    await searchConsole();
+    await waitForText(page, /^Counting, [1-9]\d% done$/);
+    await press(page, 'Stop');
+    await waitForText(page, 'before all events were counted');
+    await waitForVerdict(page, 'partial', /^At least \d events for denied/);
+    await page.unroute(`**${STATS_PATH}`, slow);
+    await press(page, 'Continue');
+    await waitForVerdict(page, 'partial', /^\d events for denied/);
+  });
+
+  // This test comes last, because it doubles the log.
+  it('opens a large trail on its latest events, and the history of an object whole', async () => {
+    const [texts, labels] = [
+      Array.from({ length: 3_000 }, String),
+      Array.from({ length: 3_000 }, () => ['doc:1']),
+    ];
+    for (let i = 0; i < 34; i++) await client.addBulk(texts, { tenant: 'big', labels });
+    await page.goto((await client.createViewerToken({ tenant: 'big' })).link);
+    await waitForVerdict(page, 'partial', /^Latest \d\d,\d+ events/);
+    await waitForText(page, /^Recorded since /);
+    await press(page, 'Show all events');
+    await waitForVerdict(page, 'partial', /^102,000 events/);
+    await page.goto('about:blank');
+    await page.goto((await client.createViewerToken({ tenant: 'big', label: 'doc:1' })).link);
+    await waitForVerdict(page, 'partial', /^102,000 events/);
+    await page.goto('about:blank');
+    await searchConsole('');
+    await waitForVerdict(page, 'partial', /^Latest 100,000 events/);
+    await press(page, 'Show all events');
+    await waitForVerdict(page, 'partial', /^153,\d+ events/);
+  });
 });

@@ -177,7 +177,7 @@ export interface QuickSearchOptions extends Omit<
   readonly sort?: 'version' | 'time' | undefined;
   /** Continues in the same snapshot, from the `status.cursor` of a search with the same options. */
   readonly cursor?: string | undefined;
-  /** Called after the matches of each page are consumed. */
+  /** Called after the matches of each page are consumed, and as a long `stats` call advances. */
   readonly onProgress?: ((status: QuickStatus) => void) | undefined;
 }
 
@@ -187,6 +187,8 @@ export interface QuickStatus
   readonly strategy: 'node';
   /** The matches returned so far or, after `stats`, the node's count. */
   readonly matches: number;
+  /** While a long `stats` call is unfinished: the versions that it has counted, and their total. */
+  readonly counting: { readonly read: number; readonly total: number } | undefined;
   /** Where to continue once `limit` has ended the iteration. Undefined after the last page. */
   readonly cursor: string | undefined;
   /**
@@ -221,6 +223,9 @@ export interface QuickStats extends Statistics {
 export interface QuickSearch extends AsyncIterable<Match> {
   /** Describes the latest run. Plain data. */
   readonly status: QuickStatus;
-  /** Counts all matches, regardless of `limit` and `cursor`. Rejects if the signal aborts it. */
+  /**
+   * Counts all matches, regardless of `limit` and `cursor`. A long count takes several requests,
+   * and reports its progress. Rejects if the signal aborts it.
+   */
   readonly stats: (options?: StatsOptions) => Promise<QuickStats>;
 }

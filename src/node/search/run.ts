@@ -73,7 +73,7 @@ export interface StepResult {
 export function searchTimeout(timeoutMs: number): QedError {
   const longer = timeoutMs < TIMEOUT_MS_MAX ? ` Or raise timeoutMs, up to ${TIMEOUT_MS_MAX}.` : '';
   return new QedError('search-timeout', `the search did not finish in ${timeoutMs} ms`, {
-    hint: `Narrow the range with since and until, or select a tenant.${longer}`,
+    hint: `Narrow the range with since and until, or select a tenant.${longer} A long count can be split by from and to, as qed search --quick does.`,
   });
 }
 

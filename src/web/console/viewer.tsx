@@ -103,6 +103,8 @@ export function Viewer({ link }: { readonly link: StyledLink }) {
   if (!log) return <UnusableLink reason="is incomplete or malformed" />;
 
   const viewerScope = link.label === undefined ? 'this audit trail' : 'this part of the audit trail';
+  // The history of one object is always whole.
+  const isWhole = link.label !== undefined || view.query.isWhole;
   function navigate(next: View): void {
     // A new history entry would lose the token, and take over the Back button of a parent page.
     history.replaceState(history.state, '', `#/?${formatView(next)}`);
@@ -120,7 +122,10 @@ export function Viewer({ link }: { readonly link: StyledLink }) {
           log={log}
           names={names}
           findings={findings}
-          view={{ ...view, query: { ...view.query, tenant: log.client.tenant ?? null, viewerScope } }}
+          view={{
+            ...view,
+            query: { ...view.query, tenant: log.client.tenant ?? null, viewerScope, isWhole },
+          }}
           onNavigate={navigate}
           onRestart={restart}
           renderBasis={() => (

@@ -8,14 +8,17 @@ import { type Highlighter } from '../../client/display/message.ts';
 import { type QuickStats } from '../../client/search/api.ts';
 import { type StatsRequest } from './quick.ts';
 import { type Names } from './names/names.ts';
-import { type RunJob } from './worker/jobs.ts';
+import { type Recent } from './recent.ts';
+import { type JobControl, type RunJob } from './worker/jobs.ts';
 
 export interface ExplorerState extends View {
   readonly client: ReadClient;
   /** Passes the job's verdict to `onVerdict`. */
   readonly runJob: RunJob;
-  /** Requests unverified statistics. Undefined unless the node has answered the query. */
-  readonly askNode: ((request: StatsRequest, signal: AbortSignal) => Promise<QuickStats>) | undefined;
+  /** Requests unverified statistics of the view's range. Undefined unless the node has answered. */
+  readonly askNode: ((request: StatsRequest, control: JobControl) => Promise<QuickStats>) | undefined;
+  /** Set if the view covers only the latest events. */
+  readonly recent: Recent | undefined;
   /** Unproven names for display. Undefined except in an embedded viewer. */
   readonly names: Names | undefined;
   readonly columns: readonly string[];

@@ -115,8 +115,9 @@ export function useExploration(props: ExplorationProps, canFilter = true): Explo
       return result as never;
     },
     askNode: run.state.hasNodeAnswer
-      ? (request, signal) => log.runJob('readStats', request, { signal })
+      ? (request, control) => log.runJob('readStats', { ...request, from: run.state.recent?.from }, control)
       : undefined,
+    recent: run.state.recent,
     names,
     query,
     columns: view.columns ?? run.state.columns ?? [],

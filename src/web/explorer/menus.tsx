@@ -119,9 +119,11 @@ const PRESETS = [
 ] as const;
 
 export function TimeMenu() {
-  const { query, utc } = useExplorer();
+  const { query, utc, recent } = useExplorer();
   return (
-    <Menu title={describeRange(query.since, query.until, utc)}>{(close) => <TimeForm close={close} />}</Menu>
+    <Menu title={recent ? 'Latest events' : describeRange(query.since, query.until, utc)}>
+      {(close) => <TimeForm close={close} />}
+    </Menu>
   );
 }
 
@@ -146,7 +148,7 @@ function TimeForm({ close }: FormProps) {
   };
   function choose(since: number | undefined, until?: number): void {
     close();
-    search({ since, until });
+    search({ since, until, isWhole: (since ?? until) === undefined });
   }
   function apply(form: HTMLFormElement): void {
     choose(parseTimestamp(fieldOf(form, 'since'), utc), parseRangeEnd(fieldOf(form, 'until'), utc));

@@ -1,6 +1,8 @@
 // What qualifies the answer of a search. Each suggestion is a link that runs it.
 import { type Remark } from './comparison.ts';
 import { type ShownNote } from './results.ts';
+import { type Recent } from './recent.ts';
+import { formatLocal } from './trail/periods.ts';
 import { useExplorer } from './context.tsx';
 import { revealControls } from '../../client/display/reveal-controls.ts';
 
@@ -8,15 +10,25 @@ interface NotesProps {
   readonly notes: readonly ShownNote[];
   readonly remark: Remark | undefined;
   readonly caveats: readonly string[];
+  readonly recent: Recent | undefined;
 }
 
-export function Notes({ notes, remark, caveats }: NotesProps) {
-  const { query, search, canFilter } = useExplorer();
+export function Notes({ notes, remark, caveats, recent }: NotesProps) {
+  const { query, search, canFilter, utc } = useExplorer();
   const usable = notes.filter(({ time }) => canFilter || time !== undefined);
   const byLogTime = query.viewerScope ? 'Use the time of recording' : 'Use log time';
-  if (usable.length === 0 && caveats.length === 0 && !remark) return null;
+  if (usable.length === 0 && caveats.length === 0 && !remark && !recent) return null;
   return (
     <ul class="notes" aria-label="Notes">
+      {recent && (
+        <li>
+          Recorded since {formatLocal(recent.loggedAt, 'full', utc)}. Searches and exports also cover older
+          events.{' '}
+          <button type="button" class="link" onClick={() => search({ isWhole: true })}>
+            Show all events
+          </button>
+        </li>
+      )}
       {caveats.map((caveat) => (
         <li key={caveat}>{caveat}</li>
       ))}

@@ -28,6 +28,8 @@ export interface ExplorerQuery {
   readonly time: 'event' | 'log';
   /** The direction of a sort by time. Undefined is log order, newest first. */
   readonly sort?: 'asc' | 'desc' | undefined;
+  /** True if a view without filters covers all events, and not only the latest. */
+  readonly isWhole?: boolean | undefined;
 }
 
 export const UNFILTERED: Partial<ExplorerQuery> = {
@@ -45,6 +47,10 @@ export function searchOptionsOf({ tenant, since, until, time }: ExplorerQuery): 
 }
 
 export const hasRange = ({ since, until }: ExplorerQuery): boolean => (since ?? until) !== undefined;
+
+/** True if the reader has asked for nothing in particular. */
+export const isUnfiltered = (query: ExplorerQuery): boolean =>
+  query.text === '' && !hasRange(query) && !query.sort;
 
 export function describeScope({ tenant, viewerScope }: ExplorerQuery): string {
   if (viewerScope !== undefined) return viewerScope;
@@ -72,6 +78,7 @@ export function formatView({ query, columns, utc, event }: View): string {
   }
   if (query.time === 'log') fields.set('time', 'log');
   if (query.sort) fields.set('sort', query.sort);
+  if (query.isWhole && isUnfiltered(query)) fields.set('range', 'all');
   for (const column of columns?.length === 0 ? [''] : (columns ?? [])) fields.append('column', column);
   if (!utc) fields.set('zone', 'local');
   if (event !== undefined) fields.set('event', String(event));
@@ -93,6 +100,7 @@ export function parseView(fields: URLSearchParams): View {
       until: timeOf('until'),
       time: fields.get('time') === 'log' ? 'log' : 'event',
       sort: (['asc', 'desc'] as const).find((order) => order === fields.get('sort')),
+      ...(fields.get('range') === 'all' && { isWhole: true }),
     },
     columns: fields.has('column') ? columns.slice(0, COLUMNS_MAX) : undefined,
     utc: fields.get('zone') !== 'local',

@@ -41,7 +41,7 @@ function NoRows({ log, state: { query, search }, results, summary, error, unfini
       }
     >
       {hasRange(query) && (
-        <button type="button" onClick={() => search({ since: undefined, until: undefined })}>
+        <button type="button" onClick={() => search({ since: undefined, until: undefined, isWhole: true })}>
           Search all time
         </button>
       )}{' '}

@@ -15,7 +15,16 @@ import { seedList } from '../../../testutils/fixtures/seeds.ts';
 
 const ALL_EVENTS = parseView(new URLSearchParams()).query;
 
-const LIMITS = { unasked: 0, first: 0, step: 12, page: 4, pageBytes: 60, rows: 10, bytes: 150 };
+const LIMITS = {
+  recent: Infinity,
+  unasked: 0,
+  first: 0,
+  step: 12,
+  page: 4,
+  pageBytes: 60,
+  rows: 10,
+  bytes: 150,
+};
 const VERIFIED: ClientVerdict = { status: 'verified', checks: [], notChecked: [] };
 const WITHHELD: ClientVerdict = {
   status: 'incomplete',

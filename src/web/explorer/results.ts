@@ -19,12 +19,15 @@ import { HOLDS_NOT_CHECKED, type ClientVerdict } from '../../verify/checks.ts';
 import { BUCKETS_MAX, countTimes, mergeTimes } from './histogram/buckets.ts';
 import { type ProvenCount } from './comparison.ts';
 import { hasRange, searchOptionsOf, type ExplorerQuery } from './query.ts';
+import { type Recent } from './recent.ts';
 
 export const LIMITS = {
   /** Number of events that one step of a scan reads. The page is updated after each step. */
   step: 10_000,
   /** Maximum number of events that a complete search reads without being asked to. */
   unasked: 50_000,
+  /** Maximum number of events that a view without filters covers, until the reader widens it. */
+  recent: 100_000,
   /** Number of rows in the node's first page, which is short so that it arrives soon. */
   first: 100,
   page: 500,
@@ -86,6 +89,8 @@ export interface Results extends ProvenCount {
    * least.
    */
   readonly verdict: ClientVerdict;
+  /** Set if the results cover only the latest events of the scope. */
+  readonly recent?: Recent | undefined;
   /** Set if this is the node's answer: the rows may have gaps, and the totals are not proven. */
   readonly quick?: {
     /** False while the count includes only the rows loaded so far. */
@@ -141,16 +146,19 @@ export function awaitsFirstEvent(query: ExplorerQuery, results: Results | undefi
 export const isGap = ({ status }: Pick<ClientVerdict, 'status'>): boolean =>
   status !== 'verified' && status !== 'partial';
 
-/** With `listed`, the scan starts at the end of these versions, and lists every match in them. */
+/**
+ * With `listed`, the scan starts at the end of these versions, and lists every match in them. With
+ * `recent`, it ends at the start of that range.
+ */
 export function pageRequest(
-  { listed, ...query }: ExplorerQuery & { readonly listed?: Versions },
+  { listed, recent, ...query }: ExplorerQuery & { readonly listed?: Versions } & Pick<Results, 'recent'>,
   results: Results | undefined,
   step: Step,
   limits = LIMITS,
 ): PageRequest {
   const { page: limit, step: budget } = limits;
   function bounds(): SearchOptions {
-    if (!results) return { limit, budget, to: listed?.to };
+    if (!results) return { limit, budget, from: recent?.from, to: listed?.to };
     const { rows, rowsFrom, from, to, count, scan } = results;
     const isListed = !hasOlder(results) && (count < limit || from > (listed?.from ?? Infinity));
     switch (step) {

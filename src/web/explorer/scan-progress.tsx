@@ -1,7 +1,7 @@
 // The progress of an unfinished search, and the button that starts, stops or continues it.
 import { formatCount, formatNumber } from '../console/format.ts';
 import { useExplorer } from './context.tsx';
-import { describeEstimate } from './summary.ts';
+import { describeEstimate, formatShare } from './summary.ts';
 import { type Scan } from './search-state.ts';
 
 const RUNNING = { quick: 'Quick search', complete: 'Complete search' };
@@ -23,6 +23,13 @@ function plainWordsOf({ state, remainingMs }: Scan) {
     : { title: 'A full check', text: ` takes ${time}`, action: 'Check all events' };
 }
 
+/** The wording while the node counts, for which there is no estimate of the time. */
+function countingWordsOf({ state, read, total }: Scan) {
+  return state === 'running'
+    ? { title: 'Counting', text: `, ${formatShare(read, total)} done`, action: 'Stop' }
+    : { title: 'Stopped', text: ' before all events were counted', action: 'Continue' };
+}
+
 interface ScanProgressProps {
   readonly scan: Scan;
   readonly setPaused: (isPaused: boolean) => void;
@@ -30,15 +37,17 @@ interface ScanProgressProps {
 
 export function ScanProgress({ scan, setPaused }: ScanProgressProps) {
   const { state, kind, read, total } = scan;
-  const { title, text, action } = useExplorer().query.viewerScope ? plainWordsOf(scan) : wordsOf(scan);
   const isRunning = state === 'running';
+  const describe = useExplorer().query.viewerScope ? plainWordsOf : wordsOf;
+  const isCounting = kind === 'quick' && (total > 0 || !isRunning);
+  const { title, text, action } = isCounting ? countingWordsOf(scan) : describe(scan);
   return (
     <div class="scan" data-state={state}>
       <span>
         <strong>{title}</strong>
         {text}
       </span>
-      {kind === 'quick' && isRunning ? (
+      {kind === 'quick' && !isCounting ? (
         <progress key="unknown" aria-label="Events searched" />
       ) : (
         <progress aria-label="Events searched" max={Math.max(1, total)} value={read} />

@@ -245,3 +245,59 @@ it('shows a gap beside the quick rows, and after the complete search', async () 
   });
   expect([summary().status, (await complete()).status]).toEqual(['incomplete', 'incomplete']);
 });
+
+describe('the first screen', () => {
+  const RECENT = { ...SMALL, unasked: 10, recent: 10, first: 2, page: 4 };
+  /** Imports old events, alternately into the tenants "a" and "b". */
+  async function fill(batches: number): Promise<void> {
+    for (let i = 0; i < batches; i++)
+      await client.addBulk(
+        [1, 2, 3].map((n) => ({ time: '2001-01-01T00:00:00Z', n })),
+        { tenant: i % 2 ? 'a' : 'b' },
+      );
+  }
+
+  it.each(['', 'tenant=a'])('of "%s" costs the same in a log four times as large', async (view) => {
+    async function eventsVisited(): Promise<number> {
+      let counted = 0;
+      const readStats: typeof JOBS.readStats = async (...args) => {
+        const stats = await JOBS.readStats(...args);
+        counted += stats.count;
+        return stats;
+      };
+      const { run, summary } = await open(view, { readStats }, RECENT);
+      expect(summary()).toMatchObject({ status: 'verified', title: `Latest ${counted} events` });
+      expect(summary().text).toContain(`from version ${run.state.recent!.from} `);
+      expect([counted > RECENT.recent / 2, run.state.remark]).toEqual([true, undefined]);
+      return Math.max(counted, scanOf(run.state).read);
+    }
+    await fill(10);
+    expect(await eventsVisited()).toBeLessThanOrEqual(RECENT.recent);
+    await fill(40);
+    expect(await eventsVisited()).toBeLessThanOrEqual(RECENT.recent);
+  });
+
+  it('lists the rows of its range and no others', async () => {
+    const { scrollToEnd, versions } = await open('', {}, { ...RECENT, unasked: 1 });
+    await scrollToEnd();
+    expect(versions()).toEqual([11, 10, 9, 8, 7, 6, 5, 4, 3, 2]);
+  });
+
+  it.each([
+    ['range=all', '72 events'],
+    ['q=item0x', '1 event for item0x'],
+    ['until=2002-01-01', '30 events'],
+    ['tenant=small', '3 events'],
+  ])('does not bound "%s"', async (view, title) => {
+    await client.addBulk(['x', 'y', 'z'], { tenant: 'small' });
+    await fill(10);
+    await client.addBulk(Array.from({ length: 27 }, String));
+    expect((await open(view, {}, RECENT)).summary().title).toBe(title);
+  });
+
+  it('shows the last events of a tenant that has long been quiet', async () => {
+    await fill(10);
+    await client.addBulk(Array.from({ length: 50 }, String));
+    expect((await open('tenant=a', {}, RECENT)).summary().title).toMatch(/^Latest ([6-9]|10) events$/);
+  });
+});

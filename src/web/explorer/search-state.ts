@@ -10,6 +10,7 @@ import { type ClientVerdict } from '../../verify/checks.ts';
 import { type Claim, type Remark } from './comparison.ts';
 import { type ExplorerQuery } from './query.ts';
 import { withStats, type QuickRequest, type StatsRequest } from './quick.ts';
+import { type Recent } from './recent.ts';
 import { addVerdict, isGap, type Limits, type Move, type PageRequest, type Results } from './results.ts';
 import { type Progress } from './worker/jobs.ts';
 
@@ -93,6 +94,8 @@ export interface SearchState {
   readonly query: ExplorerQuery;
   readonly limits: Limits;
   readonly phase: Phase;
+  /** Set with the node's first rows, if the search covers only the latest events. */
+  readonly recent: Recent | undefined;
 
   /** The newest head. No request starts without one. */
   readonly head: Head | undefined;
@@ -130,13 +133,13 @@ export interface Scan {
   readonly kind?: 'quick' | 'complete' | undefined;
   readonly read: number;
   readonly total: number;
-  /** Estimated time until the search is done. */
+  /** Estimated time until the complete search is done. */
   readonly remainingMs: number;
 }
 
 export function initialState(query: ExplorerQuery, limits: Limits): SearchState {
   return {
-    ...{ query, limits, phase: { name: 'rows' } },
+    ...{ query, limits, phase: { name: 'rows' }, recent: undefined },
     ...{ head: undefined, isLive: false, budget: limits.unasked },
     ...{ searching: undefined, loading: undefined, nextId: 0, seen: -1 },
     ...{ error: undefined, gap: undefined },
@@ -153,11 +156,12 @@ export const windowOf = (phase: Phase): Results | undefined =>
   'quick' in phase ? phase.quick.results : completeOf(phase);
 
 /** What the page shows, and derives the badge from. A gap in any read replaces the verdict. */
-export function resultsOf({ query, phase, gap }: SearchState): Results | undefined {
+export function resultsOf({ query, phase, gap, recent }: SearchState): Results | undefined {
   const complete = completeOf(phase);
   const shown = 'quick' in phase ? withStats(query, phase.quick.results, phase.quick.stats) : complete;
   const firstGap = [complete?.verdict, gap].find((verdict) => verdict && isGap(verdict));
-  return shown && firstGap ? addVerdict(shown, firstGap) : shown;
+  const results = shown && firstGap ? addVerdict(shown, firstGap) : shown;
+  return results && recent ? { ...results, recent } : results;
 }
 
 export const isPaused = ({ phase, budget }: SearchState): boolean => (completeOf(phase)?.read ?? 0) >= budget;

@@ -257,3 +257,16 @@ describe('further rows', () => {
     expect(state().loading?.input).toMatchObject({ options: { from: 10 } });
   });
 });
+
+it('shows the progress of a long count, and only a lower bound once it is stopped', () => {
+  const run = search();
+  run.follow();
+  run.respond(quickPage([7, 3], 3));
+  run.send({ type: 'progress', id: run.state().searching!.id, progress: { read: 4, total: 10, matches: 0 } });
+  expect(scanOf(run.state())).toMatchObject({ state: 'running', kind: 'quick', read: 4, total: 10 });
+  expect(run.send({ type: 'pause' })).toEqual(['abort stats']);
+  run.reject('bug', undefined, true);
+  const { title } = summarize(query, resultsOf(run.state()), run.state().error, true, 0);
+  expect(title).toBe('At least 2 events for denied');
+  expect(run.send({ type: 'resume' })).toEqual(['stats']);
+});

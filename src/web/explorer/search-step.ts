@@ -120,7 +120,7 @@ function apply(state: SearchState, input: Input, now: number): SearchState {
     case 'verdict':
       return addGap(state, input.verdict);
     case 'progress':
-      return searching?.id === input.id && searching.type === 'step'
+      return searching?.id === input.id && (searching.type === 'step' || searching.type === 'stats')
         ? { ...state, searching: { ...searching, progress: input.progress } }
         : state;
     case 'response':
@@ -235,7 +235,13 @@ function addFirstRows(state: SearchState, page: QuickPage, head: Head): SearchSt
   if (!isUseful(query, page)) return withoutQuick(state);
   const results = quickResults(query, page, head.time);
   const quick = addClaim({ to: results.to, head, results, stats: undefined, claims: [] }, page, query);
-  return { ...state, phase: { name: 'stats', quick }, seen: head.version, hasNodeAnswer: true };
+  return {
+    ...state,
+    phase: { name: 'stats', quick },
+    recent: page.recent,
+    seen: head.version,
+    hasNodeAnswer: true,
+  };
 }
 
 function addClaim(quick: Quick, page: QuickPage, { sort }: ExplorerQuery): Quick {
@@ -316,15 +322,24 @@ const hasGrown = ({ head, seen }: SearchState): boolean => head !== undefined &&
 
 function searchTask(state: SearchState, now: number): Task | undefined {
   const { phase, query, limits } = state;
+  const from = state.recent?.from;
   if (phase.name === 'done') return isUnused(phase.complete) && hasGrown(state) ? scanStep(state) : undefined;
   if (isPaused(state)) return undefined;
   switch (phase.name) {
     case 'rows':
       return { type: 'rows', job: 'readQuick', input: firstRequest(query, limits) };
     case 'stats':
-      return { type: 'stats', job: 'readStats', input: { query, to: phase.quick.to, buckets: BUCKETS_MAX } };
+      return {
+        type: 'stats',
+        job: 'readStats',
+        input: { query, from, to: phase.quick.to, buckets: BUCKETS_MAX },
+      };
     case 'plan':
-      return { type: 'plan', job: 'readPage', input: sideRequest(query, { to: phase.quick.to, limit: 0 }) };
+      return {
+        type: 'plan',
+        job: 'readPage',
+        input: sideRequest(query, { from, to: phase.quick.to, limit: 0 }),
+      };
     case 'compare':
       return recheck(state, phase, now) ?? comparisonStep(state, phase);
     case 'scan':
@@ -339,7 +354,7 @@ function scanStep({ query, phase, limits }: SearchState): Task {
 
 /** Behind a quick result, the complete search also lists the range of the node's rows. */
 function comparisonStep(
-  { query, limits }: SearchState,
+  { query, limits, recent }: SearchState,
   { quick, complete }: PhaseOf<'compare'>,
 ): Task | undefined {
   const listed = { from: Math.min(...quick.claims.map(({ from }) => from)), to: quick.to };
@@ -349,7 +364,7 @@ function comparisonStep(
   return {
     type: 'step',
     job: 'readPage',
-    input: pageRequest({ ...query, listed }, complete, step, limits),
+    input: pageRequest({ ...query, listed, recent }, complete, step, limits),
     step,
   };
 }

@@ -35,6 +35,9 @@ export function describeEstimate(ms: number): string {
   return `about ${minutes < 90 ? formatCount(minutes, 'minute') : formatCount(Math.round(minutes / 60), 'hour')}`;
 }
 
+/** The share of unfinished work, which is rounded down so that it never reads 100%. */
+export const formatShare = (done: number, total: number): string => `${Math.floor((100 * done) / total)}%`;
+
 /** The scope has no events, and at most its tenant key is unconfirmed. */
 export function isUnused({ scan, count, verdict }: Results): boolean {
   const open = verdict.checks.filter(({ status }) => status !== 'verified');
@@ -54,8 +57,8 @@ export function notesOfResults(
   return quick?.notes ?? notesOf(tally, { isFinished: !scan.next && !isBehind, isBounded: hasRange(query) });
 }
 
-export function describeCount({ count, scan, quick }: Results): string {
-  if (!scan.next || quick?.isCounted) return formatCount(count, 'event');
+export function describeCount({ count, scan, quick, recent }: Results): string {
+  if (!scan.next || quick?.isCounted) return `${recent ? 'Latest ' : ''}${formatCount(count, 'event')}`;
   return count > 0 ? `At least ${formatCount(count, 'event')}` : 'No matches so far';
 }
 
@@ -119,7 +122,7 @@ export function summarize(
       : `the ${query.sort ? SORTED[query.sort] : 'newest'} ${formatNumber(rows.length)}`;
   const end = formatInstant(upTo, utc);
   const today = formatInstant(now, utc).slice(0, 'YYYY-MM-DD '.length);
-  const start = scan.next ? ` from version ${formatNumber(from)}` : '';
+  const start = scan.next || results.recent ? ` from version ${formatNumber(from)}` : '';
   const placed = results.placedAtLogTime;
   const unnamed = rows.filter(lacksLabels).length;
   const parts = [

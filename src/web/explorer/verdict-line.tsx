@@ -58,6 +58,7 @@ export function VerdictLine({ children, ...exploration }: PartProps) {
         }
         notes={notes}
         remark={remark}
+        recent={results?.recent}
       />
     </div>
   );

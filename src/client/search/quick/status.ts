@@ -20,6 +20,7 @@ export function quickStatusOf(result: NodeResult, isTrusted: boolean): QuickStat
     ...result.conclude(summary),
     strategy: 'node',
     matches,
+    counting: result.counting,
     cursor: result.cursor,
     searched: result.searched,
     snapshotVersion: result.at,
@@ -38,10 +39,11 @@ export function quickStatusOf(result: NodeResult, isTrusted: boolean): QuickStat
 }
 
 function describeAnswer(
-  { matches, isCount }: NodeResult,
+  { matches, isCount, counting }: NodeResult,
   { scope }: ProvenScope,
   isTrusted: boolean,
 ): string {
+  if (counting) return `the count in ${scope} is unfinished`;
   const found = `${matches} ${matches === 1 ? 'match' : 'matches'} in ${scope}`;
   if (isCount || matches === 0 || !isTrusted) return `the node reports ${found}, without proof`;
   return `${found} ${matches === 1 ? 'is' : 'are'} authentic; others may be missing`;

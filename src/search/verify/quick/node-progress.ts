@@ -34,6 +34,7 @@ export type NodeResult = Readonly<
     | 'scope'
     | 'matches'
     | 'isCount'
+    | 'counting'
     | 'at'
     | 'cursor'
     | 'searched'
@@ -62,6 +63,8 @@ export class NodeProgress {
   /** The node's cursor after `last`: null at the end, and undefined within a page. */
   #next: string | null | undefined;
   isCount = false;
+  /** The versions that an unfinished count has covered, and their total. */
+  counting: { readonly read: number; readonly total: number } | undefined;
   isLogEmpty = false;
   #failure: Check | undefined;
 
@@ -117,7 +120,13 @@ export class NodeProgress {
     this.#next = next;
   }
 
+  advanceCount(read: number): void {
+    const { from, to } = this.versions;
+    this.counting = { read, total: to - from + 1 };
+  }
+
   finishCount(count: number): void {
+    this.counting = undefined;
     this.matches = count;
     this.isCount = true;
     this.#next = null;

@@ -16,6 +16,7 @@ import {
   TIMEOUT_MS_MAX,
   type PageParameters,
   type ProvenPage,
+  type SearchStats,
   type StatsParameters,
   type StatsOptions,
   type Statistics,
@@ -29,6 +30,7 @@ import { follows } from './cursor.ts';
 import { NodeProgress, type NodeResult } from './node-progress.ts';
 import { openNodeScope, type NodeScope } from './node-scope.ts';
 import { requireNodeCanAnswer, type QuickRequest } from './request.ts';
+import { readSlicedStats } from './sliced-stats.ts';
 import { type SearchSession } from '../source.ts';
 import { withRecord } from '../../../verify/live/recorded-session.ts';
 
@@ -117,15 +119,30 @@ export class NodeRun {
   }
 
   async #readStats(scope: NodeScope, options: StatsOptions): Promise<Statistics> {
+    const progress = this.#progress;
+    const response = await readSlicedStats(progress.versions, options, {
+      read: (parameters) => this.#readSlice(scope, parameters),
+      now: () => this.#session.now(),
+      onProgress: (counted) => {
+        progress.advanceCount(counted);
+        this.#request.report();
+        this.#request.signal?.throwIfAborted();
+      },
+    });
+    progress.receive(response);
+    const { count, by, histogram, fields } = response;
+    return { count, by, histogram, fields };
+  }
+
+  async #readSlice(scope: NodeScope, options: StatsParameters): Promise<SearchStats> {
     const response = parseStats(await this.#ask(STATS_PATH, scope, options));
-    const { at, count, by, histogram, fields } = response;
+    const { at, by, histogram, fields } = response;
     const lacksPart =
       options.by?.some((field) => !Object.hasOwn(by, field)) === true ||
       (options.buckets !== undefined && !histogram) ||
       (options.fields === true && !fields);
     if (at !== this.#progress.at || lacksPart) throw mismatch('returned the statistics of another request');
-    this.#progress.receive(response);
-    return { count, by, histogram, fields };
+    return response;
   }
 
   async *#readPages(): AsyncGenerator<Match, void> {

@@ -14,7 +14,7 @@ export interface QuickRequest extends SearchRequest {
   readonly cursor: Cursor | undefined;
   /** Called with each verified match, before it is returned. */
   readonly observe?: ((hit: Hit) => void) | undefined;
-  /** Called after the matches of each page are consumed. */
+  /** Called after the matches of each page are consumed, and as a long count advances. */
   readonly report: () => void;
 }
 

@@ -8,6 +8,7 @@ import { lacksField, SAMPLE_ROWS, TOP_VALUES, type FieldSummary } from '../../..
 import { useExplorer } from '../context.tsx';
 import { searchOptionsOf } from '../query.ts';
 import { LIMITS, type Results } from '../results.ts';
+import { formatShare } from '../summary.ts';
 import { type Progress } from '../worker/jobs.ts';
 import { Value } from './value.tsx';
 
@@ -31,10 +32,15 @@ export function TopValues({ results, field }: Props) {
   const isShort = !results.scan.next && Math.max(results.read, results.count) <= LIMITS.unasked;
   const wantsProof = needsCount && (isAsked || isShort);
 
+  const [counting, setCounting] = useState<Progress>();
+  const [isStopped, setStopped] = useState(false);
+  const asksNode = needsCount && !isStopped;
   const node = useQuery(
     async (signal) =>
-      needsCount ? askNode?.({ query, to, by: [name], top: TOP_VALUES }, signal) : undefined,
-    [needsCount],
+      asksNode
+        ? askNode?.({ query, to, by: [name], top: TOP_VALUES }, { signal, onProgress: setCounting })
+        : undefined,
+    [asksNode],
   );
   // Counting reads the searched versions again. Collapsing the field cancels the count.
   const [counted, setCounted] = useState(0);
@@ -64,7 +70,17 @@ export function TopValues({ results, field }: Props) {
     );
   }
   const top = node.value && Object.hasOwn(node.value.by, name) ? node.value.by[name] : undefined;
-  if (needsCount && askNode && !node.value && !node.error) return <p>Counting…</p>;
+  if (asksNode && askNode && !node.value && !node.error) {
+    if (!counting) return <p>Counting…</p>;
+    return (
+      <p>
+        Counting, {formatShare(counting.read, counting.total)} done.{' '}
+        <button type="button" class="link" onClick={() => setStopped(true)}>
+          Stop
+        </button>
+      </p>
+    );
+  }
   return (
     <>
       {node.value && top ? (

@@ -17,13 +17,13 @@ export function useFields(
   askNode: ExplorerState['askNode'],
   attempt: number,
 ): readonly FieldSummary[] {
-  const scope = JSON.stringify([searchOptionsOf(query), attempt]);
+  const scope = JSON.stringify([searchOptionsOf(query), results?.recent?.from, attempt]);
   const [listed, setListed] = useState<{ readonly scope: string; readonly names: readonly string[] }>();
   const names = listed?.scope === scope ? listed.names : undefined;
   useEffect(() => {
     if (names || !askNode) return undefined;
     const stop = new AbortController();
-    askNode({ query: { ...query, text: '' }, fields: true }, stop.signal).then(
+    askNode({ query: { ...query, text: '' }, fields: true }, { signal: stop.signal }).then(
       ({ fields }) =>
         stop.signal.aborted || setListed({ scope, names: fields?.names.map(({ name }) => name) ?? [] }),
       // The names are only suggestions, and the rows have most of them.

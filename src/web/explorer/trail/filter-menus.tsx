@@ -175,10 +175,11 @@ function Item({ title, note, isChosen, onClick }: ItemProps) {
 }
 
 export function PeriodMenu() {
-  const { query, utc, search } = useExplorer();
+  const { query, utc, search, recent } = useExplorer();
   const presets = presetsAt(Date.now(), utc);
-  const [chosen = describeDays(query, utc)] =
+  const [preset] =
     presets.find(([, { since, until }]) => since === query.since && until === query.until) ?? [];
+  const chosen = recent ? 'Latest events' : (preset ?? describeDays(query, utc));
   const bound = (name: keyof Period, title: string, time = query[name]) => (
     <label>
       {title}
@@ -194,7 +195,7 @@ export function PeriodMenu() {
   function form(close: () => void) {
     function choose(period: Period): void {
       close();
-      search({ ...period, time: 'event' });
+      search({ ...period, time: 'event', isWhole: (period.since ?? period.until) === undefined });
     }
     return (
       <form
@@ -223,7 +224,7 @@ export function PeriodMenu() {
   }
   const value = query.time === 'log' ? `${chosen} (as recorded)` : chosen;
   return (
-    <Menu title="Period" value={hasRange(query) ? value : undefined}>
+    <Menu title="Period" value={hasRange(query) || recent ? value : undefined}>
       {form}
     </Menu>
   );
