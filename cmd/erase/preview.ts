@@ -132,7 +132,7 @@ export function showProgress(
   let isPurgeAnnounced = false;
   return ({ phase, done, total }) => {
     if (phase === 'purging') {
-      if (!isPurgeAnnounced) context.err('The erasure is logged. Waiting while the archive is purged.');
+      if (!isPurgeAnnounced) context.err('Waiting while the archive is purged.');
       isPurgeAnnounced = true;
       if (total > 0) context.progress(done, total, 'segments');
     } else if (phase === 'searching' && suggestsQuick && total >= LONG_SCAN_EVENTS) {

@@ -1,29 +1,10 @@
 // The options and results of `client.previewErasure`.
 import { type WideScope } from '../../verify/live/read-scope.ts';
-import { type QuickStatus, type SearchStatus } from '../search/api.ts';
-import { type NearMisses } from './near-misses.ts';
-import { type Plan } from './plan.ts';
+import { type ErasureControl, type ErasureProgress } from './control.ts';
+import { type Findings } from './finder.ts';
 import { type QueryResult } from './run.ts';
 
-export interface ErasureProgress {
-  /**
-   * The current phase. A preview searches. A run erases, waits while the archive is purged, and
-   * then searches what was logged since.
-   */
-  readonly phase: 'searching' | 'erasing' | 'purging';
-  /** The number of events read, of payloads erased, or of archived segments purged so far. */
-  readonly done: number;
-  /** An upper bound of `done`. */
-  readonly total: number;
-}
-
-export interface ErasureControl {
-  /**
-   * Aborting rejects the call. A run that has begun to erase stops, and its result is incomplete.
-   */
-  readonly signal?: AbortSignal | undefined;
-  readonly onProgress?: ((progress: ErasureProgress) => void) | undefined;
-}
+export type { ErasureControl, ErasureProgress };
 
 export interface ErasurePreviewOptions extends WideScope, ErasureControl {
   /**
@@ -47,11 +28,7 @@ export interface ErasureOptions extends ErasureControl {
 }
 
 /** What an erasure would remove. Everything except `run` is plain data. */
-export interface ErasurePreview extends Plan {
-  /** The search that found the matches. A quick one also counts those that are spared. */
-  readonly status: SearchStatus | QuickStatus;
-  /** The events that nearly match, and would remain. */
-  readonly nearMisses: NearMisses;
+export interface ErasurePreview extends Findings {
   /**
    * Permanently erases the previewed events and no later ones, then checks what remains. It works
    * once: to erase the rest, take another preview. It throws unless the verdict is `verified` or

@@ -9,9 +9,11 @@ import { tenantName, type TenantOption } from '../../verify/live/session.ts';
 import { type InclusiveRange } from '../../verify/queries/range.ts';
 import { findByLabel, type LabelReader } from '../find.ts';
 import { tenantOrAll } from '../read-scope.ts';
+import { type QuickStatus, type SearchStatus } from '../search/api.ts';
 import { search } from '../search/search.ts';
 import { type Session } from '../session.ts';
-import { type ErasureControl, type ErasurePreview } from './api.ts';
+import { type ErasureControl } from './control.ts';
+import { type NearMisses } from './near-misses.ts';
 import { planErasure, type Plan } from './plan.ts';
 import { countUnerased } from './reread.ts';
 
@@ -31,9 +33,16 @@ export interface Selection {
   readonly control: () => ErasureControl;
 }
 
+export interface Findings extends Plan {
+  /** The search that found the matches. A quick one also counts those that are spared. */
+  readonly status: SearchStatus | QuickStatus;
+  /** The events that nearly match, and would remain. */
+  readonly nearMisses: NearMisses;
+}
+
 /** The reader of one erasure. Call `preview` first, and each method once. */
 export interface Finder {
-  readonly preview: () => Promise<Omit<ErasurePreview, 'run'>>;
+  readonly preview: () => Promise<Findings>;
   /** The verdict of the preview's search. */
   readonly verdict: ScopedVerdict & IndexReliance;
   readonly earlierErasures: (reason: string) => Promise<Earlier>;

@@ -6,7 +6,7 @@ import { isSize } from '../../crypto/encoding.ts';
 import { type Erasure } from '../../protocol/system-events/erasure.ts';
 import { type Send } from '../admin/change.ts';
 import { get, postJson } from '../../verify/live/caller.ts';
-import { type ErasureControl } from './api.ts';
+import { type ErasureControl } from './control.ts';
 
 const DATE_MS_MAX = 8.64e15;
 /** How long one request waits for the archive, unless the caller limits the whole wait. */
@@ -28,7 +28,7 @@ export function describeLocked({ objects, until }: Locked): string {
 export interface ArchiveStatus {
   /** Whether the erasure has reached the archive. Null if the log has none. */
   readonly archived: boolean | null;
-  /** Set unless `archived`. False once the archive has the erasure event, which a restore applies. */
+  /** Set unless `archived`. False once the archive has the erasure event. */
   readonly revertible?: boolean | undefined;
   /** Counts the archived segments that the current purge has rewritten, and must rewrite. */
   readonly purge?: { readonly done: number; readonly total: number } | undefined;

@@ -1,0 +1,21 @@
+// How a caller follows and stops an erasure.
+
+export interface ErasureProgress {
+  /**
+   * The current phase. A preview searches. A run erases, waits while the archive is purged, and
+   * then searches what was logged since.
+   */
+  readonly phase: 'searching' | 'erasing' | 'purging';
+  /** The number of events read, of payloads erased, or of archived segments purged so far. */
+  readonly done: number;
+  /** An upper bound of `done`. */
+  readonly total: number;
+}
+
+export interface ErasureControl {
+  /**
+   * Aborting rejects the call. A run that has begun to erase stops, and its result is incomplete.
+   */
+  readonly signal?: AbortSignal | undefined;
+  readonly onProgress?: ((progress: ErasureProgress) => void) | undefined;
+}
