@@ -3,7 +3,7 @@
 import { hasPassed, type CheckResult } from '../../base/verdict.ts';
 import { evaluateStrictly } from '../../search/evaluate.ts';
 import { parseQuery } from '../../search/parse.ts';
-import { type Hit } from '../../search/verify/evaluate-pages.ts';
+import { type Hit } from '../../search/verify/source.ts';
 import { matchOf, type Match } from '../../search/verify/match.ts';
 import { NodeRun } from '../../search/verify/quick/node-run.ts';
 import { UNCHECKED } from '../../verify/checks.ts';

@@ -10,14 +10,8 @@ import { SearchedEvent } from '../event.ts';
 import { rulesAt } from '../rule-history.ts';
 import { type Unsearched } from '../wire.ts';
 import { type Progress } from './progress.ts';
-import { type Owner, type Source, type SourcePage } from './source.ts';
+import { type Hit, type Owner, type Source, type SourcePage } from './source.ts';
 import { CAUSE_BY_STATUS } from './unsearched.ts';
-
-export interface Hit {
-  readonly event: VerifiedEvent;
-  readonly searched: SearchedEvent;
-  readonly owner: Owner;
-}
 
 export interface HitPage extends Pick<SourcePage, 'proofs'> {
   /**

@@ -1,10 +1,10 @@
 // Counts and histograms. Chain positions give them without reading events, where that is exact.
 import { bucketWidth, type Histogram } from '../folds.ts';
 import { isCharted } from '../time.ts';
-import { evaluatePages, type Hit } from './evaluate-pages.ts';
+import { evaluatePages } from './evaluate-pages.ts';
 import { mapConcurrently } from '../../verify/live/map-concurrently.ts';
 import { type Progress } from './progress.ts';
-import { type Source } from './source.ts';
+import { type Hit, type Source } from './source.ts';
 import { timeOfHit } from './match.ts';
 
 /** The number of events that cost about as much to read as one request. */

@@ -2,8 +2,7 @@
 import { type LoggedEvent, asLogged } from '../../verify/logged-event.ts';
 import { equalBytes } from '../../crypto/encoding.ts';
 import { headerOf } from '../../protocol/proofs/listed-entry.ts';
-import { type Hit } from './evaluate-pages.ts';
-import { type SearchRequest } from './source.ts';
+import { type Hit, type SearchRequest } from './source.ts';
 import { type VerifierSession } from '../../verify/live/session.ts';
 
 export interface Match extends LoggedEvent {

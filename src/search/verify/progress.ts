@@ -10,8 +10,7 @@ import { dependsOnRules } from '../plan.ts';
 import { isByEventTime } from '../time.ts';
 import { NOTHING_UNSEARCHED, type Unsearched } from '../wire.ts';
 import { acceptEmptyLog, EMPTY_LOG_CHECKS } from './empty-log.ts';
-import { type Hit } from './evaluate-pages.ts';
-import { type Exclusion, type SearchRequest, type SearchSession, type Source } from './source.ts';
+import { type Hit, type Exclusion, type SearchRequest, type SearchSession, type Source } from './source.ts';
 import { totalOf } from './unsearched.ts';
 
 /** An observer gathers advice from what a search reads. It has no way to change the result. */

@@ -7,12 +7,12 @@ import { type SavedPart } from '../../verify/live/run-query.ts';
 import { type Histogram } from '../folds.ts';
 import { type Difference } from '../label-form.ts';
 import { openSource } from './chain-source.ts';
-import { evaluatePages, type Hit } from './evaluate-pages.ts';
+import { evaluatePages } from './evaluate-pages.ts';
 import { countMatches, fillHistogram, forEachHit } from './folds.ts';
 import { matchOf, type Match } from './match.ts';
 import { Progress, type SearchObserver, type SearchResult } from './progress.ts';
 import { inclusionParts, savedParts } from './saved-parts.ts';
-import { type SearchRequest, type SearchSession, type Source } from './source.ts';
+import { type Hit, type SearchRequest, type SearchSession, type Source } from './source.ts';
 import { withRecord } from '../../verify/live/recorded-session.ts';
 
 /**

@@ -3,6 +3,7 @@
 import { type Interval } from '../../protocol/proofs/chain-query.ts';
 import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
 import { type Tenant } from '../../protocol/tenant.ts';
+import { type SearchedEvent } from '../event.ts';
 import { type Query } from '../parse.ts';
 import { type PlanRequest } from '../plan.ts';
 import { type RuleHistory } from '../rule-history.ts';
@@ -56,6 +57,13 @@ export interface Owner {
   readonly history: RuleHistory;
   /** True if the client has neither this tenant's key nor its rules. */
   readonly isUnknown?: boolean;
+}
+
+/** An event of the scope that a search has evaluated. */
+export interface Hit {
+  readonly event: VerifiedEvent;
+  readonly searched: SearchedEvent;
+  readonly owner: Owner;
 }
 
 /** A verified client event that was not parsed, because the sieve proves that it does not match. */

@@ -1,8 +1,7 @@
 // The request of a quick search, and which requests a node cannot answer.
 import { QedError } from '../../../base/errors.ts';
-import { type Hit } from '../evaluate-pages.ts';
 import { namedKinds } from '../scope.ts';
-import { type SearchRequest } from '../source.ts';
+import { type Hit, type SearchRequest } from '../source.ts';
 import { type Cursor } from './cursor.ts';
 import { type VerifierSession } from '../../../verify/live/session.ts';
 
