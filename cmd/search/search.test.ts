@@ -2,6 +2,9 @@
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { QedError } from '../../src/base/errors.ts';
+import { errorBody } from '../../src/http/create-server.ts';
+import { STATS_PATH } from '../../src/search/wire.ts';
 import { createClient, verifyFile } from '../../src/client/index-node.ts';
 import { type Match } from '../../src/search/verify/match.ts';
 import { fetchTransport, type Transport } from '../../src/client/transport/transport.ts';
@@ -547,3 +550,20 @@ describe('an empty trail', () => {
       }),
     ));
 });
+
+it('continues a quick count in slices after a timeout, and says so', () =>
+  withMemoryServer(async ({ url, vkey }) => {
+    const writer = createClient({ endpoints: [url], apiKey: API_KEY, trust: vkey });
+    await writer.addBulk(Array.from({ length: 300 }, (_, i) => `event ${i}`));
+    const send = fetchTransport();
+    const transport: Transport = async (...request) => {
+      const response = await send(...request);
+      if (!request[1].endsWith(STATS_PATH) || Buffer.from(request[3]!).includes('"from"')) return response;
+      const error = errorBody(new QedError('search-timeout', 'timed out'));
+      return { ...response, status: 422, bytes: Buffer.from(JSON.stringify(error)) };
+    };
+    const args = ['search', '-e', url, '-k', API_KEY, '--trust', vkey, '--quick', '--count'];
+    const { out, err } = await runQed(args, { network: { transport } });
+    expect(out).toBe('300\n');
+    expect(err).toMatch(/^Counting in 300 events. Ctrl-C stops.\nVerify: PARTIAL/);
+  }));

@@ -69,7 +69,7 @@ export function plainVerdict(
   if (status === 'verified') {
     const proven =
       count > 0
-        ? `${UNCHANGED}, and that none is missing.`
+        ? `${UNCHANGED}, and that none${results.recent ? ' of the latest' : ''} is missing.`
         : 'Your browser has checked that no event matches.';
     return {
       answer,

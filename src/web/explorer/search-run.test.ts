@@ -291,13 +291,13 @@ describe('the first screen', () => {
   ])('does not bound "%s"', async (view, title) => {
     await client.addBulk(['x', 'y', 'z'], { tenant: 'small' });
     await fill(10);
-    await client.addBulk(Array.from({ length: 27 }, String));
+    await client.addBulk(Array.from({ length: 27 }, (_, i) => `other ${i}`));
     expect((await open(view, {}, RECENT)).summary().title).toBe(title);
   });
 
   it('shows the last events of a tenant that has long been quiet', async () => {
     await fill(10);
-    await client.addBulk(Array.from({ length: 50 }, String));
+    await client.addBulk(Array.from({ length: 50 }, (_, i) => `other ${i}`));
     expect((await open('tenant=a', {}, RECENT)).summary().title).toMatch(/^Latest ([6-9]|10) events$/);
   });
 });
