@@ -285,7 +285,7 @@ describe('the first screen', () => {
 
   it.each([
     ['range=all', '72 events'],
-    ['q=item0x', '1 event for item0x'],
+    ['q=allowed', '8 events for allowed'],
     ['until=2002-01-01', '30 events'],
     ['tenant=small', '3 events'],
   ])('does not bound "%s"', async (view, title) => {

@@ -5,7 +5,9 @@ import { openTestApi, type TestApi } from '../../../../testutils/fixtures/test-n
 import { QedError } from '../../../base/errors.ts';
 import { errorBody } from '../../../http/create-server.ts';
 import { type Client, type QuickStatus } from '../../../client/index.ts';
-import { STATS_PATH, type StatsParameters } from '../../wire.ts';
+import { Histogram } from '../../folds.ts';
+import { NOTHING_UNSEARCHED, STATS_PATH, type StatsParameters } from '../../wire.ts';
+import { readSlicedStats } from './sliced-stats.ts';
 
 const SIZE = 1_200;
 const WANTED = { by: ['user', 'early'], top: 2, buckets: 20, fields: true };
@@ -77,4 +79,19 @@ it('gives no count once it is stopped', async () => {
 
 it('fails if even the smallest slice times out', async () => {
   await expect(connect(10).quickSearch('').stats()).rejects.toMatchObject({ code: 'search-timeout' });
+});
+
+it('never gives the sum narrower buckets than a slice has', async () => {
+  // These times need a bucket of five seconds, whose start alone would fit into one of a second.
+  const times = new Histogram(2);
+  for (const time of [0, 3_000]) times.add(time);
+  function read({ to }: StatsParameters) {
+    if (to === undefined) return Promise.reject(new QedError('search-timeout', 'timed out'));
+    const histogram = (to === 999 ? times : new Histogram(2)).result();
+    const response = { at: 999, language: 0, unsearched: NOTHING_UNSEARCHED, notes: [] };
+    return Promise.resolve({ ...response, count: 0, by: {}, histogram, fields: null });
+  }
+  const reader = { read, onProgress: () => undefined, now: () => 0 };
+  const { histogram } = await readSlicedStats({ from: 0, to: 999 }, { buckets: 2 }, reader);
+  expect(histogram).toEqual(times.result());
 });
