@@ -27,7 +27,7 @@ function plainWordsOf({ state, remainingMs }: Scan) {
 function countingWordsOf({ state, read, total }: Scan) {
   return state === 'running'
     ? { title: 'Counting', text: `, ${formatShare(read, total)} done`, action: 'Stop' }
-    : { title: 'Stopped', text: ' before all events were counted', action: 'Continue' };
+    : { title: 'Paused', text: ' before all events were counted', action: 'Continue' };
 }
 
 interface ScanProgressProps {
