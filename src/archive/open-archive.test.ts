@@ -4,11 +4,13 @@ import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { publishLog } from '../../testutils/fixtures/publish-log.ts';
 import { seededRandom } from '../../testutils/fixtures/random.ts';
 import { payloadRequest } from '../../testutils/fixtures/records.ts';
-import { erasureOf, secret } from '../../testutils/fixtures/replay-inputs.ts';
+import { erasureOf, readersOf, secret } from '../../testutils/fixtures/replay-inputs.ts';
 import { signedLog } from '../../testutils/fixtures/signed-log.ts';
 import { storeContains } from '../../testutils/fixtures/store-contents.ts';
 import { concatAll, encodeHex } from '../crypto/encoding.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
+import { versionsFrom } from '../state/payloads.ts';
+import { type DamageError } from '../storage/sealed/damage.ts';
 import { perfectRoot } from '../trees/history/merkle.ts';
 import { parseTilePath, tileBytes } from '../trees/history/tlog-tiles.ts';
 import { archiveFiles, openArchive } from './open-archive.ts';
@@ -77,6 +79,25 @@ it('reports a missing object or an outage as unavailable, and recovers from both
   expect(await codeOfPromise(files.readers(() => undefined).payloads.items(0, 1))).toBe('unreachable');
   store.onCall = undefined;
   expect(await archivedPayloads(files, 600)).not.toContain(undefined);
+});
+
+it('leaves out only the corrupt block if the blocks of two tenants interleave', async () => {
+  const itemAt = (version: number) => ({ ...itemOf(`${version}`.padEnd(100)), tenant: `org-${version % 2}` });
+  const items = (from: number, to: number) => Promise.resolve(versionsFrom(from, to - from).map(itemAt));
+  const honest = readersOf(() => log);
+  const store = memoryObjectStore();
+  await publishLog(store, log, {
+    batches: 1,
+    readers: { ...honest, payloads: { ...honest.payloads, items } },
+  });
+  const [name, bytes] = [...store.content].find(([one]) => /^payloads\/0+-/.test(one))!;
+  store.content.set(name, bytes.with(5, bytes[5]! ^ 1));
+  const damage: DamageError[] = [];
+  const { payloads } = archiveFiles(store).readers((error) => damage.push(error));
+  // The damaged block begins at version 0, and spans all of these.
+  const expected = versionsFrom(0, 100).map((version) => (version % 2 === 0 ? undefined : itemAt(version)));
+  expect(await payloads.items(0, 100)).toEqual(expected);
+  expect(damage).toHaveLength(1);
 });
 
 it("hides an erased payload before it is purged, but not for another tenant's erasure", async () => {

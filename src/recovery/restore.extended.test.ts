@@ -117,7 +117,7 @@ describe(`restoring, seed ${seed}`, () => {
 
 it('counts damaged payloads as withheld, and fetches them when it is repeated', () =>
   inDirectory(async (options) => {
-    const store = await published(signedLog([payloadRequest(['kept', 'x'.repeat(20_000), 'kept too'])]));
+    const store = await published(signedLog([payloadRequest(['x'.repeat(40_000), 'kept', 'kept too'])]));
     const [name, bytes] = [...store.content].find(([one]) => one.startsWith('payloads/'))!;
     const messages: string[] = [];
     const onDamage = ({ message }: Error) => messages.push(message);

@@ -2,14 +2,13 @@
 import { equalBytes } from '../../crypto/encoding.ts';
 import { type PayloadItem } from '../../replay/log-source.ts';
 import { DamageError, type Damage } from '../../storage/sealed/damage.ts';
-import { type VersionRange } from '../../storage/sealed/object.ts';
 import { type PayloadBlock } from '../../storage/segments/payload-block.ts';
 import { bundleEnd, CHUNK_BYTES } from '../chunks.ts';
 import { type ArchivedObject } from '../manifest.ts';
 import { type View } from './entries.ts';
 import { checkNotLost } from '../../storage/sealed/gaps.ts';
 
-/** Stops at the end of the bundle, or after about a chunk. Payloads in `skipped` are left out. */
+/** Stops at the end of the bundle, or after about a chunk. The `skipped` damage is left out. */
 export async function readPayloadItems(
   view: View,
   from: number,
@@ -21,17 +20,26 @@ export async function readPayloadItems(
   const end = Math.min(to, bundleEnd(from), part.end);
   const items: PayloadItem[] = Array.from({ length: end - from }, () => undefined);
 
-  function isWanted(name: string, range: VersionRange): boolean {
-    const [first, stop] = [Math.max(range.first, from), Math.min(range.end, end)];
-    return first < stop && !skipped.some((one) => one.name === name && one.first <= first && one.end >= stop);
+  // Blocks interleave, so a block may be intact although it lies within the range of a damaged one.
+  const isSkipped = (damage: Damage): boolean =>
+    skipped.some((one) => one.name === damage.name && one.first === damage.first && one.end === damage.end);
+
+  async function readIndex(object: Extract<ArchivedObject, { readonly kind: 'payloads' }>) {
+    try {
+      const index = await view.objects.payloadsIndex(object);
+      return { erased: index.erased, blocks: index.blocks(from, end) };
+    } catch (error) {
+      if (error instanceof DamageError && isSkipped(error.damage)) return undefined;
+      throw error;
+    }
   }
 
   const blocks: { readonly object: ArchivedObject; readonly block: PayloadBlock }[] = [];
   for (const object of part.objects) {
-    if (object.kind !== 'payloads' || !isWanted(object.name, object)) continue;
-    const index = await view.objects.payloadsIndex(object);
-    for (const block of index.blocks(from, end))
-      if (isWanted(object.name, block)) blocks.push({ object, block });
+    if (object.kind !== 'payloads' || object.first >= end || object.end <= from) continue;
+    const index = await readIndex(object);
+    if (!index) continue;
+    for (const block of index.blocks) if (!isSkipped(block)) blocks.push({ object, block });
     for (let version = from; version < end && index.erased.size > 0; version++) {
       const erasedBy = index.erased.get(version);
       if (erasedBy !== undefined) items[version - from] = { erasedBy };

@@ -5,7 +5,7 @@ import { nativeHash } from '../../crypto/hash-node.ts';
 import { type Codec } from './codec.ts';
 
 /** Each call clears zlib's tables, so they are no larger than a block needs. */
-const COMPRESSION = { level: 3, windowBits: 13, memLevel: 5 };
+const COMPRESSION = { level: 3, windowBits: 15, memLevel: 7 };
 
 const [SLICE_MS_MIN, SLICE_MS_MAX] = [10, 100];
 let slice = { start: 0, end: 0 };

@@ -8,9 +8,9 @@ import { TILE_WIDTH } from '../../trees/history/position.ts';
 import { groupBy, bundleOf } from '../segments/layout.ts';
 import { readVersions, scanVersions, writeVersions } from '../../protocol/blocks/version-list.ts';
 import {
-  BLOCK_BYTES,
   compressRows,
   expandRows,
+  fitsInBlock,
   payloadBlock,
   type CompressedRows,
   type PayloadBlock,
@@ -31,6 +31,8 @@ import {
 
 /** Bounds the cost of erasing one payload. */
 export const OBJECT_BYTES = 12 * 1024 * 1024;
+/** Bounds the bytes that are compressed again without a pause. */
+const GROUP_BYTES_MAX = 512 * 1024;
 export const NO_ABSENCES: Absences = { erased: new Map(), missing: [] };
 
 export interface PayloadsIndex extends Absences {
@@ -88,19 +90,12 @@ export async function* encodePayloadsObjects(
 ): AsyncGenerator<EncodedObject<PayloadsDescriptor>> {
   let content: CompressedRows[] = [];
   let length = 0;
-  for (const group of smallBlocksOf(blocks)) {
+  for (const group of neighboursOf(blocks)) {
     if (length >= OBJECT_BYTES) {
       yield encodePayloadsObject(codec, content, deadline)!;
       [content, length] = [[], 0];
     }
-    const merged =
-      group.length > 1
-        ? compressRows(
-            codec,
-            group.flatMap((one) => expandRows(codec, one)),
-          )
-        : group;
-    for (const block of merged) {
+    for (const block of mergeSmall(codec, group)) {
       content.push(block);
       length += block.bytes.length;
     }
@@ -110,15 +105,15 @@ export async function* encodePayloadsObjects(
   if (last) yield last;
 }
 
-/** Groups neighbours that fit into one block. Frequent flushes leave such blocks. */
-function* smallBlocksOf(blocks: Iterable<CompressedRows>): Generator<CompressedRows[]> {
+/** Groups the consecutive blocks of each bundle, up to `GROUP_BYTES_MAX`. */
+function* neighboursOf(blocks: Iterable<CompressedRows>): Generator<CompressedRows[]> {
   let group: CompressedRows[] = [];
   let bytes = 0;
   for (const block of blocks) {
     bytes += block.plainBytes;
     if (
       group[0] &&
-      (bytes > BLOCK_BYTES || bundleOf(block.versions[0]!) !== bundleOf(group[0].versions[0]!))
+      (bytes > GROUP_BYTES_MAX || bundleOf(block.versions[0]!) !== bundleOf(group[0].versions[0]!))
     ) {
       yield group;
       [group, bytes] = [[], block.plainBytes];
@@ -126,6 +121,18 @@ function* smallBlocksOf(blocks: Iterable<CompressedRows>): Generator<CompressedR
     group.push(block);
   }
   if (group.length > 0) yield group;
+}
+
+/** Merges the blocks that are at most half full. Frequent flushes leave such blocks. */
+function mergeSmall(codec: Codec, blocks: readonly CompressedRows[]): readonly CompressedRows[] {
+  const isSmall = ({ versions, plainBytes }: CompressedRows) =>
+    fitsInBlock(2 * versions.length, 2 * plainBytes);
+  const small = blocks.filter(isSmall);
+  if (small.length < 2) return blocks;
+  const rows = small.flatMap((block) => expandRows(codec, block));
+  return [...blocks.filter((block) => !isSmall(block)), ...compressRows(codec, rows)].sort(
+    (a, b) => a.versions[0]! - b.versions[0]!,
+  );
 }
 
 type Named = Omit<ObjectSource<PayloadsDescriptor>, 'read'>;

@@ -71,8 +71,8 @@ export interface BlockLocation {
   readonly length: number;
 }
 
-export function groupBy<Item>(items: Iterable<Item>, groupOf: (item: Item) => number): Map<number, Item[]> {
-  const groups = new Map<number, Item[]>();
+export function groupBy<Item, Key>(items: Iterable<Item>, groupOf: (item: Item) => Key): Map<Key, Item[]> {
+  const groups = new Map<Key, Item[]>();
   for (const item of items) {
     const key = groupOf(item);
     const group = groups.get(key);

@@ -7,12 +7,17 @@ import { type BlockContent, type RawBlock } from '../../protocol/blocks/raw-bloc
 import { frame, unframe, type BlockCodec } from '../sealed/codec.ts';
 import { decoding } from '../sealed/damage.ts';
 import { decodeBlock, type Block } from '../sealed/object.ts';
-import { bundleOf, type BlockLocation } from './layout.ts';
+import { bundleOf, groupBy, type BlockLocation } from './layout.ts';
 import { type NewPayload, type PayloadReads, type PlainBlock, type StoredPayload } from './types.ts';
 import { isStrings } from '../../base/json.ts';
 import { PLAIN_BYTES_MAX } from '../../protocol/blocks/stored-range.ts';
 
-export const BLOCK_BYTES = 8 * 1024;
+/**
+ * The maximum size of a block before compression. A scattered read decompresses a whole block, but
+ * compression needs several events, so only a block of a few large events may be large.
+ */
+const BLOCK_BYTES = { manyRows: 8 * 1024, fewRows: 32 * 1024 };
+const FEW_ROWS = 24;
 const [SECOND_MS, DAY_MS] = [1000, 86_400_000];
 
 export interface CompressedRows extends BlockContent {
@@ -37,21 +42,35 @@ export function deadlineOf({ time, expiresAt }: Pick<NewPayload, 'time' | 'expir
   return Math.min(Math.ceil(expiresAt / period) * period, Number.MAX_SAFE_INTEGER);
 }
 
+/** Whether so many rows, with this total size, may share a block. */
+export function fitsInBlock(rows: number, bytes: number): boolean {
+  return bytes <= (rows <= FEW_ROWS ? BLOCK_BYTES.fewRows : BLOCK_BYTES.manyRows);
+}
+
 /**
- * Splits ascending rows into blocks within bundles. A large row gets a block of its own, so
- * that it does not slow down reads of its neighbours.
+ * Splits ascending rows into blocks within bundles, ordered by their first versions. The events of
+ * one tenant resemble each other and are read together, so they share blocks. A large row gets a
+ * block of its own, so that it does not slow down reads of its neighbours.
  */
 export function splitIntoBlocks<Row extends StoredPayload>(rows: readonly Row[]): Row[][] {
+  return [...groupBy(rows, ({ version }) => bundleOf(version)).values()]
+    .flatMap((bundle) => fillBlocks([...groupBy(bundle, ({ tenant }) => tenant).values()].flat()))
+    .map((block) => block.sort((a, b) => a.version - b.version))
+    .sort((a, b) => a[0]!.version - b[0]!.version);
+}
+
+function fillBlocks<Row extends StoredPayload>(rows: readonly Row[]): Row[][] {
   const blocks: Row[][] = [];
-  let bytes = Infinity;
+  let bytes = 0;
   for (const row of rows) {
-    const size = sizeOf(row);
-    if (bytes + size > BLOCK_BYTES || bundleOf(row.version) !== bundleOf(blocks.at(-1)![0]!.version)) {
-      blocks.push([]);
-      bytes = 0;
+    const [block, size] = [blocks.at(-1), sizeOf(row)];
+    if (block && fitsInBlock(block.length + 1, bytes + size)) {
+      block.push(row);
+      bytes += size;
+    } else {
+      blocks.push([row]);
+      bytes = size;
     }
-    blocks.at(-1)!.push(row);
-    bytes += size;
   }
   return blocks;
 }
