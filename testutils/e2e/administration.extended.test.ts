@@ -8,6 +8,7 @@ import { retentionChange } from '../../src/client/admin/setting-changes.ts';
 import { applyChange, type AdminConnection } from '../../src/client/admin/submit.ts';
 import { createClient, openSession } from '../../src/client/client.ts';
 import { verifyFile } from '../../src/client/index.ts';
+import { LONG_SCAN_EVENTS } from '../../src/client/search/status.ts';
 import { singleKey } from '../../src/http/auth.ts';
 import { type Scope } from '../../src/protocol/system-events/log-view.ts';
 import { fakeIssuer } from '../fakes/fake-issuer.ts';
@@ -321,6 +322,25 @@ describeInBrowser((browserPath) => {
         'actor.id:usr_1',
         'result:denied',
       ]);
+    }));
+
+  it('offers a quick erasure during a long scan, and does not call it complete', () =>
+    withLog(async (log) => {
+      const { page, client } = log;
+      await addEvents(log);
+      const filler = Array<string>(1_000).fill('x');
+      for (let count = 0; count < LONG_SCAN_EVENTS; count += filler.length) await client.addBulk(filler);
+      // The scan never ends.
+      await page.route('**/proofs/blocks', () => undefined);
+      await log.visit('erasure');
+      await previewErasure(page, ANN.email);
+      await press(page, 'Use a quick search');
+      await waitForText(page, "This list is the node's word");
+      await press(page, 'Erase 2 events…');
+      await page.getByLabel('Reason').fill('request 31');
+      await page.getByLabel('To confirm').fill('erase 2');
+      await press(page, 'Erase permanently');
+      await waitForText(page, 'Erased 2 events; others may match');
     }));
 
   it.each([undefined, 'acme'])('erases a person after a typed confirmation (API key bound to %s)', (tenant) =>

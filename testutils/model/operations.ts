@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { eraseCommand } from '../../cmd/erase/erase.ts';
 import { retentionCommand } from '../../cmd/retention/retention.ts';
+import { fieldOf } from '../../src/base/json.ts';
 import { createGateway } from '../../src/gateway/gateway.ts';
 import { OPERATOR_KEY } from '../fixtures/servers.ts';
 import { runCommand } from '../fixtures/run-client.ts';
@@ -26,6 +27,7 @@ export const OPERATIONS: readonly Operation[] = [
   { run: append, count: 3, whileDegraded: true },
   { run: appendIfAbsent, count: 1, whileDegraded: true },
   { run: erase, count: 2, whileDegraded: true },
+  { run: eraseByQuery, count: 1, whileDegraded: true },
   { run: setRetention, count: 2, whileDegraded: true },
   { run: advanceClock, count: 1 },
   { run: deliver, count: 1 },
@@ -127,6 +129,29 @@ export async function erase(context: Context): Promise<void> {
   else if (expected === 'rejected') assert.match(err, /hold|minimum age/);
   else assert.match(out + err, /is in the archive/);
   assert.equal(exitCode === 0, expected === 'erased', out + err);
+}
+
+/** Erases one payload wherever it repeats in its tenant, by a complete or a quick search. */
+async function eraseByQuery(context: Context): Promise<void> {
+  const { random, model, deployment } = context;
+  const stored = model.events.filter((one) => one.kind === 'client' && one.isStored && !one.erasure);
+  if (stored.length === 0) return;
+  const [{ text, tenant }, quick] = [random.pick(stored), random.chance(0.5)];
+  const query = `order=${String(fieldOf(JSON.parse(text), 'order'))}`;
+  context.trace(`  erase ${query} in ${tenant}${quick ? ', quickly' : ''}`);
+  const client = deployment.client(anyNode(context));
+  const preview = await client.previewErasure(query, { tenant: tenant ?? null, quick });
+  const matching = stored.filter((one) => one.text === text && one.tenant === tenant);
+  // No query finds an expired payload once it is deleted.
+  const kept = matching.filter(({ mayBeDeleted }) => !mayBeDeleted);
+  assert(preview.matches >= kept.length, `${preview.matches} of ${kept.length} matches were found`);
+  const versions = preview.versions.get(tenant) ?? [];
+  const others = versions.filter((version) => !matching.includes(model.events[version]!));
+  assertSame([others, versions.length], [[], preview.erasable]);
+  const { erased, verdict } = await preview.run({ reason: 'requested' });
+  if (erased > 0) assertSame(model.erase(versions, 'requested', WRITER, tenant), 'erased');
+  const success = quick ? 'partial' : 'verified';
+  assertSame([erased, verdict.status], [versions.length, preview.blocked.size > 0 ? 'incomplete' : success]);
 }
 
 /** Changes different settings concurrently, so the result does not depend on their order. */
