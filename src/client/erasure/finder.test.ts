@@ -7,7 +7,10 @@ import { createBoundKey } from '../../../testutils/fixtures/bound-key.ts';
 import { openTestApi, type TestApi } from '../../../testutils/fixtures/test-node.ts';
 import { editPages } from '../../../testutils/reference/compact.ts';
 import { NOTHING_UNSEARCHED, SEARCH_PATH } from '../../search/wire.ts';
+import { describeTenants } from '../../verify/queries/erasure.ts';
+import { openSession } from '../client.ts';
 import { verifyFile, type Client, type ClientOptions, type ErasurePreviewOptions } from '../index.ts';
+import { proofOfVersions } from './proof.ts';
 
 const reason = 'case 17';
 const ALL = { allTenants: true };
@@ -109,6 +112,12 @@ describe('in a log that is sieved', () => {
   });
 });
 
+it.each([ALL, QUICK])('bases no erasure on the claim that the log is empty, in %j', async (options) => {
+  await open();
+  const preview = admin.previewErasure('ann', options).finally(() => api.close());
+  await expect(preview).rejects.toMatchObject({ code: 'log-empty' });
+});
+
 describe('in a small log', () => {
   let versions: number[];
   const erased = () => versions.map((version) => api.node.reader.erasedBy(version) !== undefined);
@@ -198,6 +207,23 @@ describe('in a small log', () => {
       expect([erasable, (await run({ reason })).verdict.status]).toEqual([1, 'incomplete']);
     },
   );
+
+  it('saves no proof that lacks a required erasure', async () => {
+    const { erasures } = await erase(admin, 'ann', ALL);
+    const trust = admin.trust!;
+    const options = { endpoints: ['http://127.0.0.1'], apiKey: 'admin', trust, discover: false };
+    const session = openSession({ ...options, transport: injectTransport(api.app) });
+    const save = () => proofOfVersions(session, reason, [...erasures, versions[1]!]);
+    await expect(provenBy({ save })).rejects.toMatchObject({ code: 'result-incomplete' });
+  });
+
+  it('names the tenants that a quick proof covers', async () => {
+    await admin.add('ann');
+    const proven = await provenBy(await erase(admin, 'ann', QUICK));
+    expect(proven.kind === 'erasure' && describeTenants(proven.tenants!)).toBe(
+      'only "acme", "globex", the default tenant, according to the file',
+    );
+  });
 
   it('erases nothing if the log withholds an earlier erasure', async () => {
     const { version } = await admin.add('eve', { tenant: 'acme' });
