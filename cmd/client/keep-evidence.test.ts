@@ -11,7 +11,9 @@ import { parseTrust } from '../../src/verify/trust.ts';
 
 const page = readFileSync(join(import.meta.dirname, '../../docs/guides/keep-evidence.md'), 'utf8');
 const commands = Array.from(page.matchAll(/^ *qed (.*)$/gm), ([, line]) => line!);
-const [save = '', compare = '', prove = ''] = commands;
+const [save = '', compare = '', prove = ''] = commands.map((line) =>
+  line.replace(/"?kept-(?:\$\(date \+%F\)|[\d-]+)\.ndjson"?/, 'kept.ndjson'),
+);
 
 /** Logs these actions as the operator, and returns the customer's API key. */
 async function operate({ url, vkey }: MemoryServer, ...actions: string[]): Promise<string> {
@@ -67,6 +69,16 @@ it.each([
       expect(await run(prove, undefined, given)).toEqual(saying(0, ' PROVEN: the log misbehaved'));
   }),
 );
+
+it('has no command that replaces the file of an earlier day', () => {
+  const written = Array.from(page.matchAll(/(?:--save|>) (\S.*)$/gm), ([, name]) => name);
+  expect(written).toEqual(['"kept-$(date +%F).ndjson"', '"feed-$(date +%F).ndjson"']);
+});
+
+it('quotes what the offline verifier says of evidence', () => {
+  const verifier = readFileSync(join(import.meta.dirname, '../../src/web/verifier/verify-file.ts'), 'utf8');
+  expect(verifier).toContain(`'${/verifier.* says \*\*(.+?)\*\*/.exec(page)?.[1]}'`);
+});
 
 it('does not blame a genuine file for the new tenant key of a rebuilt log', () =>
   withTempDir(async (directory) => {
