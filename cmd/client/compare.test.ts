@@ -67,7 +67,7 @@ interface Options {
 }
 
 /** Runs the command. `proven` is what qed verify then says of its evidence, offline. */
-function compare(file: string, log: SignedLog | (() => SignedLog), options: Options = {}) {
+function compare(file: string | Uint8Array, log: SignedLog | (() => SignedLog), options: Options = {}) {
   return withTempDir(async (directory) => {
     const [path, trust, evidence] = ['kept', 'trust', 'evidence'].map((name) => join(directory, name));
     writeFileSync(path!, file);
@@ -263,6 +263,18 @@ describe('the output of a feed', () => {
     expect(await compare(feedOf(foreign, forged, foreign, note), honest)).toMatchObject(failed('signature'));
     expect(await compare(`{"ver\n${feedOf(forged, note)}`, rewritten)).toMatchObject(PROVEN);
     expect(await compare(`${feedOf(note)}\n{"ver`, honest)).toMatchObject(OK);
+  });
+
+  it('proves a rewrite although it ends within a character, which a proof must not', async () => {
+    const cut = (text: string) => encodeUtf8(`${text}—`).slice(0, -1);
+    expect(await compare(cut(feedOf(...before)), rewritten)).toMatchObject(PROVEN);
+    expect(await compare(cut(feedOf(...before)), honest)).toMatchObject(OK);
+    expect(await compare(cut(proofOf(honest, 9)), honest)).toMatchObject(failed('malformed'));
+  });
+
+  it('asks for whole events, if only their checkpoint field was kept', async () => {
+    const { exitCode, err } = await compare(linesOf({ checkpoint: noteOf(honest, 9) }), honest);
+    expect([exitCode, err]).toEqual([64, containing('whole events')]);
   });
 
   it('costs one request for each distinct checkpoint, and none after evidence or many refusals', async () => {

@@ -347,6 +347,11 @@ describeInBrowser((browserPath) => {
     expect(compared).toMatchObject({ exitCode: 0 });
     expect(await activityCells(page)).toEqual([]);
     expect(await findA11yViolations(page)).toEqual([]);
+
+    await page.goto(`${log.url}/verifier.html`);
+    await page.getByLabel('Log key or trust file').fill(log.vkey);
+    await page.getByLabel(/file here, or choose one$/).setInputFiles(path);
+    expect(await page.locator('.note', { hasText: 'could not' }).innerText()).toContain('--compare');
   });
 
   it('finds a target by its name, and shows its history after a click or with a label', async () => {

@@ -43,7 +43,7 @@ export class CheckpointReader {
     if (this.#note !== undefined && START_OF_CHECKPOINT.test(this.#note)) yield `${this.#note.trimEnd()}\n`;
     else if (!this.#hasCheckpoint)
       throw usage('the file has no checkpoint to compare', {
-        hint: 'Use an export, a saved proof, a checkpoint, or the output of a feed with its checkpoint field.',
+        hint: 'Use an export, a saved proof, a checkpoint, or whole events of a feed, including those with a checkpoint field.',
       });
   }
 

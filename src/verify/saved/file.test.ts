@@ -43,6 +43,11 @@ describe('any file', () => {
     ['is a proof with a damaged first line', savedText('snapshot', {}, head).slice(0, 40), UNKNOWN_FORMAT],
     ['is a checkpoint', head.checkpoint, 'option-malformed: the file is a checkpoint, not a proof'],
     ['has an event that imitates a proof', '{"format":"qed-proof/v3","qed.version":"1"}\n', ONLY_EVENTS],
+    [
+      'has the signed states of the viewer',
+      `${JSON.stringify({ state: 'remembered', 'qed.checkpoint': head.checkpoint })}\n`,
+      'option-malformed: the file has signed checkpoints, but no proof',
+    ],
     ['has only events', '{"version":1}\n', ONLY_EVENTS],
     ['is of an unknown kind', savedText('constructor', {}, head), `${MALFORMED} its kind is unknown`],
   ])('is rejected if it %s', (_name, file, outcome) => expect(verify(file)).toBe(outcome));

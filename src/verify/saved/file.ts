@@ -22,7 +22,7 @@ import { verifyEvidence, type CheckedEvidence } from '../evidence/verify.ts';
 import { listedKey, pastOf, type Head } from '../head.ts';
 import { type TrustRoot } from '../trust.ts';
 import { START_OF_CHECKPOINT, type SavedCheckpoints } from './checkpoints.ts';
-import { isFeedLine } from './feed-output.ts';
+import { isFeedLine, readFeedLine } from './feed-output.ts';
 import { claimsProof, notAProof, PROOF_FORMAT, startsProof } from './format.ts';
 import { FileHistory } from './history.ts';
 import { type Expected, type Statement } from './kind.ts';
@@ -81,6 +81,8 @@ function* readFile(context: FileContext): LineReader<OpenedFile> {
   const { hash } = primitives;
   let text = yield;
   if (text === undefined) throw usage('the file is empty');
+  if (readFeedLine(text)?.some(({ checkpoint }) => checkpoint !== undefined) === true)
+    throw usage('the file has signed checkpoints, but no proof', { hint: COMPARE_HINT });
   if (isFeedLine(text) || /^(?:"?version"?,|\{"version":)/i.test(text))
     throw usage('the file has events, but no proof', {
       hint: 'Use qed search --save. To compare the output of a feed with the log, use qed verify with --compare URL.',

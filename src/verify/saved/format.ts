@@ -69,6 +69,8 @@ export async function* splitLines(file: ProofFile): AsyncGenerator<string, void>
     try {
       return decoder.decode(bytes, { stream: bytes !== undefined });
     } catch {
+      // A feed's output can end within a character. No proof can end with this one.
+      if (bytes === undefined) return '\uFFFD';
       throw unreadable('the file', 'is not UTF-8 text');
     }
   }

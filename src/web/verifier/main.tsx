@@ -23,7 +23,7 @@ async function verify(file: File, trust: TrustRoot, expectation?: Expectation): 
   // Choosing the wrong file is not a failed verification.
   if (!/qed-(?:proof|evidence)\/|tlog-proof@/.test(await file.slice(0, SNIFF_BYTES).text())) {
     throw new QedError('bad-request', `the file ${file.name} is not a qed proof, evidence or export file`, {
-      hint: 'A spreadsheet export has no proofs. In the console, export the verifiable file instead.',
+      hint: 'A spreadsheet export has no proofs. In the console, export the verifiable file instead. Signed states and the output of a feed can only be compared with the log: use qed verify with --compare URL.',
     });
   }
   async function* parts(): AsyncGenerator<Uint8Array> {
