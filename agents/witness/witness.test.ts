@@ -201,6 +201,11 @@ describe('responses', () => {
     },
   );
 
+  it('says that it has cosigned another tree of the same size, and does not blame the proof', async () => {
+    const response = await (await opened()).addCheckpoint(body(5, [], note(5, forked)));
+    expect(response).toEqual({ status: 422, why: 'another tree of that size was cosigned' });
+  });
+
   it('starts at size zero and accepts only the canonical empty root', async () => {
     const witness = open(world());
     expect((await witness.addCheckpoint(body(0, [], emptyNote(EMPTY.replace('e3', 'e4'))))).status).toBe(422);

@@ -296,8 +296,8 @@ describe('accounting', () => {
       expect((await verify(await clientOf().tenantKey('acme'))).verified).toBe(true);
       expect((await verify('acme')).verdict.status).toBe('incomplete');
       expect(await codeOfPromise(verify(undefined))).toBe('tenant-unproven');
-      for (const other of ['globex', { name: 'acme', key: new Uint8Array(16) }])
-        expect(await codeOfPromise(verify(other))).toBe('query-mismatch');
+      expect((await verify({ name: 'acme', key: new Uint8Array(16) })).verdict.status).toBe('incomplete');
+      expect(await codeOfPromise(verify('globex'))).toBe('query-mismatch');
     });
   });
 
