@@ -208,6 +208,13 @@ describe('in a small log', () => {
     },
   );
 
+  it('does not deny an earlier erasure that a repeated quick one has not looked for', async () => {
+    await admin.add('zoe', { tenant: 'acme' });
+    await erase(admin, 'zoe', QUICK);
+    await expect(provenBy(await erase(admin, 'zoe', QUICK))).rejects.toThrow(/only in the tenants.*--quick/);
+    await provenBy(await erase(admin, 'zoe', ALL));
+  });
+
   it('saves no proof that lacks a required erasure', async () => {
     const { erasures } = await erase(admin, 'ann', ALL);
     const trust = admin.trust!;

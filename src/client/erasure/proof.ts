@@ -79,7 +79,7 @@ async function* partsOf(
   }
   if (!head || !required.every((version) => found.has(version)))
     throw new QedError('result-incomplete', 'no proof was saved: the log lacks an erasure with this reason', {
-      hint: 'List the erasures with qed search label:qed:erasure. After a quick erasure, repeat it with --tenant or without --quick.',
+      hint: 'List the erasures with qed search label:qed:erasure.',
     });
   yield { ...head, inputs: [{ response: END_OF_MATCHES }] };
 }

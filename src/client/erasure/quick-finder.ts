@@ -1,5 +1,6 @@
 // Lets the node select, so that nothing scans the log. The client verifies each match, and applies
 // the strict reading itself, so the node can omit an event but cannot get another one erased.
+import { QedError } from '../../base/errors.ts';
 import { hasPassed, type CheckResult } from '../../base/verdict.ts';
 import { evaluateStrictly } from '../../search/evaluate.ts';
 import { parseQuery } from '../../search/parse.ts';
@@ -25,6 +26,10 @@ import {
 } from './finder.ts';
 import { NearMissCollector } from './near-misses.ts';
 import { erasureProof, proofOfVersions } from './proof.ts';
+
+/** The remedy is part of the message, because a verdict's check shows no hint. */
+const NOT_LOOKED_FOR =
+  'no proof was saved: a quick erasure finds earlier erasures only in the tenants where it erases. Repeat it with --tenant, or without --quick';
 
 export function quickFinder(selection: Selection): Finder {
   const { session, tenant, query, control } = selection;
@@ -104,10 +109,12 @@ export function quickFinder(selection: Selection): Finder {
         verdict: { ...verdict, checks: [...verdict.checks, ...problems] },
       };
     },
-    save: (reason, own) =>
-      isOneTenant
-        ? erasureProof(session, tenant, reason, own, tenants)
-        : proofOfVersions(session, reason, [...withReason, ...own], tenants),
+    async *save(reason, own) {
+      const versions = [...withReason, ...own];
+      if (isOneTenant) yield* erasureProof(session, tenant, reason, own, tenants);
+      else if (versions.length > 0) yield* proofOfVersions(session, reason, versions, tenants);
+      else throw new QedError('result-incomplete', NOT_LOOKED_FOR);
+    },
   };
 }
 
