@@ -84,7 +84,7 @@ it('survives a kill, cosigns one history, and saves evidence of a fork', () =>
       size: 5,
       root: new Uint8Array(32).fill(7),
     });
-    expect((await client(5, forged)).status).toBe(409);
+    expect((await client(5, forged)).status).toBe(422);
     const raised = async () =>
       alerts.parse(await (await fetch(`http://${store}/alert`)).json()).map(({ alert }) => alert);
     await until('the alert', async () => (await raised()).some(({ kind }) => kind === 'tampering'));

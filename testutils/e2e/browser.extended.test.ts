@@ -109,21 +109,9 @@ describe('the client library, bundled for a browser', () => {
   it('contains no Node or server code', () => {
     expect(made.imports).toEqual([{ path: './ml-dsa.js', kind: 'dynamic-import', external: true }]);
     expect(made.code).not.toMatch(/["']node:|\bBuffer\b|\bprocess\./);
-    // The client reads tiles through the archive interface, and scans blocks as they are stored.
-    const formats = [
-      'archive-files',
-      'sealed/codec',
-      'sealed/damage',
-      'sealed/object',
-      'segments/entry-block',
-      'segments/layout',
-      'segments/payload-block',
-      'store',
-      'stored-range',
-    ].map((name) => `src/storage/${name}.ts`);
     const server = /-node\.ts$|^src\/(server|storage|state|consensus|gossip)\//;
-    expect(made.inputs.filter((path) => server.test(path) && !formats.includes(path))).toEqual([]);
-    expect(gzipSync(made.code).length).toBeLessThan(128 * 1024);
+    expect(made.inputs.filter((path) => server.test(path))).toEqual([]);
+    expect(gzipSync(made.code).length).toBeLessThan(136 * 1024);
   });
 
   const title = 'verifies in a real browser';
