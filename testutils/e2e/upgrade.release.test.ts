@@ -7,7 +7,7 @@ import { dataPath, logPath, urlOf, type Cluster, type ClusterNode } from '../../
 import { fetchJson, findLeader, untilAgree, untilSettled } from '../../cmd/cluster/local/node-status.ts';
 import { startNode, stopNode } from '../../cmd/cluster/local/processes.ts';
 import { sleep } from '../../src/base/sleep.ts';
-import { PEER_VERSION, PEER_VERSION_MIN } from '../../src/base/versions.ts';
+import { PEER_VERSION, PEER_VERSION_MIN, SINCE_VERSION } from '../../src/base/versions.ts';
 import { httpTransport } from '../../src/client/transport/transport-node.ts';
 import { encodeHex } from '../../src/crypto/encoding.ts';
 import { nativeDigest } from '../../src/crypto/hash-node.ts';
@@ -180,7 +180,9 @@ async function upgradeFromEarlier(earlier: Cluster, leader: ClusterNode): Promis
     // Now the earlier build follows this one.
     while ((await untilSettled(earlier, LIMIT_MS)).node === leader) await restart(leader, earlier);
     expect(await clusterVersions()).toEqual(nodes.map(() => earlierVersion));
-    await expectNoConditionalAppends(earlier, first, leader);
+    // EARLIER_BUILD may name a build that has conditional appends already.
+    if (earlierVersion < SINCE_VERSION.conditionalAppend)
+      await expectNoConditionalAppends(earlier, first, leader);
     await restart(leader, current);
     await untilClusterVersion(PEER_VERSION);
     existing.push(await appendOnceThroughAll(current));
