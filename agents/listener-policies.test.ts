@@ -42,7 +42,12 @@ const LISTENERS: readonly [name: string, build: () => Promise<App>, open: string
     '/count /snapshot /checkpoint /snapshots /gaps /conflicts /alert',
     '+/batch +/alert',
   ],
-  ['witness', () => buildWitness({ logger }, unused, '', unused), '+/add-checkpoint /vkey', ''],
+  [
+    'witness',
+    () => buildWitness({ logger }, unused, '', unused),
+    '+/add-checkpoint /:originHash/checkpoint /vkey',
+    '',
+  ],
   [
     'agent',
     () =>

@@ -68,7 +68,7 @@ it.each(['utf8', 'utf16le'] as const)(
 it('does not call a checkpoint a failed proof', () =>
   withAuditFiles(async (directory) => {
     await qedIn(directory, 'audit ./archive --save ./checkpoint');
-    await expect(qedIn(directory, 'verify ./checkpoint')).rejects.toThrow(/exited with 2: .*--compare/s);
+    await expect(qedIn(directory, 'verify ./checkpoint')).rejects.toThrow(/exited with 64: .*--compare/s);
   }));
 
 it('copies an archive, and searches the copy', () =>

@@ -108,7 +108,7 @@ export function eraseRoute(app: App, node: Node, archive: ArchiveProgress): void
     if (socket.destroyed) return { archived: false };
     if (!isPurged()) return pendingStatus(version);
     async function findLocks(): Promise<ArchiveStatus> {
-      const locks = await archiveLocks?.({ first: Math.max(0, Math.min(since, version)), end: version + 1 });
+      const locks = await archiveLocks?.({ first: Math.min(since, version), end: version + 1 });
       const until = locks?.until === Infinity ? null : (locks?.until ?? null);
       return { archived: true, ...(locks && { locked: { objects: locks.objects, until } }) };
     }
@@ -141,6 +141,8 @@ export function eraseRoute(app: App, node: Node, archive: ArchiveProgress): void
       if (!archiveLastErasure || purged > version) return waitForArchive(request, since, version, wait);
       // Events after the last erasure need not be archived.
       const last = await archiveLastErasure({ first: purged, end: version + 1 });
+      // A log without erasures has no locks to list, and its archive may have no manifest yet.
+      if (last === undefined && purged === 0) return { archived: true };
       return waitForArchive(request, since, last ?? purged - 1, wait);
     },
   );

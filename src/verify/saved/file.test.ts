@@ -88,6 +88,15 @@ it("proves the absence of a tenant's event only with the tenant key", () => {
   );
 });
 
+it('refuses to blind a digest again that the file is already for', () => {
+  const eventDigest = unhex(blind(hex(digestOf('absent')), 'acme'));
+  const file = savedMembership(signedLog([[digestOf('a')]]).membership(eventDigest));
+  const tenant = { name: 'acme', key: unhex(tenantKey('acme')) };
+  expect(verify(file, { eventDigest, tenant })).toBe(
+    'bad-request: cannot verify the tenant: the proof is for the digest as given',
+  );
+});
+
 describe('a file of matches', () => {
   const fileOf = (...pages: ListedEntryJson[][]) =>
     savedText('matches', { query: '*', order: 'asc' }, head, ...included(...pages));
