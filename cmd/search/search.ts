@@ -76,7 +76,10 @@ async function searchOnce(
   function onQuickProgress({ counting }: QuickStatus): void {
     output.flush();
     if (!counting) return;
-    if (!isCounting && !flags.json) context.err(`Counting in ${counting.total} events. Ctrl-C stops.`);
+    if (!isCounting && !flags.json)
+      context.err(
+        `${flags.sort === 'time' ? 'Sorting' : 'Counting in'} ${counting.total} events. Ctrl-C stops.`,
+      );
     isCounting = true;
     context.progress(counting.read, counting.total);
   }

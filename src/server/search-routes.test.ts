@@ -352,6 +352,34 @@ describe('at the timeout', () => {
     },
   );
 
+  it('ends a page of a rare label where it has counted the unreadable events', async () => {
+    await postAs(api, 'k', '/rules', { rules: [{ name: 'user', pointer: '/user', type: 'value' }] });
+    await add(...many(3_000, (i) => JSON.stringify({ user: i === 0 || i === 2_500 ? 'bob' : 'ann', i })));
+    const stalled: AbortSignal[] = [];
+    const restore = replaceMethod(api.state.search, 'unreadable', async (count, versions, scope) => {
+      if ((versions as VersionRange).first >= 1_000) return count(versions, scope);
+      stalled.push(...many(api.state.search.concurrency, () => scope.signal!));
+      await once(scope.signal!, 'abort');
+      throw scope.signal!.reason;
+    });
+    const parameters = { q: 'user=bob', tenant: '' };
+    const first = await timeOut(stalled, (timeoutMs) => search.page({ ...parameters, timeoutMs }));
+    restore();
+    const { versions } = await search.all({ ...parameters, cursor: first.next! });
+    expect([first.events.map(({ version }) => version), versions]).toEqual([[2_501], [1]]);
+  });
+
+  it('says so if the node is still building columns', async () => {
+    await add(...many(300, (i) => `n${i}`));
+    await api.state.flush();
+    await api.state.sealed.seal();
+    const stalled = stall(() => true);
+    const count = () => timeOut(stalled, (timeoutMs) => get(`/search/stats?timeoutMs=${timeoutMs}`));
+    expect((await count()).body).toMatch(/still building its search columns.*another node/);
+    await buildColumns(api);
+    expect((await count()).body).toContain('"hint":"Narrow');
+  });
+
   it('fails if a partial answer would mislead, or the cursor would not advance', async () => {
     await add(...many(300, (i) => `n${i}`));
     const stalled = stall(({ first }) => first >= 100);

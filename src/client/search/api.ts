@@ -187,7 +187,7 @@ export interface QuickStatus
   readonly strategy: 'node';
   /** The matches returned so far or, after `stats`, the node's count. */
   readonly matches: number;
-  /** While a long `stats` call is unfinished: the versions that it has counted, and their total. */
+  /** During a long `stats` call or sort by time: the versions covered so far, and their total. */
   readonly counting: { readonly read: number; readonly total: number } | undefined;
   /** Where to continue once `limit` has ended the iteration. Undefined after the last page. */
   readonly cursor: string | undefined;

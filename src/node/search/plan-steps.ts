@@ -33,6 +33,8 @@ export interface StepPlan {
 /** Reading this many scattered events costs about as much as one step over columns. */
 const EVENTS_PER_STEP_COST = 24;
 const CHAIN_STEP_EVENTS = 64;
+/** The unreadable events of so many segments can be counted in time, even from the archive. */
+const COUNTED_SEGMENTS = 4;
 
 /** `tenant` is the one that the question's scope names, if any. */
 export async function planSteps(
@@ -51,6 +53,22 @@ export async function planSteps(
       return { steps: await chainSteps(source, id, range, order), isNarrowed: selector.label !== label };
   }
   return { steps: rangeSteps(source, question, order), isNarrowed: false };
+}
+
+/**
+ * Divides a step of a narrowed plan. A few candidates can span the whole log, whose unreadable
+ * events take long to count without columns. A page that times out ends after a part.
+ */
+export function divideStep({ sealed }: Pick<StateReader, 'sealed'>, step: Step, order: Order): Step[] {
+  const { range, candidates = [] } = step;
+  const parts = Array.from(
+    split(range.first, range.end, COUNTED_SEGMENTS * sealed.segmentLength),
+    ([first, end]) => ({
+      range: { first, end },
+      candidates: candidates.filter((version) => version >= first && version < end),
+    }),
+  );
+  return order === 'asc' ? parts : parts.reverse();
 }
 
 function* rangeSteps({ search }: Source, question: Question, order: Order): StepPlan['steps'] {

@@ -17,13 +17,13 @@ import { type UnreadableCounts } from '../../storage/column-cache/searcher.ts';
 import { type Answer, type Question } from '../../storage/columns/question.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
 import { type ReadOptions } from '../read/read-scheduler.ts';
-import { planSteps, type Step } from './plan-steps.ts';
+import { divideStep, planSteps, type Step } from './plan-steps.ts';
 import { type ReadRuleHistories } from './rule-histories.ts';
 
 export interface SearchSource {
   readonly state: Pick<
     StateReader,
-    'balloon' | 'entries' | 'payloads' | 'search' | 'systemPayload' | 'tenantOf'
+    'balloon' | 'entries' | 'payloads' | 'sealed' | 'search' | 'systemPayload' | 'tenantOf'
   >;
   readonly histories: ReadRuleHistories;
 }
@@ -70,10 +70,13 @@ export interface StepResult {
   readonly isNarrowed: boolean;
 }
 
-export function searchTimeout(timeoutMs: number): QedError {
+export function searchTimeout(timeoutMs: number, isBuildingColumns: boolean): QedError {
+  const cause = isBuildingColumns
+    ? 'This node is still building its search columns, and is slow until its metric qed_column_backlog_files is 0. Use another node, or retry later. '
+    : '';
   const longer = timeoutMs < TIMEOUT_MS_MAX ? ` Or raise timeoutMs, up to ${TIMEOUT_MS_MAX}.` : '';
   return new QedError('search-timeout', `the search did not finish in ${timeoutMs} ms`, {
-    hint: `Narrow the range with since and until, or select a tenant.${longer} A long count can be split by from and to, as qed search --quick does.`,
+    hint: `${cause}Narrow the range with since and until, or select a tenant.${longer} A long count or sort can be split by from and to, as qed search --quick does.`,
   });
 }
 
@@ -123,6 +126,12 @@ export interface StepVisitor {
   readonly isDone?: () => boolean;
 }
 
+/** The result of a step's first part, and its other parts. */
+interface StartedStep {
+  readonly result: StepResult;
+  readonly rest: readonly Step[];
+}
+
 /** Rejects at the deadline. No step continues after this has returned. */
 export async function runSteps(run: SearchRun, { order, ask, visit, isDone }: StepVisitor): Promise<void> {
   const { state, question, tenant, chain, now, schedule, deadline } = run;
@@ -145,20 +154,37 @@ export async function runSteps(run: SearchRun, { order, ask, visit, isDone }: St
   await withAnySignal([deadline, ended.signal], async (signal) => {
     // Each step in flight adds a listener to this signal.
     setMaxListeners(0, signal);
-    const started: Promise<StepResult>[] = [];
+    const started: Promise<StartedStep>[] = [];
+    const options = { lane: 'threads', signal } as const;
+
+    async function start(load: () => Promise<Step>): Promise<StartedStep> {
+      const step = await load();
+      const [first, ...rest] = isNarrowed ? divideStep(state, step, order) : [step];
+      return { result: await answer(first!, signal), rest };
+    }
+
+    async function finishOldest(): Promise<void> {
+      const { result, rest } = await started.shift()!;
+      visit(result);
+      for (const part of rest) {
+        if (isDone?.()) return;
+        visit(await schedule(() => answer(part, signal), options));
+      }
+    }
+
     // The first step alone often fills a page.
     let ahead = isDone ? 0 : state.search.concurrency;
     try {
       for (const step of steps) {
-        const result = schedule(async () => answer(await step(), signal), { lane: 'threads', signal });
+        const result = schedule(() => start(step), options);
         // The result is awaited later, or abandoned.
         result.catch(() => undefined);
         if (started.push(result) <= ahead) continue;
-        visit(await started.shift()!);
+        await finishOldest();
         if (isDone?.()) return;
         ahead = state.search.concurrency;
       }
-      while (started.length > 0 && !isDone?.()) visit(await started.shift()!);
+      while (started.length > 0 && !isDone?.()) await finishOldest();
     } finally {
       if (started.length > 0) ended.abort();
     }

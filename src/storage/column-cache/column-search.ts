@@ -49,7 +49,7 @@ export class ColumnSearch implements Searcher {
   readonly concurrency: number;
   readonly #log: StoredLog;
   readonly #files: ColumnFiles;
-  readonly #builder: Pick<ColumnBuilder, 'noteScan'>;
+  readonly #builder: Pick<ColumnBuilder, 'noteScan' | 'backlog'>;
   readonly #givenJobs: ColumnJobs | undefined;
   readonly #exceptions = new WeakMap<ColumnFile, Exceptions>();
   /** By `countsKey`. Counting them again would take a pass over the rows in every search. */
@@ -62,6 +62,10 @@ export class ColumnSearch implements Searcher {
     this.#files = files;
     this.#builder = builder;
     this.#givenJobs = jobs;
+  }
+
+  backlog(): number {
+    return this.#builder.backlog().length;
   }
 
   *steps(question: Question, order: 'asc' | 'desc'): Generator<SearchStep> {

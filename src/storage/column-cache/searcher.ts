@@ -28,6 +28,8 @@ export interface SearchStep extends VersionRange {
 export interface Searcher {
   /** How many calls can make progress at once. At least 1. */
   readonly concurrency: number;
+  /** The number of sealed segments that searches must scan until their columns are built. */
+  readonly backlog: () => number;
   /**
    * Divides the scope into adjacent steps, in this order, each of which is quick to answer: the
    * range of a column file, a few thousand versions without one, or any number of skipped files.

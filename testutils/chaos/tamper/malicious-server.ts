@@ -253,6 +253,7 @@ function nodeOf(served: ServedState): Node {
       storedRange: none,
       hasEventsWithoutRule: () => Promise.resolve(false),
       searchThreads: 1,
+      columnBacklog: () => 0,
       searchPage: none,
       searchStats: none,
       signed,

@@ -39,11 +39,11 @@ export function quickStatusOf(result: NodeResult, isTrusted: boolean): QuickStat
 }
 
 function describeAnswer(
-  { matches, isCount, counting }: NodeResult,
+  { matches, isCount, counting, request }: NodeResult,
   { scope }: ProvenScope,
   isTrusted: boolean,
 ): string {
-  if (counting) return `the count in ${scope} is unfinished`;
+  if (counting) return `the ${request.sort === 'time' ? 'sort' : 'count'} in ${scope} is unfinished`;
   const found = `${matches} ${matches === 1 ? 'match' : 'matches'} in ${scope}`;
   if (isCount || matches === 0 || !isTrusted) return `the node reports ${found}, without proof`;
   return `${found} ${matches === 1 ? 'is' : 'are'} authentic; others may be missing`;

@@ -15,6 +15,7 @@ import { acceptEmptyLog, EMPTY_LOG_CHECKS } from '../empty-log.ts';
 import { type ProvenScope } from '../source.ts';
 import { formatCursor, remainingVersions } from './cursor.ts';
 import { type QuickRequest } from './request.ts';
+import { type NodeReport } from './slices.ts';
 import { CAUSES } from '../unsearched.ts';
 import { type RecordedSession } from '../../../verify/live/session.ts';
 import { type InclusiveRange } from '../../../verify/queries/range.ts';
@@ -63,7 +64,7 @@ export class NodeProgress {
   /** The node's cursor after `last`: null at the end, and undefined within a page. */
   #next: string | null | undefined;
   isCount = false;
-  /** The versions that an unfinished count has covered, and their total. */
+  /** The versions that an unfinished count or sort has covered, and their total. */
   counting: { readonly read: number; readonly total: number } | undefined;
   isLogEmpty = false;
   #failure: Check | undefined;
@@ -95,7 +96,8 @@ export class NodeProgress {
    * Records the node's report on a page. Throws for a withheld payload, before the search moves
    * past it.
    */
-  receive({ language, notes, unsearched }: SearchResponse): void {
+  receive({ language, notes, unsearched }: NodeReport): void {
+    this.counting = undefined;
     this.isSameLanguage &&= language === LANGUAGE_VERSION;
     this.notes ??= notes;
     // Sorted by time, every page covers the whole scope, so the counts must not be added.
@@ -126,7 +128,6 @@ export class NodeProgress {
   }
 
   finishCount(count: number): void {
-    this.counting = undefined;
     this.matches = count;
     this.isCount = true;
     this.#next = null;

@@ -7,6 +7,8 @@ import { accountPayloads } from '../../../protocol/proofs/payloads.ts';
 import { matcher } from '../../evaluate.ts';
 import { Histogram } from '../../folds.ts';
 import {
+  LANGUAGE_VERSION,
+  NOTHING_UNSEARCHED,
   PAGE_EVENTS_MAX,
   parseProvenPage,
   parseStats,
@@ -30,11 +32,28 @@ import { follows } from './cursor.ts';
 import { NodeProgress, type NodeResult } from './node-progress.ts';
 import { openNodeScope, type NodeScope } from './node-scope.ts';
 import { requireNodeCanAnswer, type QuickRequest } from './request.ts';
+import { readSlicedPage, type PageSlice, type SortedPage } from './sliced-page.ts';
+import { readWhole, type NodeReport, type SliceControl } from './slices.ts';
 import { readSlicedStats } from './sliced-stats.ts';
 import { type SearchSession } from '../source.ts';
 import { withRecord } from '../../../verify/live/recorded-session.ts';
 
 const mismatch = (finding: string) => new QedError('query-mismatch', `the node ${finding}`);
+
+/** Stands for the node's cursor after a page that was read in slices. No node sends it. */
+const SLICED = '.';
+
+const NO_MATCHES: SortedPage<Match> = {
+  matches: [],
+  isLast: true,
+  report: { language: LANGUAGE_VERSION, unsearched: NOTHING_UNSEARCHED, notes: [] },
+};
+
+/** The verified matches of a page, and the cursor after it. */
+interface Page {
+  readonly matches: readonly Match[];
+  readonly next: string | null;
+}
 
 /** The statistics of a scope without events. */
 function emptyStats({ by = [], buckets }: StatsOptions): Statistics {
@@ -118,16 +137,22 @@ export class NodeRun {
     return scope.isScopeEmpty || from > to ? undefined : scope;
   }
 
+  get #sliceControl(): SliceControl {
+    return {
+      now: () => this.#session.now(),
+      onProgress: (covered) => {
+        this.#progress.advanceCount(covered);
+        this.#request.report();
+        this.#request.signal?.throwIfAborted();
+      },
+    };
+  }
+
   async #readStats(scope: NodeScope, options: StatsOptions): Promise<Statistics> {
     const progress = this.#progress;
     const response = await readSlicedStats(progress.versions, options, {
       read: (parameters) => this.#readSlice(scope, parameters),
-      now: () => this.#session.now(),
-      onProgress: (counted) => {
-        progress.advanceCount(counted);
-        this.#request.report();
-        this.#request.signal?.throwIfAborted();
-      },
+      ...this.#sliceControl,
     });
     progress.receive(response);
     const { count, by, histogram, fields } = response;
@@ -155,12 +180,10 @@ export class NodeRun {
     }
     let cursor: string | null | undefined = this.#request.cursor?.next;
     for (let pages = 0; cursor !== null && progress.matches < limit; pages++) {
-      const page: ProvenPage = await this.#readPage(scope, cursor);
+      const page: Page = await this.#readPage(scope, cursor);
       // Every page covers at least one version.
-      if (page.next === cursor || pages > progress.at + 1) throw mismatch('returns pages without progress');
-      if (!page.proof) throw mismatch('returned a page without a proof');
-      progress.receive(page);
-      for (const match of await this.#verify(scope, page.proof)) {
+      if (pages > progress.at + 1) throw mismatch('returns pages without progress');
+      for (const match of page.matches) {
         if (signal?.aborted) return;
         progress.advance(match);
         yield match;
@@ -171,14 +194,67 @@ export class NodeRun {
     }
   }
 
-  async #readPage(scope: NodeScope, cursor: string | undefined): Promise<ProvenPage> {
+  get #pageLimit(): number {
+    return Math.min(PAGE_EVENTS_MAX, this.#request.limit - this.#progress.matches);
+  }
+
+  async #readPage(scope: NodeScope, cursor: string | undefined): Promise<Page> {
+    const { sort, time } = this.#request;
+    if (cursor === SLICED) return this.#readPageInSlices(scope);
+    const fetch = (timeout = {}) => this.#fetchPage(scope, { cursor, ...timeout });
+    // A page in the order of the log needs no slices, because the node ends it at the timeout.
+    const page = await (sort === 'time' && time === 'event'
+      ? readWhole(this.#progress.versions, fetch)
+      : fetch());
+    if (!page) return this.#readPageInSlices(scope);
+    this.#progress.receive(page);
+    return { matches: await this.#verify(scope, page.proof), next: page.next };
+  }
+
+  async #readPageInSlices(scope: NodeScope): Promise<Page> {
+    const progress = this.#progress;
+    const { matches, isLast, report } = await readSlicedPage(
+      progress.versions,
+      { order: this.#request.order, limit: this.#pageLimit, after: progress.last },
+      (slice) => this.#readPageSlice(scope, slice),
+      this.#sliceControl,
+    );
+    progress.receive(report);
+    // Two slices must not have returned the same event.
+    for (const [i, match] of matches.entries()) this.#checkPlace(match, matches[i - 1]);
+    return { matches, next: isLast ? null : SLICED };
+  }
+
+  async #readPageSlice(scope: NodeScope, slice: PageSlice): Promise<SortedPage<Match>> {
+    const { since = -Infinity, until = Infinity } = { ...this.#request.bounds, ...slice };
+    if (since > until) return NO_MATCHES;
+    let report: NodeReport | undefined;
+    let cursor: string | undefined;
+    // A page can lose its matches to an erasure, and then does not show where it ends.
+    for (let pages = slice.from; pages <= slice.to + 1; pages++) {
+      const page = await this.#fetchPage(scope, { ...slice, cursor });
+      // Such a node may date events differently, so that its slices cannot be merged.
+      if (page.language !== LANGUAGE_VERSION)
+        throw new QedError('search-unsupported', 'the node cannot sort that many events in time', {
+          hint: 'Narrow the time range, or upgrade so that the client and the node have the same release.',
+        });
+      report ??= page;
+      const matches = await this.#verify(scope, page.proof);
+      if (matches.length > 0 || page.next === null) return { matches, isLast: page.next === null, report };
+      cursor = page.next;
+    }
+    throw mismatch('returns pages without progress');
+  }
+
+  async #fetchPage(scope: NodeScope, own: PageParameters): Promise<ProvenPage & { proof: SignedList }> {
     const { sort, order } = this.#request;
-    const limit = Math.min(PAGE_EVENTS_MAX, this.#request.limit - this.#progress.matches);
-    const parameters = { sort, order, limit, cursor, proofs: true, encoding: 'compact' } as const;
-    const page = parseProvenPage(await this.#ask(SEARCH_PATH, scope, parameters));
-    if (page.proof && page.proof.proof.entries.length > limit)
-      throw mismatch(`returned over ${limit} events`);
-    return page;
+    const limit = this.#pageLimit;
+    const parameters = { sort, order, limit, ...own, proofs: true, encoding: 'compact' } as const;
+    const { proof, ...page } = parseProvenPage(await this.#ask(SEARCH_PATH, scope, parameters));
+    if (page.next === own.cursor) throw mismatch('returns pages without progress');
+    if (!proof) throw mismatch('returned a page without a proof');
+    if (proof.proof.entries.length > limit) throw mismatch(`returned over ${limit} events`);
+    return { ...page, proof };
   }
 
   /** Sends a search request. The query travels in the body, so that no proxy logs it. */

@@ -1,11 +1,9 @@
 // Counts in slices of versions, so that a long count reports progress and outlasts the node's
 // timeout. All slices are from one snapshot, so their figures add up.
-import { hasCode } from '../../../base/errors.ts';
 import { type InclusiveRange } from '../../../verify/queries/range.ts';
 import { Histogram, type TimeCounts } from '../../folds.ts';
 import {
   FIELD_NAMES_MAX,
-  LANGUAGE_VERSION,
   TOP_DEFAULT,
   TOP_MAX,
   type FieldNames,
@@ -14,56 +12,26 @@ import {
   type StatsParameters,
   type TopValues,
 } from '../../wire.ts';
-import { CAUSES } from '../unsearched.ts';
+import { addReports, readSlices, readWhole, type SliceControl } from './slices.ts';
 
-/** The timeout of the attempt to count everything in one request. */
-const WHOLE_TIMEOUT_MS = 2_000;
-/** A slice that is faster than this is followed by a larger one. */
-const FAST_SLICE_MS = 500;
-/** The first slice is this part of the range. */
-const FIRST_SLICE_SHARE = 1 / 32;
-/** The number of versions that are not worth dividing. Their timeout is an error. */
-const SLICE_MIN = 256;
-
-export interface SliceReader {
+export interface SliceReader extends SliceControl {
   readonly read: (parameters: StatsParameters) => Promise<SearchStats>;
-  /** Receives the number of versions counted so far. Not called if one request suffices. */
-  readonly onProgress: (counted: number) => void;
-  readonly now: () => number;
 }
 
 /** Resolves only with the statistics of the whole range. */
 export async function readSlicedStats(
-  { from, to }: InclusiveRange,
+  versions: InclusiveRange,
   options: StatsOptions,
-  { read, onProgress, now }: SliceReader,
+  { read, ...control }: SliceReader,
 ): Promise<SearchStats> {
-  async function attempt(parameters: StatsParameters, versions: number): Promise<SearchStats | undefined> {
-    try {
-      return await read({ ...options, ...parameters });
-    } catch (error) {
-      if (hasCode(error, 'search-timeout') && versions > SLICE_MIN) return undefined;
-      throw error;
-    }
-  }
-  const total = to - from + 1;
-  const whole = await attempt(total > SLICE_MIN ? { timeoutMs: WHOLE_TIMEOUT_MS } : {}, total);
+  const whole = await readWhole(versions, (timeout) => read({ ...options, ...timeout }));
   if (whole) return whole;
 
+  // A value that is rare in each slice can be frequent overall, so slices list all that they can.
+  const readSlice = (slice: InclusiveRange) => read({ ...options, ...slice, top: TOP_MAX });
   let sum: SearchStats | undefined;
-  let size = Math.ceil(total * FIRST_SLICE_SHARE);
-  for (let last = to; last >= from;) {
-    onProgress(to - last);
-    size = Math.min(Math.max(size, SLICE_MIN), last - from + 1);
-    const startedAt = now();
-    // A value that is rare in each slice can be frequent overall, so slices list all that they can.
-    const slice = await attempt({ from: last - size + 1, to: last, top: TOP_MAX }, size);
-    if (slice) {
-      sum = sum ? addStats(sum, slice, options) : slice;
-      last -= size;
-      if (now() - startedAt < FAST_SLICE_MS) size *= 2;
-    } else size = Math.ceil(size / 4);
-  }
+  for await (const slice of readSlices(versions, 'desc', readSlice, control))
+    sum = sum ? addStats(sum, slice, options) : slice;
   const by = Object.entries(sum!.by).map(
     ([field, values]) => [field, firstValues(values, options.top)] as const,
   );
@@ -75,14 +43,9 @@ function addStats(
   other: SearchStats,
   { by = [], buckets, fields }: StatsOptions,
 ): SearchStats {
-  const unsearched = { ...one.unsearched };
-  for (const cause of CAUSES) unsearched[cause] += other.unsearched[cause];
   return {
+    ...addReports(one, other),
     at: one.at,
-    language: one.language === LANGUAGE_VERSION ? other.language : one.language,
-    unsearched,
-    // A note on one slice, such as that no event has a field, can be false of the whole range.
-    notes: one.notes.filter(({ message }) => other.notes.some((note) => note.message === message)),
     count: one.count + other.count,
     by: Object.fromEntries(by.map((field) => [field, addValues(one.by[field]!, other.by[field]!)])),
     histogram: buckets === undefined ? null : addTimes([one.histogram!, other.histogram!], buckets),
