@@ -201,11 +201,11 @@ export class NodeRun {
   async #readPage(scope: NodeScope, cursor: string | undefined): Promise<Page> {
     const { sort, time } = this.#request;
     if (cursor === SLICED) return this.#readPageInSlices(scope);
-    const fetch = (timeout = {}) => this.#fetchPage(scope, { cursor, ...timeout });
+    const read = (timeout = {}) => this.#fetchPage(scope, { cursor, ...timeout });
     // A page in the order of the log needs no slices, because the node ends it at the timeout.
     const page = await (sort === 'time' && time === 'event'
-      ? readWhole(this.#progress.versions, fetch)
-      : fetch());
+      ? readWhole(this.#progress.versions, read)
+      : read());
     if (!page) return this.#readPageInSlices(scope);
     this.#progress.receive(page);
     return { matches: await this.#verify(scope, page.proof), next: page.next };
