@@ -6,7 +6,7 @@ ARG BASE=node:24-slim
 FROM $BASE AS build
 WORKDIR /qed
 COPY . .
-RUN npm ci --no-audit --no-fund && node scripts/image.js
+RUN npm ci --ignore-scripts --no-audit --no-fund && npm run build && node scripts/image.js
 
 FROM $BASE
 # Process 1 ignores signals that it does not handle, so without tini, neither Ctrl-C nor `docker stop`

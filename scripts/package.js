@@ -64,6 +64,7 @@ const published = {
   scripts: undefined,
   devDependencies: undefined,
   overrides: undefined,
+  allowScripts: undefined,
   scarfSettings: undefined,
   bin: { qed: 'dist/bin/qed' },
   dependencies: pinned(

@@ -15,7 +15,11 @@ interface MlDsa {
 let loaded: Verify | undefined;
 
 export function installMlDsa({ verify }: MlDsa): void {
-  loaded = rememberValid((publicKey, message, signature) => verify(signature, message, publicKey));
+  // The library throws for a signature of another length.
+  loaded = rememberValid(
+    (publicKey, message, signature) =>
+      signature.length === ML_DSA_SIGNATURE_BYTES && verify(signature, message, publicKey),
+  );
 }
 
 export async function loadMlDsa(): Promise<void> {

@@ -8,7 +8,10 @@ const page = readFileSync(join(ROOT, 'docs', 'reference', 'dependencies.md'), 'u
 const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as Record<
   'dependencies' | 'devDependencies' | 'overrides',
   Record<string, string>
->;
+> & { allowScripts: Record<string, boolean> };
+const lockfile = JSON.parse(readFileSync(join(ROOT, 'package-lock.json'), 'utf8')) as {
+  packages: Record<string, { hasInstallScript?: boolean }>;
+};
 
 function namedUnder(heading: string): string[] {
   const section = page.split('\n## ').find((part) => part.startsWith(`${heading}\n`)) ?? '';
@@ -34,4 +37,11 @@ it('pins exact versions', () => {
 it('documents every version override', () => {
   for (const [name, version] of Object.entries(manifest.overrides))
     expect(page).toContain(`\`${name}\` at ${version}`);
+});
+
+it('denies and documents the install script of every package that has one', () => {
+  const paths = Object.keys(lockfile.packages).filter((path) => lockfile.packages[path]!.hasInstallScript);
+  const names = [...new Set(paths.map((path) => path.split('node_modules/').at(-1)!))].toSorted();
+  expect(manifest.allowScripts).toEqual(Object.fromEntries(names.map((name) => [name, false])));
+  expect(namedUnder('Install scripts')).toEqual(names);
 });
