@@ -180,7 +180,7 @@ async function upgradeFromEarlier(earlier: Cluster, leader: ClusterNode): Promis
     // Now the earlier build follows this one.
     while ((await untilSettled(earlier, LIMIT_MS)).node === leader) await restart(leader, earlier);
     expect(await clusterVersions()).toEqual(nodes.map(() => earlierVersion));
-    // EARLIER_BUILD may name a build that has conditional appends already.
+    // EARLIER_BUILD may name a build without conditional appends.
     if (earlierVersion < SINCE_VERSION.conditionalAppend)
       await expectNoConditionalAppends(earlier, first, leader);
     await restart(leader, current);

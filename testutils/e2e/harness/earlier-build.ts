@@ -1,4 +1,4 @@
-// Builds the oldest commit from which a rolling upgrade must work.
+// Builds the commit from which a rolling upgrade must work.
 import { execFile, spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, rename, rm } from 'node:fs/promises';
@@ -6,11 +6,8 @@ import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 
-/**
- * The earlier build's commit. Its peer version must be at least PEER_VERSION_MIN, and below
- * PEER_VERSION.
- */
-const COMMIT = 'dd444fd872c6d5e311a475d52d8abff1a4d097a2';
+/** The earlier build's commit. Its peer version must be from PEER_VERSION_MIN to PEER_VERSION. */
+const COMMIT = '35e267577815501ef97980937520181ad9e937c1';
 const ROOT = join(import.meta.dirname, '../../..');
 /** Not in node_modules, where bundlers ignore tsconfig.json. */
 const CACHE = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'qed-test-tools');
