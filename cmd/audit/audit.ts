@@ -1,5 +1,5 @@
 // qed audit: replays a log from a node, mirror or archive and reports a verdict.
-import { stat, writeFile } from 'node:fs/promises';
+import { stat } from 'node:fs/promises';
 import { hostname, userInfo } from 'node:os';
 import { resolve } from 'node:path';
 import { type InferredOptionTypes } from 'yargs';
@@ -18,6 +18,7 @@ import { SUMMARIES } from '../cli/summaries.ts';
 import { software } from '../version/version.ts';
 import { printVerdict } from '../archive/print-verdict.ts';
 import { readScope, scopeOptions } from '../agent/audit-flags.ts';
+import { SHARED_MODE, writeOutputFile } from '../cli/output-file.ts';
 import { describeEvidence, EVIDENCE_PATH, hasContent, writeEvidence } from './evidence-file.ts';
 
 /** The audit of a log up to this size needs no writable disk. */
@@ -166,7 +167,7 @@ async function reportAudit(audit: Audit, flags: ReportFlags, context: ProcessCon
   /** A file that cannot be written must not hide the verdict. */
   async function write(path: string, text: string, flag: string): Promise<boolean> {
     try {
-      await writeFile(path, `${text.trimEnd()}\n`);
+      await writeOutputFile(path, `${text.trimEnd()}\n`, SHARED_MODE);
       return true;
     } catch (cause) {
       context.err(`qed: error: ${flag}: ${path} cannot be written: ${reasonOf(cause)}`);

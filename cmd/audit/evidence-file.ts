@@ -1,8 +1,9 @@
 // Writes the file of --evidence, without replacing other evidence.
-import { readFile, stat, writeFile } from 'node:fs/promises';
+import { readFile, stat } from 'node:fs/promises';
 import { reasonOf } from '../../src/base/errors.ts';
 import { shellQuote } from '../../src/crypto/private-key.ts';
 import { formatJson } from '../cli/command.ts';
+import { SHARED_MODE, writeOutputFile } from '../cli/output-file.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 
 export const EVIDENCE_PATH = 'qed-evidence.json';
@@ -16,7 +17,7 @@ export async function writeEvidence(
   const text = formatJson(evidence);
   const path = await evidencePath(first, text);
   try {
-    await writeFile(path, `${text}\n`);
+    await writeOutputFile(path, `${text}\n`, SHARED_MODE);
     return path;
   } catch (cause) {
     context.err(`qed: error: --evidence: ${path} cannot be written: ${reasonOf(cause)}`);

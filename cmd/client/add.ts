@@ -65,7 +65,8 @@ export const add: Command<typeof options> = {
     };
     const fields = { Version: version, ...(flags.verbose && digestFields({ ...snapshot, eventDigest })) };
     printResult(json, fields, 'receipt for 1 event', flags, context);
-    if (flags['save-receipt'] !== undefined) saveProof(flags['save-receipt'], await added.save(), context);
+    if (flags['save-receipt'] !== undefined)
+      await saveProof(flags['save-receipt'], await added.save(), context);
     if (!wantsProof(flags)) return;
     const found = await client
       .membership({ event }, { tenant: client.tenant ?? null })

@@ -34,6 +34,6 @@ export const get: Command<typeof options> = {
     const json = { verified, verdict, signedSnapshot: formatSignedSnapshot(found) };
     const summary = `snapshot of the batch that contains version ${version ?? snapshot.version}`;
     printResult(json, { Version: snapshot.version, ...digestFields(snapshot) }, summary, flags, context);
-    if (flags.save !== undefined) saveProof(flags.save, await found.save(), context);
+    if (flags.save !== undefined) await saveProof(flags.save, await found.save(), context);
   },
 };

@@ -31,7 +31,7 @@ export const incremental: Command<typeof options> = {
     const fields = { 'Start version': found.start, 'End version': found.end };
     const summary = `consistency of the snapshots that cover versions ${start} and ${end}`;
     printResult(incrementalJson(found), fields, summary, flags, context);
-    if (flags.save !== undefined) saveProof(flags.save, await found.save(), context);
+    if (flags.save !== undefined) await saveProof(flags.save, await found.save(), context);
   },
 };
 

@@ -35,8 +35,8 @@ export async function saveMembership(
   const tlogPath = flags['save-tlog-proof'];
   if (wantsProof(flags) && found.verdict.checks.some(({ name }) => name === 'tenant'))
     context.err('This proof cannot prove the tenant offline. Use add --save-receipt or search --save.');
-  if (flags.save !== undefined) saveProof(flags.save, await found.save(), context);
-  if (tlogPath !== undefined) saveProof(tlogPath, await found.saveTlogProof(), context);
+  if (flags.save !== undefined) await saveProof(flags.save, await found.save(), context);
+  if (tlogPath !== undefined) await saveProof(tlogPath, await found.saveTlogProof(), context);
 }
 
 const PROOF_STARTS = [`{"format":"${PROOF_FORMAT}"`, TLOG_PROOF_MARK];
@@ -67,10 +67,10 @@ function readStart(path: string): string {
   }
 }
 
-export function saveProof(path: string, text: string, context: ProcessContext): void {
+export async function saveProof(path: string, text: string, context: ProcessContext): Promise<void> {
   try {
     checkReplaceable(path);
-    writeOutputFile(path, text);
+    await writeOutputFile(path, text);
   } catch (cause) {
     throw new QedError('store-failed', `the proof could not be saved to ${path}: ${reasonOf(cause)}`, {
       cause,

@@ -35,13 +35,16 @@ export function openReport(path: string, { proof, trust, request }: Subject, con
   if (existsSync(path) && statSync(path).isFile() && !/\.html?$/i.test(path))
     throw usage(`--report: ${path} exists and is not an HTML file`, { hint: 'Choose another name.' });
 
-  function save(...sections: readonly string[]): void {
+  async function save(...sections: readonly string[]): Promise<void> {
     const facts = factsSection('This verification', [
       ['When', dateOf(request.now)],
       ['Trusted key', formatVkey(trust.log)],
     ]);
     try {
-      writeOutputFile(path, page(`Verification of ${proof}`, request.now, [...sections, facts].join('\n')));
+      await writeOutputFile(
+        path,
+        page(`Verification of ${proof}`, request.now, [...sections, facts].join('\n')),
+      );
       context.err(`The report is in ${path}.`);
     } catch (cause) {
       throw usage(`--report: ${path} cannot be written: ${reasonOf(cause)}`, { cause });
@@ -49,12 +52,12 @@ export function openReport(path: string, { proof, trust, request }: Subject, con
   }
 
   return {
-    write(checked: CheckedFile): void {
+    async write(checked: CheckedFile): Promise<void> {
       const { tone, title, detail, scope, verdict, events } = describeFile(checked, trust, request);
       const { content } = checked;
       const digest =
         'eventDigest' in content ? [['Event digest', encodeHex(content.eventDigest)] as const] : [];
-      save(
+      await save(
         headline(CLASSES[tone], headingOf({ title, tone, verdict }), detail),
         factsSection(
           'What the file covers',
@@ -66,11 +69,11 @@ export function openReport(path: string, { proof, trust, request }: Subject, con
       );
     },
     /** Replaces the report of an earlier run. Never throws, which would hide the error. */
-    reject(error: unknown): void {
+    async reject(error: unknown): Promise<void> {
       const { status, message } = checkFromError('file', error);
       const title = status === 'failed' ? 'Failed: do not trust this file' : 'The file could not be verified';
       try {
-        save(headline(status, title, message));
+        await save(headline(status, title, message));
       } catch (cause) {
         context.err(reasonOf(cause));
       }

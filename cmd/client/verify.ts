@@ -145,8 +145,8 @@ export const verify: Command<typeof options> = {
     const { trust, heads } = offlineTrust(flags, context, claimed);
     const { report: path, proof } = flags;
     const report = path === undefined ? undefined : openReport(path, { proof, trust, request }, context);
-    const checked = await check(flags, request, { trust, heads }, context).catch((error: unknown) => {
-      report?.reject(error);
+    const checked = await check(flags, request, { trust, heads }, context).catch(async (error: unknown) => {
+      await report?.reject(error);
       throw error;
     });
     context.exit(VERDICT_EXIT_CODES[checked.verdict.status]);
@@ -157,7 +157,7 @@ export const verify: Command<typeof options> = {
       flags.compare === undefined ? {} : { checkpoint, evidence: saved === undefined ? [] : [saved] };
     print(checked, { ...flags, isNamed, compared }, context);
     if (saved !== undefined && !flags.json) context.err(describeEvidence(saved, flags.trust!));
-    report?.write(checked);
+    await report?.write(checked);
   },
 };
 
