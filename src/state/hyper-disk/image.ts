@@ -5,7 +5,7 @@
 //   piece   u32 length ‖ u32 CRC-32 of the bytes ‖ bytes
 //
 // The image is a raw memory dump, so a machine of different endianness rebuilds the tree instead.
-import { closeSync, existsSync, openSync } from 'node:fs';
+import { closeSync, existsSync, fstatSync, openSync } from 'node:fs';
 import { open, rm } from 'node:fs/promises';
 import { endianness } from 'node:os';
 import { crc32 } from 'node:zlib';
@@ -15,7 +15,7 @@ import { decodeHex, decodeJson, decodeUtf8, encodeHex, encodeUtf8 } from '../../
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
 import { QedError } from '../../base/errors.ts';
 import { memoryBudget } from '../../base/memory/budget.ts';
-import { bytesOf } from '../../trees/hyper/slab.ts';
+import { bytesOf, type ReadInPiece } from '../../trees/hyper/slab.ts';
 import { type HyperTree, type TreeHeader } from '../../trees/hyper/tree.ts';
 import { type FileCounts } from './leaf-files.ts';
 import { TimeBudget } from './time-budget.ts';
@@ -95,14 +95,18 @@ function appendPiece(group: Buffer, at: number, bytes: Uint8Array): number {
   return at + FRAME_BYTES + bytes.length;
 }
 
-/**
- * Calls `take` with the image header and a function that reads the next piece. Returns undefined if
- * the image is missing or has a different format version or endianness.
- */
-export function readImage<T>(
-  path: string,
-  take: (head: ImageHeader, readPiece: (piece: Int32Array) => void) => T,
-): T | undefined {
+/** An open image. Read it either with `readPiece` or with `index`. */
+export interface Image {
+  readonly head: ImageHeader;
+  /** Fills the next piece. */
+  readonly readPiece: (piece: Int32Array) => void;
+  /** Verifies the checksums of all pieces, so that any part of them can then be read. */
+  readonly index: () => ReadInPiece;
+  readonly close: () => void;
+}
+
+/** Returns undefined if the image is missing or has a different format version or endianness. */
+export function openImage(path: string): Image | undefined {
   if (!existsSync(path)) return undefined;
   const file = openSync(path, 'r');
   let position = 0;
@@ -123,6 +127,21 @@ export function readImage<T>(
       throw corrupt(`the checksum of the piece at byte ${at} is wrong`);
     return bytes;
   }
+  function index(): ReadInPiece {
+    const buffer = new Uint8Array(PIECE_BYTES_MAX);
+    const pieces: { readonly start: number; readonly bytes: number }[] = [];
+    for (const { size } = fstatSync(file); position < size;) {
+      const start = position + FRAME_BYTES;
+      pieces.push({ start, bytes: readPiece((length) => buffer.subarray(0, length)).length });
+    }
+    return (piece, at, to) => {
+      const { start = 0, bytes = 0 } = pieces[piece] ?? {};
+      if (at < 0 || 4 * (at + to.length) > bytes || !readFully(file, start + 4 * at, bytesOf(to)))
+        throw corrupt('a record does not exist');
+    };
+  }
+  const close = () => closeSync(file);
+  let image: Image | undefined;
   try {
     const title = new Uint8Array(MAGIC.length);
     fill(title);
@@ -130,11 +149,19 @@ export function readImage<T>(
     if (!/^qed hyper image \d\n$/.test(text)) throw corrupt('unrecognised file format');
     if (text !== MAGIC) return undefined;
     const head = readHead(readPiece((length) => new Uint8Array(Math.min(length, PIECE_BYTES_MAX))));
-    if (head.order !== endianness()) return undefined;
-    return take(head, (piece) => void readPiece(() => bytesOf(piece)));
+    if (head.order === endianness())
+      image = { head, readPiece: (piece) => void readPiece(() => bytesOf(piece)), index, close };
+    return image;
   } finally {
-    closeSync(file);
+    if (!image) close();
   }
+}
+
+/** Calls `take` with the header of an image, unless `openImage` finds none. */
+export function readImage<T>(path: string, take: (head: ImageHeader) => T): T | undefined {
+  const image = openImage(path);
+  image?.close();
+  return image && take(image.head);
 }
 
 function readHead(bytes: Uint8Array): ImageHeader & { readonly order: string } {

@@ -3,12 +3,14 @@
 //
 // Images (image.ts) reference these files, so deletion waits for a durable image that was started
 // after the file's last leaf moved elsewhere.
-import { closeSync, existsSync, openSync, readdirSync, rmSync } from 'node:fs';
+import { closeSync, existsSync, fdatasyncSync, openSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { makeDirectorySync } from '../../base/make-directory.ts';
-import { QedError } from '../../base/errors.ts';
+import { QedError, reasonOf } from '../../base/errors.ts';
 import { type Eviction } from '../../trees/hyper/evict.ts';
 import { NEEDED_WORDS } from '../../trees/hyper/prefetch-plan.ts';
+import { bytesOf } from '../../trees/hyper/slab.ts';
+import { type AppendLeaves } from '../../trees/hyper/spill-copy.ts';
 import { ReadAhead } from './read-ahead.ts';
 import { startWorker, createPool } from '../../base/workers.ts';
 import { writeParts, type LeafJob } from './leaf-io.ts';
@@ -26,6 +28,8 @@ const JOB_MS_MAX = 24 * 3_600_000;
  * The pool has one thread for each tree, even on a single core, because a job waits for the disk.
  */
 const writers = createPool<LeafJob, number>(2, () => startWorker('leaf-thread', import.meta.url), JOB_MS_MAX);
+
+const REWRITE_BUFFER_WORDS = 1 << 18;
 
 interface LeafFile {
   readonly fd: number;
@@ -89,7 +93,66 @@ export function openLeafStore(
     }
   }
 
+  /** Starts new files of about `fileLeaves` leaves, which replace all others at `finish`. */
+  function beginRewrite(fileLeaves: number): { readonly append: AppendLeaves; readonly finish: () => void } {
+    const replaced = [...files.values()];
+    const buffer = new Int32Array(REWRITE_BUFFER_WORDS);
+    let buffered = 0;
+    let current: LeafFile | undefined;
+
+    function flush(file: LeafFile): void {
+      writeFileSync(file.fd, bytesOf(buffer.subarray(0, buffered)));
+      buffered = 0;
+    }
+
+    function endFile(): void {
+      if (!current) return;
+      flush(current);
+      fdatasyncSync(current.fd);
+    }
+
+    function append(leaves: Int32Array): ReturnType<AppendLeaves> {
+      if (!current || current.leaves >= fileLeaves) {
+        endFile();
+        current = { fd: openSync(pathOf(nextFile), 'w+', 0o600), leaves: 0, endedAt: Infinity };
+        files.set(nextFile++, current);
+      }
+      for (const word of leaves) {
+        if (buffered === buffer.length) flush(current);
+        buffer[buffered++] = word;
+      }
+      const first = current.leaves;
+      current.leaves += leaves.length / stride;
+      return { file: nextFile - 1, first };
+    }
+
+    return {
+      append: (leaves) => rewriting(() => append(leaves)),
+      finish() {
+        rewriting(endFile);
+        for (const file of replaced) [file.leaves, file.endedAt] = [0, images];
+      },
+    };
+  }
+
+  /** A failed write must not be taken for a corrupt image. */
+  function rewriting<Result>(work: () => Result): Result {
+    try {
+      return work();
+    } catch (cause) {
+      throw new QedError(
+        'store-failed',
+        `cannot spill the tree in ${directory} to disk: ${reasonOf(cause)}`,
+        {
+          hint: 'The tree was saved with more memory. Raise --memory, or free as much disk space as that directory takes.',
+          cause,
+        },
+      );
+    }
+  }
+
   return {
+    beginRewrite,
     read(number: number, first: number, count: number, to: Int32Array) {
       const { fd } = fileOf(number);
       if (!ahead.read(fd, first * stride, to.subarray(0, count * stride)))

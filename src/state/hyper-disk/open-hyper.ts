@@ -70,6 +70,12 @@ const TUNING: Omit<HyperTuning, 'movedLeaves'> = {
 /** Evicted events per step. With the rest of the last batch, they must fit into one load. */
 const EVICTED_STEP = 6_000;
 
+/**
+ * Images are loaded as they are up to this multiple of the memory limit. Trees can exceed the limit
+ * a little while they are evicted, and a restart with the same limit must not rewrite them.
+ */
+const IMAGE_EXCESS = 1.25;
+
 /** Interval between rebuild progress reports. */
 const PROGRESS_INTERVAL_MS = 5_000;
 
@@ -97,13 +103,26 @@ export function hyperOnDisk(
     /** Replays the trees in step, so that neither takes the other's share of memory. */
     async function recover(trees: readonly StoredTree[]): Promise<void> {
       const oldest = () => trees.reduce((a, b) => (b.tree.version < a.tree.version ? b : a));
-      for (const one of trees) {
+      let reportedAt = performance.now();
+      function report(versions: number): void {
+        if (versions < history.size && performance.now() - reportedAt < PROGRESS_INTERVAL_MS) return;
+        reportedAt = performance.now();
+        onEvent({ kind: 'rebuilding', versions, of: history.size });
+      }
+
+      const images = trees.map(({ store }) => {
+        recovering = store.path;
+        return store.measureImage(history.size);
+      });
+      const limits = limitsToLoad(memory, images);
+      for (const [i, one] of trees.entries()) {
         recovering = one.store.path;
-        one.store.load(history.size);
+        await one.store.load(history.size, limits[i]!, (done) =>
+          report(Math.floor(((i + done) / trees.length) * (history.size - 1))),
+        );
         await reading(one.tree.version - 1, 1, () => checkRoot(view, one));
       }
       share(trees);
-      let reportedAt = performance.now();
       for (let one = oldest(); one.tree.version < history.size; one = oldest()) {
         recovering = one.store.path;
         await reading(one.tree.version, EVICTED_STEP + BATCH_EVENTS_MAX, (isEvicted) => {
@@ -113,10 +132,7 @@ export function hyperOnDisk(
         await maintain(trees);
         // Yield so that a response from a leaf writer can be handled.
         await nextTurn();
-        const versions = oldest().tree.version;
-        if (versions < history.size && performance.now() - reportedAt < PROGRESS_INTERVAL_MS) continue;
-        reportedAt = performance.now();
-        onEvent({ kind: 'rebuilding', versions, of: history.size });
+        report(oldest().tree.version);
       }
       for (const { store } of trees) store.isOpening = false;
     }
@@ -163,6 +179,15 @@ export function hyperOnDisk(
       }
     }
   };
+}
+
+/** The memory that each image may take. There is no limit if they fit together. */
+function limitsToLoad(memory: number, images: readonly { size: number; bytes: number }[]): number[] {
+  const total = images.reduce((sum, { bytes }) => sum + bytes, 0);
+  if (total <= IMAGE_EXCESS * memory) return images.map(() => Infinity);
+  const shares = images.map(({ size }) => ({ size, allocatedBytes: 0, memory }));
+  if (shares[0] && shares[1]) shareMemory(memory, shares[0], shares[1]);
+  return shares.map((share) => share.memory);
 }
 
 interface StoredTree extends TreeReplay {

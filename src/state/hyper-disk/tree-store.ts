@@ -7,7 +7,7 @@ import { type Hash } from '../../crypto/hash.ts';
 import { type Eviction } from '../../trees/hyper/evict.ts';
 import { COUNTED_WORDS, LEAF_WORDS } from '../../trees/hyper/leaf.ts';
 import { HyperTree } from '../../trees/hyper/tree.ts';
-import { readImage, writeImage } from './image.ts';
+import { openImage, readImage, writeImage, type Image } from './image.ts';
 import { type LeafStore, openLeafStore } from './leaf-files.ts';
 import { TimeBudget } from './time-budget.ts';
 
@@ -92,16 +92,46 @@ export class TreeStore {
     this.tree = new HyperTree(hash, { files: this.#files, memory, latestWins });
   }
 
-  /** Loads the last image, unless the log was rolled back to a smaller `size`. */
-  load(size: number): void {
-    const loaded = readImage(join(this.path, 'image'), (head, readPiece) => {
-      if (head.version > size) return undefined;
-      this.#files.keep(head.files);
-      this.tree.load(head, readPiece);
-      return head;
-    });
-    if (loaded) this.#imaged = loaded;
-    else this.#files.keep([]);
+  /** The keys of the image that `load` would use, and the memory that they take. */
+  measureImage(size: number): { readonly size: number; readonly bytes: number } {
+    const head = readImage(join(this.path, 'image'), (found) => (found.version > size ? undefined : found));
+    return { size: head?.size ?? 0, bytes: head ? this.tree.bytesToLoad(head) : 0 };
+  }
+
+  /**
+   * Loads the last image, unless the log was rolled back to a smaller `size`. If it needs more than
+   * `bytesMax`, its leaves are spilled to files, and `onProgress` gets the share that is done.
+   */
+  async load(size: number, bytesMax: number, onProgress: (share: number) => void): Promise<void> {
+    const image = openImage(join(this.path, 'image'));
+    try {
+      if (!image || image.head.version > size) {
+        this.#files.keep([]);
+        return;
+      }
+      this.#files.keep(image.head.files);
+      this.#imaged = image.head;
+      if (this.tree.bytesToLoad(image.head) <= bytesMax) {
+        this.tree.load(image.head, image.readPiece);
+        return;
+      }
+      this.tree.memory = bytesMax;
+      await this.#loadSpilling(image, onProgress);
+    } finally {
+      image?.close();
+    }
+    // The new image frees the old leaf files, and saves the next start from spilling again.
+    this.#startImage();
+    await this.#imaging;
+  }
+
+  async #loadSpilling({ head, index }: Image, onProgress: (share: number) => void): Promise<void> {
+    const { append, finish } = this.#files.beginRewrite(this.#options.tuning.movedLeaves);
+    for (const leaves of this.tree.loadSpilling(head, index(), append)) {
+      onProgress(leaves / head.size);
+      await nextTurn();
+    }
+    finish();
   }
 
   get imagedSize(): number {

@@ -272,6 +272,25 @@ export function packHeader(
   words[at + SUM_AT] = evicted.sum;
 }
 
+/** Packs a bucket whose records are stored in a copy. False if its size is invalid. */
+export function packStored(
+  stride: number,
+  readRecord: (record: number) => Int32Array,
+  bucket: number,
+  packed: Int32Array,
+): boolean {
+  let record = readRecord(bucket);
+  const [count, evicted] = [record[0]!, record[EVICTED_AT]!];
+  if (count < 0 || count > BUCKET_LEAVES || evicted < 0 || count + evicted === 0) return false;
+  for (let i = 0; i < NEW_AT; i++) packed[i] = record[i]!;
+  packed[NEW_AT] = 0;
+  for (let i = 0; i < count; i++) {
+    if (i > 0) record = readRecord(record[NEXT_AT]!);
+    copyWhole(stride, record, LEAF_AT, packed, packedLeafAt(stride, 0, i));
+  }
+  return true;
+}
+
 /** Offset of leaf `i` in a packed bucket. */
 export const packedLeafAt = (stride: number, at: number, i: number): number =>
   at + PACKED_LEAVES_AT + i * stride;

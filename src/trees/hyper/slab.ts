@@ -28,6 +28,24 @@ export interface SlabHeader {
   readonly freeCount: number;
 }
 
+/** Fills `to` from word `at` of a piece of a stored copy. Throws if it has no such words. */
+export type ReadInPiece = (piece: number, at: number, to: Int32Array) => void;
+
+export const pieceCount = ({ count }: SlabHeader): number => Math.ceil(count / PIECE);
+
+/** Reads single records of a copy, from `firstPiece` on. Each is valid only until the next. */
+export function storedRecords(
+  words: number,
+  firstPiece: number,
+  read: ReadInPiece,
+): (record: number) => Int32Array {
+  const buffer = new Int32Array(words);
+  return (record) => {
+    read(firstPiece + Math.floor(record / PIECE), (record % PIECE) * words, buffer);
+    return buffer;
+  };
+}
+
 export class Slab {
   /** 32-bit words in a record. */
   readonly words: number;

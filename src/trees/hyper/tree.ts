@@ -18,6 +18,8 @@ import { neededLeaves } from './prefetch-plan.ts';
 import { type Subtree, rootSubtree, valueAt, type View } from './subtree.ts';
 import { prune } from './multiproof-builder.ts';
 import { type KeyQuery, type PrunedTree } from './multiproof.ts';
+import { type ReadInPiece } from './slab.ts';
+import { spillCopy, type AppendLeaves } from './spill-copy.ts';
 import { type Latest, SortedLeaves } from './sorted-leaves.ts';
 import { NONE, Trie, type TrieCounts } from './trie.ts';
 import { bucketsOf } from './walk-buckets.ts';
@@ -247,9 +249,33 @@ export class HyperTree {
     assert(this.#size === 0, 'a hyper tree can only be loaded while it is empty');
     this.#trie.load(head.counts, read);
     this.#trie.root = head.root;
+    this.#trie.buckets.inMemory = head.size - head.filed;
+    this.#adopt(head);
+  }
+
+  /** The memory that `load` needs for a copy. */
+  bytesToLoad({ counts }: TreeHeader): number {
+    return this.#trie.bytesFor(counts.nodes.count, counts.cells.count);
+  }
+
+  /**
+   * Like `load`, but within the memory limit, by writing all leaves to new files: see
+   * spill-copy.ts. Yields the number of leaves so far.
+   */
+  *loadSpilling(head: TreeHeader, read: ReadInPiece, append: AppendLeaves): Generator<number> {
+    assert(this.#size === 0, 'a hyper tree can only be loaded while it is empty');
+    const trie = this.#trie;
+    // A bucket takes a record, and a node with its block. Buckets end up over half full on average,
+    // so a third of the memory stays free for new leaves.
+    const bucketMax = Math.ceil((3 * head.size * trie.bytesFor(1, 2)) / this.memory);
+    const records = trie.storedRecords(head.counts, read);
+    yield* spillCopy(trie, { records, root: head.root, size: head.size, bucketMax, append });
+    this.#adopt(head);
+  }
+
+  #adopt(head: TreeHeader): void {
     this.#version = head.version;
     this.#size = head.size;
-    this.#trie.buckets.inMemory = head.size - head.filed;
     this.#digest = head.digest;
     // The root digest serves as a random starting key.
     this.#evictor.resumeAt(head.digest);

@@ -16,7 +16,7 @@
 import { assert } from '../../base/errors.ts';
 import { BUCKET_LEAVES, Buckets, type LeafFiles, recordWords } from './buckets.ts';
 import { bitOf, LEAF_WORDS } from './leaf.ts';
-import { copyHash, Slab, type SlabHeader } from './slab.ts';
+import { copyHash, pieceCount, Slab, storedRecords, type ReadInPiece, type SlabHeader } from './slab.ts';
 
 export const NONE = 0x7fffffff;
 export const HASH_WORDS = 8;
@@ -32,6 +32,17 @@ export const FRESH = 0x40000000;
 export interface TrieCounts {
   readonly nodes: SlabHeader;
   readonly cells: SlabHeader;
+}
+
+/** The records of a copy that is not loaded. */
+export interface StoredRecords {
+  readonly node: (node: number) => {
+    readonly depth: number;
+    readonly children: readonly [number, number];
+    readonly block: number;
+  };
+  /** A block or a record of a bucket, which is valid only until the next. */
+  readonly cell: (cell: number) => Int32Array;
 }
 
 export class Trie {
@@ -87,6 +98,23 @@ export class Trie {
   load({ nodes, cells }: TrieCounts, read: (piece: Int32Array) => void): void {
     this.#nodes.load(nodes, read);
     this.#cells.load(cells, read);
+  }
+
+  /** Reads the records of a copy one by one, instead of loading it. */
+  storedRecords({ nodes }: TrieCounts, read: ReadInPiece): StoredRecords {
+    const readNode = storedRecords(NODE_WORDS, 0, read);
+    return {
+      node(node) {
+        const words = readNode(node);
+        return { depth: words[DEPTH_AT]!, children: [words[0]!, words[1]!], block: words[BLOCK_AT]! };
+      },
+      cell: storedRecords(this.#cells.words, pieceCount(nodes), read),
+    };
+  }
+
+  /** The memory that so many records take. */
+  bytesFor(nodes: number, cells: number): number {
+    return 4 * (nodes * NODE_WORDS + cells * this.#cells.words);
   }
 
   get counts(): TrieCounts {
