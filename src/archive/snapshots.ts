@@ -9,11 +9,39 @@ import { type ArchiveWriter } from './publish/archive-writer.ts';
 import { readManifest, catalogReader } from './read/layout.ts';
 import { type ObjectStore } from './store/object-store.ts';
 import { sleep } from '../base/sleep.ts';
-import { memoryBudget } from '../base/memory/budget.ts';
+import { memoryBudget, MIB } from '../base/memory/budget.ts';
 import { type Gaps } from '../storage/sealed/gaps.ts';
 
-/** For all snapshots together. The manifest lists each part, and its size is limited. */
-const PARTS_MAX = 4_096;
+export interface SnapshotLimits {
+  /** For all snapshots together. The manifest lists each part, and its size is limited. */
+  readonly partsMax: number;
+  /** The size of a part, unless a snapshot then has too many. */
+  readonly partBytes: number;
+  readonly partBytesMax: number;
+}
+
+/** The largest part holds 64 frames of a mebibyte with their headers, which makes 256 GiB. */
+const defaultLimits = (): SnapshotLimits => ({
+  partsMax: 4_096,
+  partBytes: memoryBudget().snapshotPart,
+  partBytesMax: 65 * MIB,
+});
+
+/** The state only grows, so another attempt cannot help. */
+export class SnapshotTooLarge extends QedError {
+  constructor({ partsMax, partBytesMax }: SnapshotLimits) {
+    const limit = `${partsMax} parts of ${Math.floor(partBytesMax / MIB)} MiB`;
+    super('store-failed', `cannot publish a state snapshot: the state exceeds ${limit}`, {
+      hint: 'The archive is still complete, but joins and restores replay all events after the last snapshot. Start another log for new events.',
+    });
+  }
+}
+
+interface PublishOptions {
+  readonly pollMs: number;
+  readonly signal?: AbortSignal | undefined;
+  readonly limits?: SnapshotLimits | undefined;
+}
 
 /** After the log has grown by a sixteenth and by at least a segment, or if a gap needs one. */
 export function isSnapshotDue(
@@ -26,21 +54,37 @@ export function isSnapshotDue(
   return size - last >= Math.max(segmentLength, last / 16);
 }
 
-/** The previous snapshot stays, for readers that have begun to download it. */
-export function publishSnapshot(
+/** Parts exceed their usual size only as far as the manifest requires. */
+export async function publishSnapshot(
   writer: ArchiveWriter,
   state: MaintainedState,
-  { pollMs, signal }: { readonly pollMs: number; readonly signal?: AbortSignal },
+  { limits = defaultLimits(), ...options }: PublishOptions,
+): Promise<void> {
+  const { partsMax, partBytes: usualBytes, partBytesMax } = limits;
+  const previous = writer.contents?.snapshots.at(-1)?.parts ?? [];
+  const previousBytes = previous.reduce((sum, { length }) => sum + length, 0);
+  // A third of the parts leaves room for the previous snapshot, and for the growth since.
+  const partBytes = Math.min(Math.max(usualBytes, Math.ceil((3 * previousBytes) / partsMax)), partBytesMax);
+  try {
+    await publishInParts(writer, state, { ...options, limits, partBytes });
+  } catch (error) {
+    if (!(error instanceof SnapshotTooLarge) || partBytes === partBytesMax) throw error;
+    await publishInParts(writer, state, { ...options, limits, partBytes: partBytesMax });
+  }
+}
+
+/** The previous snapshot stays, for readers that have begun to download it. */
+function publishInParts(
+  writer: ArchiveWriter,
+  state: MaintainedState,
+  { pollMs, signal, limits, partBytes }: PublishOptions & { limits: SnapshotLimits; partBytes: number },
 ): Promise<void> {
   return writer.update(async ({ upload }) => {
     const parts: ObjectRef[] = [];
     let size = 0;
-    for await (const part of exportSnapshot(state, memoryBudget().snapshotPart)) {
+    for await (const part of exportSnapshot(state, partBytes)) {
       signal?.throwIfAborted();
-      if (parts.length === PARTS_MAX)
-        throw new QedError('store-failed', `the state snapshot exceeds ${PARTS_MAX} parts`, {
-          hint: 'New nodes and restores replay the events after the last snapshot. Consider starting another log.',
-        });
+      if (parts.length === limits.partsMax) throw new SnapshotTooLarge(limits);
       parts.push(await upload('state', part.bytes));
       size = part.size ?? size;
     }
@@ -49,7 +93,7 @@ export function publishSnapshot(
       await sleep(pollMs, signal);
       signal?.throwIfAborted();
     }
-    const fits = (other: StateSnapshot): boolean => other.parts.length + parts.length <= PARTS_MAX;
+    const fits = (other: StateSnapshot): boolean => other.parts.length + parts.length <= limits.partsMax;
     return (latest) => ({
       ...latest,
       snapshots: [...latest.snapshots.slice(-1).filter(fits), { size, parts }],

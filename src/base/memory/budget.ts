@@ -74,6 +74,7 @@ const SHARES = {
     imageWrite: [8, 32, 2],
     /** Leaves that are being evicted to a file. Each of the two trees has this much. */
     eviction: [12, 48, 2],
+    /** A part of a state snapshot. Those of a huge one are larger: see archive/snapshots.ts. */
     snapshotPart: [16, 64],
     /** Objects that are being uploaded to the archive. */
     uploads: [48, 48],
