@@ -182,7 +182,8 @@ export class NodeRun {
     for (let pages = 0; cursor !== null && progress.matches < limit; pages++) {
       const page: Page = await this.#readPage(scope, cursor);
       // Every page covers at least one version.
-      if (pages > progress.at + 1) throw mismatch('returns pages without progress');
+      const isRepeated = page.next === cursor && cursor !== SLICED;
+      if (isRepeated || pages > progress.at + 1) throw mismatch('returns pages without progress');
       for (const match of page.matches) {
         if (signal?.aborted) return;
         progress.advance(match);
@@ -251,7 +252,6 @@ export class NodeRun {
     const limit = this.#pageLimit;
     const parameters = { sort, order, limit, ...own, proofs: true, encoding: 'compact' } as const;
     const { proof, ...page } = parseProvenPage(await this.#ask(SEARCH_PATH, scope, parameters));
-    if (page.next === own.cursor) throw mismatch('returns pages without progress');
     if (!proof) throw mismatch('returned a page without a proof');
     if (proof.proof.entries.length > limit) throw mismatch(`returned over ${limit} events`);
     return { ...page, proof };
