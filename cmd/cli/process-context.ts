@@ -4,7 +4,7 @@ import { fstatSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { isAbsolute, join } from 'node:path';
 import type { ClientOptions } from '../../src/client/client.ts';
-import { reasonOf } from '../../src/base/errors.ts';
+import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { EXIT_CLOSED_PIPE, EXIT_INCOMPLETE } from './exit-codes.ts';
 import { LINE_WIDTH } from './text-width.ts';
 
@@ -65,6 +65,23 @@ export function createProcessContext(): Host {
     now: Date.now,
     random: (length) => randomBytes(length),
   };
+}
+
+/**
+ * Turns Ctrl-C into an abort signal, so that the command can end in order. `message` is that of the
+ * signal's reason. A second Ctrl-C exits immediately.
+ */
+export function interruption(context: Pick<ProcessContext, 'defer'>, message: string): AbortSignal {
+  const controller = new AbortController();
+  const interrupt = (): void => {
+    if (controller.signal.aborted) process.exit(EXIT_INCOMPLETE);
+    controller.abort(new QedError('busy', message));
+  };
+  for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
+    process.on(name, interrupt);
+    context.defer(() => process.off(name, interrupt));
+  }
+  return controller.signal;
 }
 
 function print(stream: NodeJS.WriteStream & { readonly fd: number }, text: string): void {

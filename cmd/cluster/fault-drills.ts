@@ -3,7 +3,8 @@ import { type Command } from '../cli/command.ts';
 import { waitForShutdown } from '../cli/daemon.ts';
 import { EXIT_REJECTED, EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { usage } from '../cli/flags.ts';
-import { interruption, sharedOptions } from './flags.ts';
+import { interruption } from '../cli/process-context.ts';
+import { sharedOptions } from './flags.ts';
 import { parseDelay, setDelay } from './local/delay.ts';
 import { DRILL_TARGETS } from './local/drill-targets.ts';
 import { serveProxy } from './local/etcd-proxy.ts';
@@ -50,7 +51,7 @@ export const failover: Command<typeof failoverOptions> = {
         mode: pause ? 'pause' : 'kill',
         target: DRILL_TARGETS[target ?? (usesEtcd ? 'etcd' : 'node')],
         rounds,
-        signal: interruption(context),
+        signal: interruption(context, 'interrupted; all nodes were restored'),
         onStep: context.err,
         onRound: (round, number) => context.out(describeRound(round, number)),
       }),

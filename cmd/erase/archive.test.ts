@@ -166,3 +166,28 @@ it('reports how many archived segments the purge has rewritten', () =>
     });
     store.onCall = undefined;
   }));
+
+it('sweeps the first segments of a long purge before it rewrites the last, and counts the objects', () =>
+  withTestCluster(async ({ start }) => {
+    const store = memoryObjectStore();
+    const server = await start('a', { archive: { store, everyMs: 20 }, segmentLength: 256 });
+    await until('it is ready', () => isReady(server));
+    await server.node.writer.add(payloadRequest(Array.from({ length: 2_400 }, (_, i) => `event ${i}`)));
+    await until('nine segments are archived', () => manifestIn(store)?.catalog.at(-1)?.end === 2_304);
+    // A locked object stays after its replacement, so a sweep finds it.
+    for await (const name of store.list('payloads/'))
+      if (fieldOf(parseObjectName(name), 'first') === 256) store.locked.add(name);
+    store.onCall = ({ method, name }) =>
+      method.startsWith('get') && fieldOf(parseObjectName(name), 'first') === 2_048 ? 'lost' : undefined;
+    const versions = Array.from({ length: 9 }, (_, segment) => segment * 256).join();
+    const line = `erase --reason r --wait 0 -k ${OPERATOR_KEY} -e ${server.addresses.httpAddr}`;
+    await runCommand(eraseCommand, [...line.split(' '), '--version', versions]);
+    await until('the first eight segments are swept', async () => {
+      const url = `http://${server.addresses.httpAddr}/erasures/archive?version=2400`;
+      const response = await fetch(url, { headers: { 'api-key': OPERATOR_KEY, connection: 'close' } });
+      return (await response.text()).includes('"purge":{"done":8,"total":9,"swept":1}');
+    });
+    expect(manifestIn(store)!.purged).toBeLessThanOrEqual(2_400);
+    store.onCall = undefined;
+    await until('the purge ends', () => manifestIn(store)!.purged > 2_400);
+  }));

@@ -117,6 +117,11 @@ it('lists the longer identifiers that it does not erase', () =>
     const query = '--query ann@ex.com\tOR\t2001:db8::1';
     const list = /Not erased.*\n {2}jo.ann@ex.com \(2 events\)\n {2}2001:db8::1:5 \(1 event\)\n(?! )/;
     const preview = await erase(`${query} --dry-run`);
+    expect(preview.out).not.toContain('Not checked');
+    expect((await erase(`${query} --dry-run --quick`)).out).toMatch(
+      /\(at least \d events?\)\nNot checked: whether more events .* longer identifier/,
+    );
+    expect((await erase('--query nn --dry-run --quick')).out).toContain('Not checked: whether any events');
     const { out, err } = await erase(`${query} --yes`);
     expect(out).toContain('Erased 2 payloads');
     for (const text of [preview.out, err, out]) expect(text).toMatch(list);

@@ -8,6 +8,7 @@ import { readQuery } from '../cli/query-flags.ts';
 import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { isLoopbackUrl } from '../../src/base/address.ts';
 import { QedError } from '../../src/base/errors.ts';
+import { sleep } from '../../src/base/sleep.ts';
 import { checkFromError, decideVerdict, VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { decodeDecimal } from '../../src/crypto/encoding.ts';
 import { type Send } from '../../src/client/admin/change.ts';
@@ -19,11 +20,12 @@ import { type NearMisses } from '../../src/client/erasure/near-misses.ts';
 import { mergeRanges, rangesOf, type Ranges } from '../../src/client/erasure/ranges.ts';
 import {
   describeLocked,
+  firstWait,
   followPurge,
   isSameErasure,
-  POLL_SECONDS,
   requestErasure,
   STALL_SECONDS,
+  type WaitOptions,
 } from '../../src/client/erasure/requests.ts';
 import { checkReason, readSelection } from '../../src/client/erasure/selection.ts';
 import { tenantOrAll } from '../../src/client/read-scope.ts';
@@ -33,11 +35,11 @@ import { readCredential } from '../../src/verify/live/bound-credential.ts';
 import { countVersions, erasureEvent } from '../../src/protocol/system-events/erasure.ts';
 import { confirm, describeGuessable, describeNearMisses, describePlan, showProgress } from './preview.ts';
 import { writeOutputParts } from '../cli/output-file.ts';
-import { type ProcessContext } from '../cli/process-context.ts';
+import { interruption, type ProcessContext } from '../cli/process-context.ts';
 import { changeOptions, connectionFlagsOf, submitChange } from '../client/admin-change.ts';
 import { apiRequest } from '../client/admin-request.ts';
 import { connect, givenTrust } from '../client/connect.ts';
-import { counted } from '../client/print-events.ts';
+import { counted, visible } from '../client/print-events.ts';
 import { checkReplaceable } from '../client/save-proof.ts';
 import { wrap } from '../cli/text-width.ts';
 import { SUMMARIES } from '../cli/summaries.ts';
@@ -117,25 +119,22 @@ async function eraseByVersion(flags: Flags, ranges: Ranges, context: ProcessCont
       hint: `No erasure was logged. To see the tenants of the events, run qed search --since ${ranges[0]![0]} --until ${ranges.at(-1)![1]}, then pass --tenant.`,
     });
   const guessable = tenantName(tenant) === undefined ? await countGuessable(reader, ranges) : 0;
-  const wait = readWaitSeconds(flags);
-  const body = { ranges, reason: flags.reason, tenant: tenantName(tenant), wait: wait ?? POLL_SECONDS };
+  const control = controlOf(flags, context);
+  const body = { ranges, reason: flags.reason, tenant: tenantName(tenant), wait: firstWait(control) };
   const { json, text, exitCode } = await submitChange(connectionFlagsOf(flags), context, {
     type: erasureEvent,
     tenant,
     client: reader,
     origin: (client) => originOfVersions(flags, client),
-    send: (submit) => requestErasure(submit, body),
+    send: (submit) =>
+      control.signal.aborted ? Promise.reject(nothingErased()) : requestErasure(submit, body),
     matches: (logged, { ignored }, client) =>
       isSameErasure(logged, body) && areErased(client, tenant, ranges, ignored),
   });
   const { version, ignored } = json;
-  const archive =
-    wait === undefined
-      ? await followPurge(senderOf(flags, context), { since: version, version }, json, {
-          onProgress: showProgress(context, false),
-        })
-      : json;
-  const { archived, revertible, purge, locked } = archive;
+  const node = { now: context.now, sleep: context.network?.sleep ?? sleep, send: senderOf(flags, context) };
+  const archive = await followPurge(node, { since: version, version }, json, control);
+  const { archived, revertible, purge, outage, locked } = archive;
   const named = countVersions(ranges);
   const lines = [
     `Erased ${named - ignored.length} of ${named} payloads (versions ${formatRanges(ranges)}), as recorded in event ${version}.`,
@@ -151,14 +150,14 @@ async function eraseByVersion(flags: Flags, ranges: Ranges, context: ProcessCont
     );
     context.exit(EXIT_INCOMPLETE);
   }
-  if (archived !== null) lines.push(archiveLine(archive, flags));
+  if (archived !== null) lines.push(archiveLine(archive, control));
   if (locked) lines.push(`Incomplete: ${describeLocked(locked)}.`);
   if (archived === false || locked) context.exit(EXIT_INCOMPLETE);
   if (exitCode !== 0) context.exit(exitCode);
   print(
     context,
     flags.json,
-    { ...json, archived, revertible, purge, locked, guessable },
+    { ...json, archived, revertible, purge, outage, locked, guessable },
     [...lines, text].join('\n'),
   );
 }
@@ -249,21 +248,45 @@ async function eraseByQuery(flags: Flags, text: string, context: ProcessContext)
   }
   context.err(describePlan(preview));
   if (preview.erasable > 0 && !flags.yes) await confirm(preview, context);
-  const { save, ...result } = await preview.run({
-    reason: flags.reason,
-    waitSeconds: readWaitSeconds(flags),
-    onProgress: showProgress(context, false),
-  });
+  const control = controlOf(flags, context);
+  const { save, ...result } = await preview
+    .run({ reason: flags.reason, ...control })
+    .catch((error: unknown) => {
+      // A run that has begun to erase returns its result instead.
+      throw error === control.signal.reason ? nothingErased() : error;
+    });
   const checks = [...result.verdict.checks];
   if (flags.save !== undefined) {
     // The erasure is permanent, so its result is printed even if the proof cannot be saved.
-    await writeOutputParts(flags.save, '--save', save()).then(
+    await writeOutputParts(flags.save, '--save', untilAborted(save(), control.signal)).then(
       () => context.err(`Saved the proof to ${flags.save}`),
       (error: unknown) => checks.push(checkFromError('proof', error)),
     );
   }
   const verdict = { ...result.verdict, ...decideVerdict(['search'], checks) };
-  printResult({ ...result, verdict }, preview.nearMisses, flags, context);
+  printResult({ ...result, verdict }, preview.nearMisses, { ...control, json: flags.json }, context);
+}
+
+/** From this call on, Ctrl-C lets the request in flight end, so that its result can be printed. */
+function controlOf(flags: Flags, context: ProcessContext): WaitOptions & { readonly signal: AbortSignal } {
+  const signal = interruption(context, 'the command was interrupted');
+  signal.addEventListener('abort', () =>
+    context.err('Stopping after the current request. Press Ctrl-C again to exit without its result.'),
+  );
+  return { waitSeconds: readWaitSeconds(flags), signal, onProgress: showProgress(context, false) };
+}
+
+const nothingErased = () => new QedError('busy', 'nothing was erased: the command was interrupted');
+
+async function* untilAborted(proof: AsyncIterable<string>, signal: AbortSignal): AsyncGenerator<string> {
+  try {
+    for await (const part of proof) {
+      signal.throwIfAborted();
+      yield part;
+    }
+  } catch (error) {
+    throw signal.aborted ? new QedError('busy', 'no proof was saved; repeat the command to get one') : error;
+  }
 }
 
 function senderOf(flags: Flags, context: ProcessContext): Send {
@@ -305,7 +328,7 @@ function printPlan(plan: ErasurePreview, flags: Flags, context: ProcessContext):
 function printResult(
   result: Omit<ErasureResult, 'save'>,
   nearMisses: NearMisses,
-  flags: Flags,
+  settings: WaitOptions & Pick<Flags, 'json'>,
   context: ProcessContext,
 ): void {
   const { erased, erasures, archived, verdict } = result;
@@ -325,10 +348,10 @@ function printResult(
         `${byIndex(`Verified: the log serves no payload that matches the query${nearMisses.spared.count > 0 ? ' strictly' : ''}`, verdict)}.`,
       ),
     );
-  if (archived !== null) lines.push(archiveLine(result, flags, erasures.length === 0));
+  if (archived !== null) lines.push(archiveLine(result, settings, erasures.length === 0));
   print(
     context,
-    flags.json,
+    settings.json,
     { ...result, verified, ...nearMissesJson(nearMisses) },
     [...lines, ...describeNearMisses(nearMisses)].join('\n'),
   );
@@ -336,20 +359,24 @@ function printResult(
 }
 
 function archiveLine(
-  { archived, revertible }: Partial<Pick<ErasureResult, 'archived' | 'revertible'>>,
-  flags: Flags,
+  { archived, revertible, outage }: Partial<Pick<ErasureResult, 'archived' | 'revertible' | 'outage'>>,
+  { waitSeconds, signal }: WaitOptions,
   isEarlier = false,
 ): string {
   if (archived === undefined) return 'No erasure was logged, so the archive was not checked.';
   if (archived)
     return `Not verified: the node reports that ${isEarlier ? 'every earlier' : 'the'} erasure is in the archive.`;
   const subject = isEarlier ? 'the latest earlier erasure' : 'the erasure';
-  const wait = readWaitSeconds(flags);
-  if (revertible !== false)
-    return `Incomplete: ${subject} did not reach the archive within ${wait ?? STALL_SECONDS} s, so a restore could undo it. Run qed status.`;
-  const cause =
-    wait === undefined ? `has not advanced for ${STALL_SECONDS} s` : `did not end within ${wait} s`;
-  return `Incomplete: the archive has ${subject}, so a restore applies it, but may still have the payloads: its purge ${cause}. Run qed status, or repeat the command later.`;
+  if (revertible === true)
+    return `Incomplete: ${subject} has not reached the archive, so a restore could undo it. Run qed status.`;
+  const failure = signal?.aborted ? 'the wait was interrupted' : outage && visible(outage);
+  if (revertible === undefined)
+    return `Incomplete: it is unknown whether ${subject} has reached the archive: ${failure ?? 'the node cannot read the archive'}. To find out, run qed status, and then repeat the command.`;
+  const delay =
+    waitSeconds === undefined
+      ? `has not advanced for ${STALL_SECONDS} s`
+      : `did not end within ${waitSeconds} s`;
+  return `Incomplete: the archive has ${subject}, so a restore applies it, but may still have the payloads: ${failure ?? `its purge ${delay}`}. Run qed status, or repeat the command later.`;
 }
 
 function formatRanges(ranges: Ranges): string {

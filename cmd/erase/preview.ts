@@ -114,12 +114,19 @@ function describeElsewhere({ elsewhere, spared }: NearMisses): readonly string[]
   ];
 }
 
-function describeIdentifiers({ values, overflow }: NearMisses['identifiers']): readonly string[] {
-  if (values.length === 0) return [];
+function describeIdentifiers({ values, overflow, isComplete }: NearMisses['identifiers']): readonly string[] {
+  const caveat = isComplete
+    ? []
+    : [
+        `Not checked: whether ${values.length > 0 ? 'more' : 'any'} events have a word of the query inside a longer identifier. To see them, search for *word*.`,
+      ];
+  if (values.length === 0) return caveat;
+  const atLeast = isComplete ? '' : 'at least ';
   return [
     'Not erased: longer identifiers that contain a word of the query. Add them to it, or use *word*.',
-    ...values.map(({ value, count }) => `  ${visible(value)} (${counted(count, 'event')})`),
-    ...(overflow > 0 ? [`  and ${counted(overflow, 'occurrence')} of others`] : []),
+    ...values.map(({ value, count }) => `  ${visible(value)} (${atLeast}${counted(count, 'event')})`),
+    ...(overflow > 0 ? [`  and ${atLeast}${counted(overflow, 'occurrence')} of others`] : []),
+    ...caveat,
   ];
 }
 
@@ -129,12 +136,11 @@ export function showProgress(
   suggestsQuick: boolean,
 ): (progress: ErasureProgress) => void {
   let isScanAnnounced = false;
-  let isPurgeAnnounced = false;
-  return ({ phase, done, total }) => {
+  const showPurge = purgeDisplay(context);
+  return (progress) => {
+    const { phase, done, total } = progress;
     if (phase === 'purging') {
-      if (!isPurgeAnnounced) context.err('Waiting while the archive is purged.');
-      isPurgeAnnounced = true;
-      if (total > 0) context.progress(done, total, 'segments');
+      showPurge(progress);
     } else if (phase === 'searching' && suggestsQuick && total >= LONG_SCAN_EVENTS) {
       if (!isScanAnnounced)
         context.err(
@@ -143,6 +149,26 @@ export function showProgress(
       isScanAnnounced = true;
       context.progress(done, total);
     }
+  };
+}
+
+function purgeDisplay(
+  context: Pick<ProcessContext, 'err' | 'progress'>,
+): (progress: ErasureProgress) => void {
+  let previous: ErasureProgress | undefined;
+  let sweptShown = 0;
+  return (progress) => {
+    const { done, total, swept = 0, outage } = progress;
+    if (!previous) context.err('Waiting while the archive is purged.');
+    if (outage !== undefined && previous?.outage === undefined)
+      context.err(`Still waiting, although the last request failed: ${visible(outage)}`);
+    // A sweep has no known total, so it gets a line whenever its count has doubled.
+    if (done === previous?.done && swept > (previous.swept ?? 0) && swept >= 2 * sweptShown) {
+      context.err(`The node has examined ${counted(swept, 'leftover object')} of the archive.`);
+      sweptShown = swept;
+    }
+    if (total > 0) context.progress(done, total, 'segments');
+    previous = progress;
   };
 }
 

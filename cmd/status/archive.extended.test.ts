@@ -39,7 +39,7 @@ it('names a node without the archive, whose erasures are incomplete unless archi
     const logger = pino({}, { write: (line) => void (logged += line) });
     let b = await start('b', { ...joining(a), logger });
     const { exitCode, out } = await erase(b, '0');
-    expect([exitCode, out]).toEqual([2, expect.stringContaining('did not reach the archive')]);
+    expect([exitCode, out]).toEqual([2, expect.stringContaining('unknown whether the erasure has reached')]);
     expect(await problems(a, 'archive-unconfigured')).toMatchObject([{ nodeId: 'b' }]);
     await until('it is logged', () => logged.includes('without --archive'));
     await stop(b);

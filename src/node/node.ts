@@ -74,10 +74,16 @@ export interface Node {
   readonly close: () => Promise<void>;
 }
 
-/** Counts the archived segments that the unpurged erasures name, and those already rewritten. */
+/** The state of the archive's current purge. */
 export interface PurgeProgress {
+  /** The number of archived entries. Unlike `archivedSize`, it is current. */
+  readonly size: number;
+  /** The number of archived segments that are already rewritten, out of `total`. */
   readonly done: number;
+  /** The number of archived segments that the unpurged erasures name. */
   readonly total: number;
+  /** `ArchiveWriter.swept`, unless it is 0. */
+  readonly swept?: number;
 }
 
 export interface ArchiveProgress {

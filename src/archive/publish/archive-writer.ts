@@ -44,6 +44,8 @@ export class ArchiveWriter {
   #contents: Contents | undefined;
   /** The unreferenced payloads objects that Object Lock has kept, and until when. */
   readonly #locked = new Map<string, number>();
+  /** The payloads objects that sweeps have examined since the last whole sweep ended. */
+  readonly #swept = new Set<string>();
 
   constructor(store: ObjectStore, log: PublishedLog) {
     this.#store = store;
@@ -60,6 +62,11 @@ export class ArchiveWriter {
   /** As of the last attempts to delete them. Every takeover makes one. */
   get locks(): Locks | undefined {
     return summarizeLocks(this.#locked.values());
+  }
+
+  /** A count that changes while a sweep advances, but not while a failing one is repeated. */
+  get swept(): number {
+    return this.#swept.size;
   }
 
   /** Whether a sweep was attempted since the last takeover or request. */
@@ -175,6 +182,7 @@ export class ArchiveWriter {
   async sweep(): Promise<void> {
     this.#tenure.hasSwept = true;
     await this.#exclusively(() => this.#sweep());
+    this.#swept.clear();
   }
 
   /**
@@ -213,6 +221,7 @@ export class ArchiveWriter {
    */
   async #remove(name: string, { isReplaced = false } = {}): Promise<boolean> {
     if (!isPayloads(name)) return this.#store.remove(name);
+    if (!isReplaced) this.#swept.add(name);
     // Before refilling, because a rewrite may turn a corrupt block into missing payloads meanwhile.
     if (!isReplaced && (await this.#log.isDamagedLocally(name))) return false;
     await this.#log.refillFrom(name);

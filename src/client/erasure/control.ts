@@ -10,6 +10,10 @@ export interface ErasureProgress {
   readonly done: number;
   /** An upper bound of `done`. */
   readonly total: number;
+  /** While purging: the number of leftover objects that the node has recently examined, if any. */
+  readonly swept?: number | undefined;
+  /** While purging: why the last request failed, if it did. The wait continues. */
+  readonly outage?: string | undefined;
 }
 
 export interface ErasureControl {

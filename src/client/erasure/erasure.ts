@@ -27,9 +27,9 @@ import { labelReaderOf, type Finder, type Selection } from './finder.ts';
 import { type Plan } from './plan.ts';
 import { quickFinder } from './quick-finder.ts';
 import {
+  firstWait,
   followPurge,
   isSameErasure,
-  POLL_SECONDS,
   requestArchiveStatus,
   requestErasure,
   type ArchiveStatus,
@@ -111,10 +111,10 @@ function checkRunOptions({ reason, waitSeconds = 0 }: ErasureOptions, query: str
 
 async function run(target: Target, plan: Plan, options: ErasureOptions): Promise<ErasureResult> {
   const { session, finder, send, origin, tenant } = target;
-  const { reason, waitSeconds, signal, onProgress } = options;
-  const wait = waitSeconds ?? POLL_SECONDS;
-  const keepWaiting = async (status: ArchiveStatus, since: number, version: number) =>
-    waitSeconds === undefined ? followPurge(send, { since, version }, status, options) : status;
+  const { reason, signal, onProgress } = options;
+  const wait = firstWait(options);
+  const keepWaiting = (status: ArchiveStatus, since: number, version: number) =>
+    followPurge({ ...session, send }, { since, version }, status, options);
   const eraser: Eraser = {
     reason,
     async submit(name, ranges, isLast, since) {

@@ -254,7 +254,7 @@ describe('in a small log', () => {
   it.each([
     ['as long as the purge advances', 40, undefined, true, 40],
     ['until the purge stalls', 3, undefined, false, 18],
-    ['no longer than it was told', 40, 5, false, 0],
+    ['no longer than it was told', 40, 5, false, 2],
   ])('waits for the archive %s', async (_, doneMax, waitSeconds, archived, pollsExpected) => {
     const inject = injectTransport(api.app);
     let polls = 0;

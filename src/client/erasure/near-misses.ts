@@ -28,9 +28,14 @@ export interface NearMisses {
   readonly elsewhere: Elsewhere | undefined;
   readonly byText: readonly DecidedByText[];
   /** The longer identifiers that contain a word or value of the query, and their event counts. */
-  readonly identifiers: ValueCounts;
+  readonly identifiers: Identifiers;
   /** Text that only looks like a pattern, and numbers that events have in another spelling. */
   readonly notes: readonly Note[];
+}
+
+interface Identifiers extends ValueCounts {
+  /** False if there may be more such identifiers, or more events with them. */
+  readonly isComplete: boolean;
 }
 
 /** Events with a payload that the preview lists. */
@@ -164,9 +169,10 @@ export class NearMissCollector {
 
   /**
    * `isComplete` is false if the search could not read every event that it should have.
-   * `nodeNotes` are those of a quick search, whose node has seen more events than the collector.
+   * `nodeNotes` are given for a quick search. Its node returns only matches, so the collector has
+   * not seen the events that have a word only inside a longer identifier.
    */
-  result(isComplete: boolean, nodeNotes: readonly NodeNote[] = []): NearMisses {
+  result(isComplete: boolean, nodeNotes?: readonly NodeNote[]): NearMisses {
     const notes = notesOf(this.#notes.tally(), { isFinished: true, isBounded: false });
     const { values, overflow } = this.#identifiers.result();
     const query = this.#widerText;
@@ -186,10 +192,11 @@ export class NearMissCollector {
       identifiers: {
         values: values.slice(0, LISTED_MAX),
         overflow: values.slice(LISTED_MAX).reduce((sum, { count }) => sum + count, overflow),
+        isComplete: this.#words.length === 0 || (isComplete && nodeNotes === undefined),
       },
       notes: [
         ...notes.filter(({ kind }) => MISREADINGS.includes(kind)),
-        ...(notes.some(({ kind }) => kind === 'number') ? [] : nodeNotes.flatMap(asNumberNote)),
+        ...(notes.some(({ kind }) => kind === 'number') ? [] : (nodeNotes ?? []).flatMap(asNumberNote)),
       ],
     };
   }

@@ -1,18 +1,21 @@
 // The requests of an erasure, and the node's unsigned responses.
 import { counted } from '../counted.ts';
-import { QedError } from '../../base/errors.ts';
+import { errorTable, QedError } from '../../base/errors.ts';
 import { fieldsOf } from '../../base/json.ts';
 import { isSize } from '../../crypto/encoding.ts';
 import { type Erasure } from '../../protocol/system-events/erasure.ts';
 import { type Send } from '../admin/change.ts';
 import { get, postJson } from '../../verify/live/caller.ts';
-import { type ErasureControl } from './control.ts';
+import { type VerifierSession } from '../../verify/live/session.ts';
+import { type ErasureControl, type ErasureProgress } from './control.ts';
 
 const DATE_MS_MAX = 8.64e15;
-/** How long one request waits for the archive, unless the caller limits the whole wait. */
-export const POLL_SECONDS = 2;
+/** How long one request waits for the archive, at most. */
+const POLL_SECONDS = 2;
 /** How long a purge may make no progress before the client stops waiting. */
 export const STALL_SECONDS = 30;
+/** How long requests may fail in between. A node with a large log can take minutes to restart. */
+const OUTAGE_SECONDS = 300;
 
 /** Objects of the archive that may still have the payloads. `until` is null under a legal hold. */
 export interface Locked {
@@ -28,11 +31,23 @@ export function describeLocked({ objects, until }: Locked): string {
 export interface ArchiveStatus {
   /** Whether the erasure has reached the archive. Null if the log has none. */
   readonly archived: boolean | null;
-  /** Set unless `archived`. False once the archive has the erasure event. */
+  /**
+   * Unless `archived`: false once the archive has the erasure event, true while it lacks it, and
+   * undefined if that is unknown.
+   */
   readonly revertible?: boolean | undefined;
-  /** Counts the archived segments that the current purge has rewritten, and must rewrite. */
-  readonly purge?: { readonly done: number; readonly total: number } | undefined;
+  readonly purge?: Purge | undefined;
+  /** Why the last request for this status failed, if it did. */
+  readonly outage?: string | undefined;
   readonly locked?: Locked | undefined;
+}
+
+/** Counts the archived segments that the current purge has rewritten, and must rewrite. */
+type Purge = Pick<ErasureProgress, 'done' | 'total' | 'swept'>;
+
+export interface WaitOptions extends ErasureControl {
+  /** Default: as long as the purge advances. */
+  readonly waitSeconds?: number | undefined;
 }
 
 interface ErasureRequest extends Erasure {
@@ -62,38 +77,71 @@ export async function requestArchiveStatus(
   since: number,
   version: number,
   seconds: number,
+  signal?: AbortSignal,
 ): Promise<ArchiveStatus> {
   const wait = Math.ceil(seconds);
   const path = `/erasures/archive?version=${version}&since=${since}&wait=${wait}`;
-  return readArchiveStatus(await send({ ...get(path), waitMs: wait * 1000 }));
+  return readArchiveStatus(await send({ ...get(path), waitMs: wait * 1000, signal }));
 }
 
+/** How long the request before `followPurge` waits for the archive, in seconds. */
+export const firstWait = ({ waitSeconds = Infinity }: WaitOptions) => Math.min(waitSeconds, POLL_SECONDS);
+
 /**
- * Waits for the archive as long as its purge advances. `status` is the result of a request that has
- * waited `POLL_SECONDS`. A failed request counts as no progress: the erasure is already logged, and
- * the caller must learn that.
+ * Waits for the archive. `status` is the result of a request that has waited for `firstWait`. A
+ * failed request does not reject: the erasure is already logged, and the caller must learn that.
  */
 export async function followPurge(
-  send: Send,
+  { send, now, sleep }: { readonly send: Send } & Pick<VerifierSession, 'now' | 'sleep'>,
   { since, version }: { readonly since: number; readonly version: number },
   status: ArchiveStatus,
-  { signal, onProgress }: ErasureControl,
+  { waitSeconds, signal, onProgress }: WaitOptions,
 ): Promise<ArchiveStatus> {
   let latest = status;
-  for (let stalled = POLL_SECONDS; latest.archived === false && stalled < STALL_SECONDS;) {
-    if (signal?.aborted) break;
-    const before = latest;
-    onProgress?.({ phase: 'purging', done: 0, total: 0, ...before.purge });
-    latest = await requestArchiveStatus(send, since, version, POLL_SECONDS).catch((error: unknown) => {
-      if (error instanceof QedError) return before;
-      throw error;
-    });
-    if (latest.archived === false) latest = { ...latest, purge: latest.purge ?? before.purge };
-    const hasAdvanced =
-      latest.purge?.done !== before.purge?.done || (before.revertible === true && !latest.revertible);
-    stalled = hasAdvanced ? 0 : stalled + POLL_SECONDS;
+  // These count seconds. Progress resets `stalled` and `failed`, and an outage resets `stalled`.
+  let [waited, stalled, failed] = [POLL_SECONDS, POLL_SECONDS, 0];
+  const hasTime = () =>
+    waitSeconds === undefined ? stalled < STALL_SECONDS && failed < OUTAGE_SECONDS : waited < waitSeconds;
+  while (latest.archived === false && hasTime() && !signal?.aborted) {
+    const [before, start] = [latest, now()];
+    onProgress?.({ phase: 'purging', done: 0, total: 0, ...before.purge, outage: before.outage });
+    const seconds = Math.min(POLL_SECONDS, (waitSeconds ?? Infinity) - waited);
+    try {
+      latest = continued(before, await requestArchiveStatus(send, since, version, seconds, signal));
+    } catch (error) {
+      if (!(error instanceof QedError)) throw error;
+      latest = continued(before, { archived: false, outage: signal?.aborted ? undefined : error.message });
+      if (isRefusal(error)) break;
+      await sleep(Math.max(0, start + seconds * 1000 - now()), signal);
+    }
+    const spent = Math.max(seconds, (now() - start) / 1000);
+    waited += spent;
+    if (hasAdvanced(before, latest)) [stalled, failed] = [0, 0];
+    else if (latest.outage === undefined) stalled += spent;
+    else [stalled, failed] = [0, failed + spent];
   }
   return latest;
+}
+
+/** Keeps what stays true of an earlier status. That the archive lacked the erasure does not. */
+function continued(before: ArchiveStatus, status: ArchiveStatus): ArchiveStatus {
+  if (status.archived !== false) return status;
+  const revertible = before.revertible === false ? false : status.revertible;
+  return { ...status, revertible, purge: status.purge ?? before.purge };
+}
+
+function hasAdvanced(before: ArchiveStatus, after: ArchiveStatus): boolean {
+  if (before.revertible !== false && after.revertible === false) return true;
+  // Only the leader counts what it sweeps, and the requests may reach several nodes.
+  return (
+    after.purge?.done !== before.purge?.done || (after.purge?.swept ?? 0) > (before.purge?.swept ?? Infinity)
+  );
+}
+
+/** True if repeating the request cannot help, as after its API key was revoked. */
+function isRefusal({ code }: QedError): boolean {
+  const { status } = errorTable[code];
+  return status === 401 || status === 403;
 }
 
 export function isSameErasure(a: Erasure, b: Erasure): boolean {
@@ -103,8 +151,13 @@ export function isSameErasure(a: Erasure, b: Erasure): boolean {
 function readArchiveStatus(json: unknown): ArchiveStatus {
   const { archived, revertible, purge, locked } = fieldsOf(json);
   if (archived !== null && typeof archived !== 'boolean') throw malformed();
-  // A node of an earlier release does not say whether the archive has the erasure event.
-  if (archived === false) return { archived, revertible: revertible !== false, purge: readPurge(purge) };
+  if (archived === false)
+    return {
+      archived,
+      revertible: typeof revertible === 'boolean' ? revertible : undefined,
+      purge: readPurge(purge),
+      outage: undefined,
+    };
   if (locked === undefined) return { archived };
   const { objects, until } = fieldsOf(locked);
   if (isCount(objects) && (until === null || (isCount(until) && until <= DATE_MS_MAX)))
@@ -113,8 +166,8 @@ function readArchiveStatus(json: unknown): ArchiveStatus {
 }
 
 function readPurge(json: unknown): ArchiveStatus['purge'] {
-  const { done, total } = fieldsOf(json);
-  return isCount(done) && isCount(total) ? { done, total } : undefined;
+  const { done, total, swept } = fieldsOf(json);
+  return isCount(done) && isCount(total) ? { done, total, ...(isCount(swept) && { swept }) } : undefined;
 }
 
 const isCount = (value: unknown): value is number => typeof value === 'number' && isSize(value);

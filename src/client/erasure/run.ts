@@ -41,8 +41,13 @@ export interface QueryResult {
    * checked.
    */
   readonly archived: boolean | null | undefined;
-  /** True while a restore from the archive could undo the erasure, according to the node. */
+  /**
+   * If `archived` is false: whether a restore from the archive could undo the erasure, according to
+   * the node. Undefined if that is unknown.
+   */
   readonly revertible: boolean | undefined;
+  /** Why the wait for the archive ended without a response, if it did. */
+  readonly outage: string | undefined;
   readonly locked: Locked | undefined;
   readonly indexedFields: readonly string[];
 }
@@ -75,7 +80,7 @@ export async function erasePlanned(
 }
 
 async function submitAll(
-  { versions }: Plan,
+  { versions, erasable }: Plan,
   earlier: Earlier,
   { submit, awaitArchive, onErased }: Eraser,
   signal: AbortSignal | undefined,
@@ -92,7 +97,10 @@ async function submitAll(
     archive = await awaitArchive(since ?? earlier.range.from, earlier.range.to);
   try {
     for (const [at, { tenant, ranges }] of requests.entries()) {
-      if (signal?.aborted) break;
+      if (signal?.aborted) {
+        problems.push(incomplete(`stopped with ${counted(erasable - erased, 'previewed payload')} left`));
+        break;
+      }
       const response = await submit(tenant, ranges, at === requests.length - 1, since ?? erasures[0]);
       archive = response;
       problems.push(...response.checks.filter(({ status }) => status !== 'verified'));
@@ -106,10 +114,10 @@ async function submitAll(
     if (!(error instanceof QedError) || errorTable[error.code].status !== 409) throw error;
     problems.push(incomplete(`the request was rejected: ${error.message}`));
   }
-  const { archived, revertible, locked } = archive ?? {};
-  if (archived === false) problems.push(incomplete('the archive is behind'));
+  const { archived, revertible, outage, locked } = archive ?? {};
+  if (archived === false) problems.push(incomplete('the purge of the archive is not confirmed'));
   if (locked) problems.push(incomplete(describeLocked(locked)));
-  return { erased, erasures, archived, revertible, locked, problems };
+  return { erased, erasures, archived, revertible, outage, locked, problems };
 }
 
 function checkRemaining({ blocked, erasable }: Pick<Plan, 'blocked' | 'erasable'>): readonly CheckResult[] {

@@ -127,12 +127,16 @@ it.each(['--version 0', '--query alice --yes'])(
   'warns after %s that a restore could undo it only until the archive has the erasure',
   async (selection) => {
     let size = 1;
-    await withApi({ api: { access, archivePurged: () => 0, archivedSize: () => size } }, async (api) => {
+    const archivePurgeProgress = () =>
+      size === 0 ? Promise.reject(new Error('no store')) : Promise.resolve({ size, done: 0, total: 0 });
+    await withApi({ api: { access, archivePurged: () => 0, archivePurgeProgress } }, async (api) => {
       await clientOf(api, { apiKey: 'wendy' }).add('alice');
       const url = await api.app.listen({ host: '127.0.0.1', port: 0 });
       const run = () =>
         runCommand(eraseCommand, `erase -e ${url} -k wendy --wait 0 --reason r ${selection}`.split(' '));
       expect((await run()).out).toContain('a restore could undo it');
+      size = 0;
+      expect((await run()).out).toMatch(/unknown whether .*: the node cannot read the archive/);
       size = 100;
       const { out, exitCode } = await run();
       expect([exitCode, out]).toEqual([2, expect.stringContaining('may still have the payloads')]);
@@ -140,6 +144,22 @@ it.each(['--version 0', '--query alice --yes'])(
     });
   },
 );
+
+it('lets the next request join a lookup of locks that outlasts one', async () => {
+  const lookups: ((locks: undefined) => void)[] = [];
+  const archiveLocks = () => new Promise<undefined>((resolve) => lookups.push(resolve));
+  let polls = 0;
+  await withApi({ api: { archivePurged: () => (polls++, 1), archiveLocks } }, async ({ app }) => {
+    const ask = async (): Promise<unknown> => (await app.inject('/erasures/archive?version=0')).json();
+    const first = ask();
+    await until('the lookup has begun', () => lookups.length > 0);
+    const [second, pollsOfOne] = [ask(), polls];
+    await until('the second request waits', () => polls === 2 * pollsOfOne);
+    expect(lookups).toHaveLength(1);
+    lookups[0]!(undefined);
+    expect([await first, await second]).toEqual([{ archived: true }, { archived: true }]);
+  });
+});
 
 it('applies the minimum age to the youngest version, however many older ones are named', () => {
   const [oldEvents, minimumAgeMs] = [1_100, 60_000];

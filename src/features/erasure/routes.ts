@@ -46,10 +46,14 @@ export const erasedResponse = systemEventResponse
       .boolean()
       .optional()
       .describe(
-        'unless `archived`: true while the archive lacks the erasure event, so a restore could undo it',
+        'unless `archived`: true while the archive lacks the erasure event, so a restore could undo it; absent if the node cannot read the archive',
       ),
     purge: z
-      .object({ done: z.int(), total: z.int() })
+      .object({
+        done: z.int(),
+        total: z.int(),
+        swept: z.int().optional().describe('leftover objects that this node has recently examined'),
+      })
       .optional()
       .describe(
         'unless `archived`: the archived segments that the current purge has rewritten, and must rewrite',
@@ -80,6 +84,7 @@ const archiveQuery = z.strictObject({
 export function eraseRoute(app: App, node: Node, archive: ArchiveProgress): void {
   const { archivedSize, archivePurged, archivePurgeProgress, archiveLastErasure, archiveLocks } = archive;
   const turns = createTurns();
+  const lockLookups = new Map<string, Promise<ArchiveStatus | undefined>>();
   let isClosing = false;
   app.addHook('preClose', (done) => {
     isClosing = true;
@@ -91,8 +96,32 @@ export function eraseRoute(app: App, node: Node, archive: ArchiveProgress): void
     const reading = archivePurgeProgress?.().catch((err: unknown) =>
       app.log.debug({ err }, 'cannot read the progress of the purge'),
     );
-    const purge = reading && (await waitAtMost(STORE_MS_MIN, reading));
-    return { archived: false, revertible: (archivedSize?.() ?? 0) <= version, ...(purge && { purge }) };
+    const progress = reading && (await waitAtMost(STORE_MS_MIN, reading));
+    // `archivedSize` is a lower bound, so it cannot show that the archive lacks the erasure.
+    if (!progress)
+      return { archived: false, ...((archivedSize?.() ?? 0) > version && { revertible: false }) };
+    const { size, ...purge } = progress;
+    return { archived: false, revertible: size <= version, purge };
+  }
+
+  /** In a large archive this outlasts a request, so the client's next request joins it. */
+  function findLocks(first: number, end: number): Promise<ArchiveStatus | undefined> {
+    async function find(): Promise<ArchiveStatus> {
+      const locks = await archiveLocks?.({ first, end });
+      const until = locks?.until === Infinity ? null : (locks?.until ?? null);
+      return { archived: true, ...(locks && { locked: { objects: locks.objects, until } }) };
+    }
+    const key = `${first}-${end}`;
+    const finding =
+      lockLookups.get(key) ??
+      find()
+        .catch((err: unknown) => {
+          app.log.warn({ err }, 'cannot list locked objects');
+          return undefined;
+        })
+        .finally(() => lockLookups.delete(key));
+    lockLookups.set(key, finding);
+    return finding;
   }
 
   async function waitForArchive(
@@ -107,12 +136,7 @@ export function eraseRoute(app: App, node: Node, archive: ArchiveProgress): void
     await pollUntil(() => isClosing || socket.destroyed || isPurged(), seconds * 1000);
     if (socket.destroyed) return { archived: false };
     if (!isPurged()) return pendingStatus(version);
-    async function findLocks(): Promise<ArchiveStatus> {
-      const locks = await archiveLocks?.({ first: Math.min(since, version), end: version + 1 });
-      const until = locks?.until === Infinity ? null : (locks?.until ?? null);
-      return { archived: true, ...(locks && { locked: { objects: locks.objects, until } }) };
-    }
-    const finding = findLocks().catch((err: unknown) => app.log.warn({ err }, 'cannot list locked objects'));
+    const finding = findLocks(Math.min(since, version), version + 1);
     const status = await waitAtMost(Math.max(STORE_MS_MIN, deadline - performance.now()), finding);
     // Without the store's answer, a copy may remain that the response would not mention.
     return status ?? { archived: false, revertible: false };

@@ -141,7 +141,10 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
     checkLocation: checkLocationAtStart,
     startPublishing,
     pollProgress,
-    purgeProgress: async () => purgeProgress(state, writer.contents ?? (await openArchive(store, key))),
+    purgeProgress: async () => ({
+      ...(await purgeProgress(state, writer.contents ?? (await openArchive(store, key)))),
+      ...(writer.swept > 0 && { swept: writer.swept }),
+    }),
     lastErasure,
     locks: async (erasures) => findLocked(store, key, await erasedSegments(state, erasures)),
     warning: () => loop?.failure() ?? missingWarning(writer.contents, store),

@@ -39,6 +39,12 @@ interface Change extends Pick<Revision, 'expiry'> {
 }
 
 /**
+ * How many segments a purge rewrites before it sweeps them. Each sweep lists the archive. But one
+ * sweep of a large log would hold up publications, and other nodes could not see it advance.
+ */
+const SWEEP_SEGMENTS = 8;
+
+/**
  * Rewrites the archive's payloads objects. The methods do nothing unless this node is the writer,
  * and reject with `busy` after a race.
  */
@@ -66,11 +72,16 @@ export class PayloadRewriter {
     // Use one update around all rewrites, which fails if the archive is taken over in between.
     await writer.update(async () => {
       const affected = await erasedSegments(state, { first: purged, end: size });
-      const isAffected = ({ first }: Part): boolean => affected.includes(first);
-      await this.#forEach(this.#segments().filter(isAffected), (part) => this.#rewrite(part, {}), signal);
-      // The sweep keeps an object until the payloads that only it has are back in their segment.
-      await this.#salvage(isAffected, signal);
-      if (!affected.isEmpty) await writer.purge(affected.hasObject);
+      let failure: { readonly error: unknown } | undefined;
+      await despiteDamage(affected.groups(SWEEP_SEGMENTS), async (group) => {
+        const isAffected = ({ first }: Part): boolean => group.includes(first);
+        await this.#forEach(this.#segments().filter(isAffected), (part) => this.#rewrite(part, {}), signal);
+        // The sweep keeps an object until the payloads that only it has are back in their segment.
+        await this.#salvage(isAffected, signal);
+        // An object that cannot be deleted yet does not delay the other groups.
+        await writer.purge(group.hasObject).catch((error: unknown) => (failure ??= { error }));
+      });
+      if (failure) throw failure.error;
       return (latest) => ({ ...latest, purged: Math.max(latest.purged, size) });
     });
   }

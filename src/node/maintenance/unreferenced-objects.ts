@@ -12,6 +12,7 @@ import { openArchive } from '../../archive/open-archive.ts';
 import { objectCopies, type Candidate } from '../../archive/repair/copies.ts';
 import { listObjects, type ListedObject } from '../../archive/repair/discover.ts';
 import { summarizeLocks, type Locks, type ObjectStore } from '../../archive/store/object-store.ts';
+import { createConcurrencyLimiter } from '../../base/concurrency-limit.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
 import { namedVersions } from '../../state/erasure-scope.ts';
 import { type StateReader } from '../../state/state-machine.ts';
@@ -24,27 +25,42 @@ import { absencesIn, payloadsOf } from './archived-objects.ts';
 import { findCopies } from './refill.ts';
 
 const SALVAGE_BYTES = 16 * 1024 * 1024;
+/** Concurrent requests for the locks of objects, of which a large log has thousands. */
+const LOCK_REQUESTS = 16;
 
 /** The segments, sealed or not, that some erasures name. */
 export interface ErasedSegments {
-  readonly isEmpty: boolean;
   readonly includes: (version: number) => boolean;
   /** Whether the name is that of a payloads object of one of them. */
   readonly hasObject: (name: string) => boolean;
+  /** Divides the segments into groups of at most this size, in ascending order. */
+  readonly groups: (size: number) => readonly ErasedSegments[];
 }
 
 /** For the erasure events within the range. */
 export async function erasedSegments(state: StateReader, events: VersionRange): Promise<ErasedSegments> {
-  const numberOf = (version: number): number => Math.floor(version / state.sealed.segmentLength);
+  const { segmentLength } = state.sealed;
   const numbers = new Set<number>();
   for await (const { kind, payload } of state.systemEvents(events.first, events.end))
-    for (const version of namedVersions(kind, payload)) numbers.add(numberOf(version));
-  const includes = (version: number): boolean => numbers.has(numberOf(version));
-  function hasObject(name: string): boolean {
-    const object = parseObjectName(name);
-    return object?.kind === 'payloads' && includes(object.first);
-  }
-  return { isEmpty: numbers.size === 0, includes, hasObject };
+    for (const version of namedVersions(kind, payload)) numbers.add(Math.floor(version / segmentLength));
+  return segmentsOf(numbers, segmentLength);
+}
+
+function segmentsOf(numbers: ReadonlySet<number>, segmentLength: number): ErasedSegments {
+  const includes = (version: number): boolean => numbers.has(Math.floor(version / segmentLength));
+  return {
+    includes,
+    hasObject(name) {
+      const object = parseObjectName(name);
+      return object?.kind === 'payloads' && includes(object.first);
+    },
+    groups(size) {
+      const sorted = [...numbers].sort((a, b) => a - b);
+      return Array.from({ length: Math.ceil(sorted.length / size) }, (_, at) =>
+        segmentsOf(new Set(sorted.slice(at * size, (at + 1) * size)), segmentLength),
+      );
+    },
+  };
 }
 
 /** Derived from the archive's contents, so that any node can answer. */
@@ -56,7 +72,7 @@ export async function purgeProgress(
   const due = segments.filter(({ first }) => affected.includes(first));
   const isRewritten = ({ objects }: Part): boolean =>
     objects.some((object) => object.kind === 'payloads' && object.erased > 0 && object.lastErasure >= purged);
-  return { done: due.filter(isRewritten).length, total: due.length };
+  return { size, done: due.filter(isRewritten).length, total: due.length };
 }
 
 /**
@@ -125,7 +141,9 @@ export async function findLocked(
   if (!store.lockedUntil) return undefined;
   const unreferenced = await listUnreferenced(store, () => openArchive(store, key));
   const ends: (number | undefined)[] = [];
+  const limiter = createConcurrencyLimiter(LOCK_REQUESTS);
   for (const name of new Set(unreferenced.map((object) => object.name)))
-    if (segments.hasObject(name)) ends.push(await store.lockedUntil(name));
+    if (segments.hasObject(name)) await limiter.run(async () => ends.push(await store.lockedUntil?.(name)));
+  await limiter.end();
   return summarizeLocks(ends);
 }

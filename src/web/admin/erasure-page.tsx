@@ -225,6 +225,9 @@ function Outcome({ result, preview }: { readonly result: ErasureResult; readonly
         {archived && 'The node reports that the erasure has reached the archive. '}
         {revertible === true && 'The erasure has not reached the archive, so a restore could undo it. '}
         {revertible === false && 'The archive has the erasure, but may still have the content. '}
+        {archived === false &&
+          revertible === undefined &&
+          'It is unknown whether the erasure has reached the archive. To find out, erase again with the same reason. '}
         Exports and other copies are not affected.
       </p>
       {erasures.length > 0 && <ProofButton version={erasures[0]!} save={save} />}

@@ -174,6 +174,12 @@ export function NearMissNotes({
           [],
           <Untrusted text={listCounts(identifiers)} />,
         )}
+      {!identifiers.isComplete &&
+        note(
+          `${identifiers.values.length > 0 ? 'Other longer' : 'Longer'} identifiers may contain a word of the query`,
+          [],
+          'This search could not list them all. To check, preview *word* in place of the word.',
+        )}
       {notes.length > 0 && (
         <Note tone="warn" title="Check what the query means">
           {notes.map(({ message, query = '' }) => (
