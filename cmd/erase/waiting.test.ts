@@ -30,9 +30,10 @@ async function erase(flags: string, { statusAt, interruptsAt }: Script): Promise
     const inject = injectTransport(api.app);
     let [polls, isInterrupted] = [0, false];
     const transport: typeof inject = async (...request) => {
-      const [, url] = request;
+      const [, url, , , signal] = request;
       if (interruptsAt !== undefined && url.includes(interruptsAt) && !isInterrupted)
         isInterrupted = process.emit('SIGINT');
+      signal.throwIfAborted();
       if (url.includes('/erasures/archive')) {
         const status = statusAt(++polls);
         return status ? jsonResponse(200, status) : jsonResponse(200, 'starting');
@@ -93,5 +94,6 @@ it('stops between two requests, counts what it has erased, and saves no proof', 
     const flags = `--query ann --yes --save ${join(directory, 'proof')}`;
     const { exitCode, out } = await erase(flags, { statusAt: () => DONE, interruptsAt: '/erasures?' });
     expect(out).toMatch(/^Erased 1 payload .*stopped with 1 previewed payload left.*no proof was saved/s);
+    expect(out).toContain('Incomplete: the command was interrupted.');
     expect([exitCode, readdirSync(directory)]).toEqual([2, []]);
   }));

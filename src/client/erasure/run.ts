@@ -1,6 +1,6 @@
 // Erases what was planned. The log is the only state, so another run erases what remains.
 import { counted } from '../counted.ts';
-import { errorTable, QedError } from '../../base/errors.ts';
+import { errorTable, hasCode, QedError } from '../../base/errors.ts';
 import { checkFromError, decideVerdict, type CheckResult, type ScopedVerdict } from '../../base/verdict.ts';
 import { countVersions } from '../../protocol/system-events/erasure.ts';
 import { type IndexReliance } from '../../verify/index-reliance.ts';
@@ -59,7 +59,12 @@ export async function erasePlanned(
   eraser: Eraser,
   signal: AbortSignal | undefined,
 ): Promise<QueryResult> {
-  const earlier = await finder.earlierErasures(eraser.reason);
+  // An aborted request fails like one that has timed out.
+  const causeOf = (error: unknown): unknown =>
+    signal?.aborted && hasCode(error, 'unreachable') ? signal.reason : error;
+  const earlier = await finder.earlierErasures(eraser.reason).catch((error: unknown) => {
+    throw causeOf(error);
+  });
   const { problems, ...logged } = await submitAll(plan, earlier, eraser, signal);
   const { verdict: found, ...left } =
     plan.erasable === 0
@@ -67,7 +72,7 @@ export async function erasePlanned(
       : await finder.recheck(plan).catch((error: unknown) => ({
           erasable: 0,
           blocked: plan.blocked,
-          verdict: { ...finder.verdict, checks: [checkFromError('search', error)] },
+          verdict: { ...finder.verdict, checks: [checkFromError('search', causeOf(error))] },
         }));
   const { notChecked, reliesOnIndex } = found;
   const checks = [...found.checks, ...checkRemaining(left), ...problems];

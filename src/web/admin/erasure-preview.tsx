@@ -178,7 +178,8 @@ export function NearMissNotes({
         note(
           `${identifiers.values.length > 0 ? 'Other longer' : 'Longer'} identifiers may contain a word of the query`,
           [],
-          'This search could not list them all. To check, preview *word* in place of the word.',
+          'This search could not list them all. To see them, preview',
+          '*word*',
         )}
       {notes.length > 0 && (
         <Note tone="warn" title="Check what the query means">
