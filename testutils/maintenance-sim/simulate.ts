@@ -215,7 +215,7 @@ class Simulation implements World {
   async #overtakeBuilds(member: Member, laterEvents: number): Promise<void> {
     member.afterJob = async (name) => {
       if (name === 'buildPacked') await sleep(10_000);
-      if (name === 'buildSealed') await sleep(13_000);
+      if (name.startsWith('buildSealed')) await sleep(13_000);
     };
     await this.#append(SEGMENT_EVENTS);
     const event = this.events.at(-SEGMENT_EVENTS);

@@ -144,6 +144,34 @@ it('builds at normal priority if the background builder is starved', () =>
     expect(await search(node)).toBe(601);
   }));
 
+/** Starves these jobs. Returns the names of the builds that begin from now on. */
+function buildsStarving(node: Member, ...starved: string[]): string[] {
+  const names: string[] = [];
+  node.afterJob = async (name) => {
+    if (name.startsWith('build')) names.push(name);
+    if (starved.includes(name)) await sleep(FOREVER_MS);
+  };
+  return names;
+}
+
+it('builds the segments of an import only once, although no core is idle', () =>
+  withNodes(1, async (node) => {
+    const builds = buildsStarving(node, 'buildSealed');
+    await append(node, 255);
+    await sleep(10_000);
+    expect(node.running!.state.columns.builder.backlog()).toEqual([]);
+    expect(builds).toEqual(['buildSealedAtOnce']);
+  }));
+
+it('leaves the cores to searches during an import, and builds small files for them', () =>
+  withNodes(1, async (node) => {
+    await search(node);
+    const builds = buildsStarving(node, 'buildSealed', 'buildPacked');
+    await append(node, 255);
+    await sleep(5_000);
+    expect(new Set(builds)).toEqual(new Set(['buildPacked', 'buildSealed']));
+  }));
+
 it.each([
   ['pause', 0],
   ['slow down', 2],

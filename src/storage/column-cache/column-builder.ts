@@ -1,7 +1,8 @@
 // Decides which column files to build, and builds them. There are two kinds:
 //
 // - Final files cover a sealed segment, with as few files as its size allows. Only an idle core
-//   builds them. The sealed segments that lack some are the backlog.
+//   builds them, unless an import waits for them. The sealed segments that lack some are the
+//   backlog.
 // - Small files cover the open segment as it grows, so that a search scans only its last events,
 //   also after a restart. A sealed segment gets them too if its columns are urgent. Final files
 //   replace them.
@@ -37,6 +38,9 @@ const PACKED_BYTES_MAX = 8 * MIB;
 const REBUILD_SHARE = 0.75;
 
 type FileKind = 'final' | 'small';
+
+const eventsIn = (ranges: readonly VersionRange[]): number =>
+  ranges.reduce((sum, { first, end }) => sum + end - first, 0);
 
 export class ColumnBuilder {
   readonly #log: StoredLog;
@@ -86,7 +90,7 @@ export class ColumnBuilder {
   /** Whether bulk appends should wait, and whether to call `buildUrgent`. Needs no I/O. */
   pressure(): ColumnPressure {
     return pressureOf({
-      events: this.#updateLag().reduce((sum, { first, end }) => sum + end - first, 0),
+      events: eventsIn(this.#updateLag()),
       scanCost: this.#scanCost,
       scanRate: this.#jobs?.scanRate ?? Infinity,
       sinceScanMs: performance.now() - this.#scannedAt,
@@ -260,6 +264,15 @@ export class ColumnBuilder {
     return isAdded ? content.origin.end : undefined;
   }
 
+  /**
+   * True if most of the range is lag, and no small files are being built for it. Waiting for an
+   * idle core would then make builds urgent on a busy host, and so build these events twice.
+   */
+  #isAwaited(range: VersionRange): boolean {
+    if (this.pressure().isUrgent || range.first < this.#lagFirst) return false;
+    return eventsIn(this.#gapsIn(range)) > eventsIn([range]) / 2;
+  }
+
   /** The job reads a segment's files itself where it can. Otherwise it is sent the events. */
   async #compute(range: VersionRange, kind: FileKind, signal?: AbortSignal): Promise<Content | undefined> {
     const isSealed = kind === 'final';
@@ -271,7 +284,8 @@ export class ColumnBuilder {
     const source = isSealed ? sealedSourceOf(this.#log, range) : undefined;
     if (source) {
       const plan = planUpTo(range.end);
-      return plan && this.#jobs?.run('buildSealed', { plan, source }, signal);
+      const job = this.#isAwaited(range) ? 'buildSealedAtOnce' : 'buildSealed';
+      return plan && this.#jobs?.run(job, { plan, source }, signal);
     }
     const { pieces, end } = await packStartOf(this.#log, range, signal);
     const plan = planUpTo(end);

@@ -36,10 +36,14 @@ export interface JobContext {
 type Plan = Omit<Origin, 'sourceBytes'>;
 type Columns = StoredColumns | { readonly seed: number; readonly bytes: Uint8Array };
 
+/** The result may end before the plan does. */
+const buildSealed = ({ plan, source }: { plan: Plan; source: SealedSource }, context: JobContext) =>
+  buildContent(plan, readSealedEvents(nodeCodec, context.read, source, versionsIn(plan)), context.checkpoint);
+
 const JOBS = {
-  /** The result may end before the plan does. */
-  buildSealed: ({ plan, source }: { plan: Plan; source: SealedSource }, { read, checkpoint }) =>
-    buildContent(plan, readSealedEvents(nodeCodec, read, source, versionsIn(plan)), checkpoint),
+  buildSealed,
+  /** The same build, in a thread that does not wait for an idle core. */
+  buildSealedAtOnce: buildSealed,
 
   /** The pieces bound the result. It must not end early, because its seed depends on its end. */
   buildPacked: ({ plan, pieces }: { plan: Plan; pieces: readonly PackedEvents[] }, { checkpoint }) =>

@@ -60,6 +60,7 @@ const searchPool = unqueued(() => searchers() + 1);
  */
 const buildPools: Partial<Record<JobName, Pool<ThreadJob, ThreadResult>>> = {
   buildSealed: poolOf(builders, true),
+  buildSealedAtOnce: poolOf(builders, false),
   buildPacked: poolOf(() => 1, false),
 };
 
