@@ -14,7 +14,7 @@ const TOOLS = {
     compare: 'bench/compare/run.ts',
     console: 'bench/console.ts',
     digests: 'bench/digests.ts',
-    growth: 'bench/growth.ts',
+    growth: 'bench/growth/run.ts',
     idle: 'bench/idle.ts',
     ingest: 'bench/ingest.ts',
     join: 'bench/join.ts',

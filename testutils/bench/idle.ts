@@ -8,7 +8,7 @@ import { z } from 'zod';
 import { withProcesses, type Processes } from '../e2e/harness/processes.ts';
 import { until } from '../fixtures/wait-until.ts';
 import { sendAll } from './load.ts';
-import { describeMachine, report, sumOf, threadSecondsOf, threadsOf, untilIdle } from './machine.ts';
+import { cpuMsOf, describeMachine, report, untilIdle } from './machine.ts';
 import { BULK_CONNECTIONS, qedPost, startQed, type Qed } from './servers.ts';
 
 const SEGMENT_EVENTS = 256;
@@ -49,8 +49,6 @@ async function startFilled(processes: Processes, path: string, segments: number)
   await untilIdle(qed.pid());
   return qed;
 }
-
-const cpuMsOf = (pid: number): number => 1_000 * sumOf(threadsOf(pid).map((id) => threadSecondsOf(pid, id)));
 
 console.log(describeMachine());
 await withProcesses(async (processes, directory) => {

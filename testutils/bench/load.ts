@@ -1,7 +1,7 @@
 // A closed-loop load generator on plain sockets. A client library would take as much CPU time as
 // the server under test.
 import { once } from 'node:events';
-import { connect } from 'node:net';
+import { connect, createServer, type AddressInfo } from 'node:net';
 
 export interface Connection {
   /** Sends one request at a time. Resolves with the raw response, and rejects if it is an error. */
@@ -134,4 +134,22 @@ export async function beside<Result>(load: readonly (() => Promise<unknown>)[], 
     while (!done.signal.aborted) await operation();
   });
   return (await Promise.all([work().finally(() => done.abort()), ...loops]))[0];
+}
+
+/** Gives `work` the URL of a proxy, and counts the bytes that the server sends through it. */
+export async function withByteCount<Result>(serverUrl: string, work: (url: string) => Promise<Result>) {
+  let bytes = 0;
+  const proxy = createServer((client) => {
+    const server = connect(Number(new URL(serverUrl).port), '127.0.0.1');
+    server.on('data', ({ length }: Buffer) => (bytes += length));
+    client.on('error', () => server.destroy()).pipe(server);
+    server.on('error', () => client.destroy()).pipe(client);
+  }).listen(0, '127.0.0.1');
+  await once(proxy, 'listening');
+  try {
+    const result = await work(`http://127.0.0.1:${(proxy.address() as AddressInfo).port}`);
+    return { result, bytes };
+  } finally {
+    proxy.close();
+  }
 }

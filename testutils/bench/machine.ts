@@ -16,7 +16,7 @@ export function describeMachine(): string {
   return `${cpus().length} × ${cpu?.model.trim() ?? 'unknown processor'}, ${gib} GiB, Node ${process.versions.node}, commit ${commit()}`;
 }
 
-function commit(): string {
+export function commit(): string {
   const git = (...args: string[]): string => execFileSync('git', args, { encoding: 'utf8' }).trim();
   try {
     return (
@@ -63,6 +63,10 @@ export function threadSecondsOf(pid: number, thread = pid): number {
 }
 
 export const threadsOf = (pid: number): number[] => readdirSync(`/proc/${pid}/task`).map(Number);
+
+/** The CPU time of a process's current threads, with the resolution of `threadSecondsOf`. */
+export const cpuMsOf = (pid: number): number =>
+  1_000 * sumOf(threadsOf(pid).map((id) => threadSecondsOf(pid, id)));
 
 /** Resident memory excluding reclaimable mapped files, or undefined if unavailable. */
 export function ownBytesOf(pid: number): number | undefined {

@@ -1,7 +1,8 @@
 // `npm run bench restart -- --dir DIRECTORY [--baseline ROOT] [--events N] [--rounds N]
 // [--memory SIZE]`: the time from `kill -9` at the worst moment until a node is ready, in this
 // build and in another built checkout. The directory has `log` and `log-raft` of a stopped node, as
-// the growth benchmark leaves them in `search-N`. Each build works on a copy, without an archive.
+// `npm run bench search -- --parts tools --dir D` leaves them in `D/search-N`. Each build works on
+// a copy.
 //
 // The worst moment is just before an image of the hyper tree replaces the last one. Each build
 // appends at least `--events` at full speed, and is killed when its next image is complete. Every

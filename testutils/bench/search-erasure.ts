@@ -1,10 +1,8 @@
 // The part of the search benchmark that compares the bytes of an erasure with those of one search.
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
-import { connect, createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { type Processes } from '../e2e/harness/processes.ts';
-import { sendAll } from './load.ts';
+import { sendAll, withByteCount } from './load.ts';
 import { report } from './machine.ts';
 import { startNode, untilBuilt } from './search-nodes.ts';
 import { settings } from './search-settings.ts';
@@ -31,19 +29,11 @@ function* requests(): Generator<Buffer> {
 
 /** Runs a command through a proxy, and returns the megabytes that the node has sent. */
 async function megabytesOf(qed: Qed, args: readonly string[], expected: RegExp): Promise<number> {
-  let bytes = 0;
-  const proxy = createServer((client) => {
-    const node = connect(Number(new URL(qed.url).port), '127.0.0.1');
-    node.on('data', ({ length }: Buffer) => (bytes += length));
-    client.on('error', () => node.destroy()).pipe(node);
-    node.on('error', () => client.destroy()).pipe(client);
-  }).listen(0, '127.0.0.1');
-  await once(proxy, 'listening');
-  const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
-  const command = qed.run([...args, '-e', url, '--trust', qed.vkey]);
-  assert.equal(await command.ended, 0, command.output());
-  assert.match(command.stdout(), expected);
-  proxy.close();
+  const { bytes } = await withByteCount(qed.url, async (url) => {
+    const command = qed.run([...args, '-e', url, '--trust', qed.vkey]);
+    assert.equal(await command.ended, 0, command.output());
+    assert.match(command.stdout(), expected);
+  });
   return bytes / 1e6;
 }
 

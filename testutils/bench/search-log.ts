@@ -1,5 +1,5 @@
-// The log that the search benchmark reads, and that the growth benchmark can leave for it.
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+// The log that the search benchmark compares with other tools, and that the restart benchmark reads.
+import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { BULK_EVENTS, qedPost } from './servers.ts';
 import { appendJsonOf, nextEvents, textOf, type AuditEvent } from './workload.ts';
@@ -17,9 +17,7 @@ export function searchLog(directory: string, events: number) {
     root,
     path: join(root, 'log'),
     isFilled,
-    /** The flags of the node that filled the log. */
-    flags: isFilled ? readFileSync(done, 'utf8').split('\n').filter(Boolean) : [],
-    markFilled: (flags: readonly string[]) => writeFileSync(done, flags.join('\n')),
+    markFilled: () => writeFileSync(done, ''),
   };
 }
 

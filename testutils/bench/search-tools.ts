@@ -1,7 +1,7 @@
 // The part `tools` of the search benchmark: complete and quick searches of one log, beside grep, jq
 // and, if it is installed, VictoriaLogs. No label covers a query, and every count is checked.
 import assert from 'node:assert/strict';
-import { appendFileSync, existsSync, writeFileSync } from 'node:fs';
+import { appendFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { median } from '../../cmd/cluster/print-status.ts';
 import { type Client } from '../../src/client/index.ts';
@@ -79,7 +79,6 @@ function* exportBatches(all: string, first: string): Generator<SearchBatch> {
     for (const path of new Set(batch.first < JQ_EVENTS ? [all, first] : [all])) appendFileSync(path, lines);
     yield batch;
   }
-  writeFileSync(`${all}.done`, '');
 }
 
 /** The median of the seconds. `count` must find the expected number of matches. */
@@ -132,12 +131,10 @@ export async function compareTools(processes: Processes, directory: string): Pro
   const { root, ...log } = searchLog(settings.dir ?? directory, events);
   const all = join(root, 'events.ndjson');
   const first = events > JQ_EVENTS ? join(root, 'first.ndjson') : all;
-  // The growth benchmark leaves only the log. The generator repeats its events.
-  if (log.isFilled && !existsSync(`${all}.done`)) for (const _ of exportBatches(all, first));
-  const qed = await startQed(processes, log.path, log.flags);
+  const qed = await startQed(processes, log.path);
   if (!log.isFilled) {
     const seconds = await sendAll(qed, BULK_CONNECTIONS, requestsOf(exportBatches(all, first)));
-    log.markFilled([]);
+    log.markFilled();
     console.log(`appended ${events} events in ${seconds.toFixed(1)} s`);
   }
   await untilBuilt(qed);

@@ -5,7 +5,12 @@ import { join, resolve } from 'node:path';
 import { readableText } from '../reference/compact.ts';
 import { createKeyFiles } from '../../src/crypto/keys.ts';
 import { LOG_KEY } from '../../src/crypto/vkey.ts';
-import { waitForResponse, type Processes, type StartOptions } from '../e2e/harness/processes.ts';
+import {
+  waitForResponse,
+  type Processes,
+  type RunningProcess,
+  type StartOptions,
+} from '../e2e/harness/processes.ts';
 import { freePort } from '../fixtures/temp.ts';
 import { found, until } from '../fixtures/wait-until.ts';
 import { httpPost, httpTarget, sendAll, withConnections, type Target } from './load.ts';
@@ -38,13 +43,15 @@ export interface QedOptions {
   /** The root directory of a built checkout. Default: this one. */
   readonly build?: string;
   readonly env?: Readonly<Record<string, string>>;
+  /** Receives each process of the node as soon as it is started. */
+  readonly onStart?: (child: RunningProcess) => void;
 }
 
 export async function startQed(
   processes: Processes,
   path: string,
   flags: string[] = [],
-  { build = ROOT, env }: QedOptions = {},
+  { build = ROOT, env, onStart }: QedOptions = {},
 ) {
   const [port, mgmtPort] = [await freePort(), await freePort()];
   const ports = { http: port, mgmt: mgmtPort, metrics: await freePort(), raft: await freePort() };
@@ -69,6 +76,7 @@ export async function startQed(
       ...addresses,
       ...flags,
     ]);
+    onStart?.(child);
     const isReady = (): Promise<boolean> => {
       assert(child.isRunning(), `qed exited: ${child.output()}`);
       return fetch(`${url}/healthcheck`).then(
@@ -105,6 +113,8 @@ export async function startQed(
     vkey: ((await get('/info')) as { vkey: string }).vkey,
     /** Runs another command of the same build. */
     run,
+    /** The environment of those commands. */
+    env: options.env,
     pid: () => server.pid,
     stop: (signal: 'SIGTERM' | 'SIGKILL') => server.kill(signal),
     restart: async () => void (server = await start()),
