@@ -9,9 +9,8 @@ import { type RunningProcess } from '../../e2e/harness/processes.ts';
 import { freePort } from '../../fixtures/temp.ts';
 import { elapsed, peakBytesOf } from '../machine.ts';
 import { API_KEY, startQed, type Qed } from '../servers.ts';
-import { topActions } from './events.ts';
-import { latenciesOf, outputOf, singleAppends, untilSettled, type GrowingLog } from './growing-log.ts';
-import { type Figures } from './node-jobs.ts';
+import { latenciesOf, singleAppends, untilSettled, type GrowingLog } from './growing-log.ts';
+import { timeTopTen, type Figures } from './node-jobs.ts';
 
 /** The smallest that qed accepts, and less than the author of the state snapshots has. */
 export const COPY_MEMORY = '1G';
@@ -151,22 +150,7 @@ export const joinNode = (log: GrowingLog): Promise<Figures> =>
       return { child, pid: child.pid, isDone: () => joined !== undefined };
     });
     try {
-      const begin = performance.now();
-      const top = await outputOf(joined!, [
-        'search',
-        '--quick',
-        '--count-by',
-        'action',
-        '-n',
-        '10',
-        '--no-discover',
-      ]);
-      const joinTopTen = (performance.now() - begin) / 1_000;
-      const lines = top.trim().split('\n').slice(0, 10);
-      assert.deepEqual(
-        lines.map((line) => line.trim().replace(/ +/, ' ')),
-        topActions(0, log.progress.written),
-      );
+      const joinTopTen = await timeTopTen(joined!, log.progress.written);
       return {
         ...figures,
         joinTopTen,

@@ -4,6 +4,7 @@
 // An event has about 220 bytes, in the format of the audit preset. 500 tenants, their 40 actors
 // and 400 targets each, and 40 actions follow a Zipf-like distribution. One event occurs per
 // second, so 100 million are three years.
+import assert from 'node:assert/strict';
 
 export const TENANTS = 500;
 export const DAY_EVENTS = 86_400;
@@ -15,7 +16,7 @@ export const SMALL_EVENTS = 1_000;
 
 /** The people who ask to be erased. Each has one of every `every` events, all through the log. */
 export const LEAVERS = { count: 32, offset: 200, every: 10_000, tenant: 'org_30' };
-/** The action of leavers and of single appends. It is too rare for any top ten. */
+/** The action of leavers and of single appends, whose number the generator does not know. */
 const RARE_ACTION = 'profile.viewed';
 
 const TYPES = ['account', 'contract', 'export', 'group', 'invoice', 'payment', 'policy', 'webhook'];
@@ -90,17 +91,23 @@ export function extraEvent(number: number): TenantEvent {
 export const appendJsonOf = ({ tenant, text }: TenantEvent): string =>
   `{"event":"${text.replaceAll('"', '\\"')}","tenant":"${tenant}"}`;
 
-/** The ten most frequent actions of these events, as `count action`. */
-export function topActions(first: number, end: number): string[] {
+/** Checks a top ten of the actions of these events, which has the lines `count action`. */
+export function checkTopTen(output: string, first: number, end: number): void {
   const counts = new Map<string, number>();
   for (let number = first; number < end; number++) {
     const action = actionOf(number);
     counts.set(action, (counts.get(action) ?? 0) + 1);
   }
-  return [...counts]
+  counts.delete(RARE_ACTION);
+  const expected = [...counts]
     .sort(([one, many], [other, more]) => more - many || one.localeCompare(other))
-    .slice(0, 10)
     .map(([action, count]) => `${count} ${action}`);
+  const lines = Array.from(
+    output.matchAll(/(\d+) +(\w+\.\w+)$/gm),
+    ([, count, action]) => `${count} ${action}`,
+  );
+  const known = lines.filter((line) => !line.endsWith(RARE_ACTION));
+  assert.deepEqual([lines.length, known], [10, expected.slice(0, known.length)]);
 }
 
 /** The complete small tenant whose events are spread most widely over the first `written`. */

@@ -15,6 +15,7 @@ import { elapsed, sumOf, untilIdle } from '../machine.ts';
 import { clientOf } from '../sdk.ts';
 import { bytesUnder, PAGE_EVENTS, qedPost, startQed, type Qed } from '../servers.ts';
 import {
+  checkTopTen,
   DAY_EVENTS,
   dayOf,
   eventAt,
@@ -24,7 +25,6 @@ import {
   requestIdOf,
   smallTenant,
   TENANTS,
-  topActions,
 } from './events.ts';
 import { timeFirstScreens } from './first-screen.ts';
 import {
@@ -41,6 +41,7 @@ export type Figures = Readonly<Record<string, number>>;
 
 const SAMPLES = { appends: 3_000, pages: 200, memberships: 500, commands: 3 };
 
+const eventsIn = (output: string) => output.match(/\{"action".*\}/g)?.sort();
 const p99 = (sorted: readonly number[]): number => sorted[Math.floor(0.99 * (sorted.length - 1))]!;
 
 /** The rate of the last tenth of the import, which includes images and state snapshots. */
@@ -148,13 +149,12 @@ export async function day(log: GrowingLog): Promise<Figures> {
   const times: number[] = [];
   for (let sample = 0; sample < 10; sample++) {
     const first = DAY_EVENTS * Math.floor((days * sample) / 10);
-    const search = log.client.quickSearch('', { since: dayOf(first), until: dayOf(first) });
+    const search = log.client.quickSearch('', { allTenants: true, since: dayOf(first), until: dayOf(first) });
     const begin = performance.now();
-    const { by } = await search.stats({ by: ['action'], top: 40 });
+    const { by } = await search.stats({ by: ['action'], top: 10 });
     times.push(performance.now() - begin);
     const counts = by['action']!.values.map(({ count, value }) => `${count} ${value}`);
-    const common = counts.filter((line) => !line.endsWith('profile.viewed')).slice(0, 10);
-    assert.deepEqual(common, topActions(first, Math.min(first + DAY_EVENTS, log.progress.written)));
+    checkTopTen(counts.join('\n'), first, first + DAY_EVENTS);
   }
   return { firstDay: times[0]!, day: median(times.slice(1)) };
 }
@@ -169,13 +169,7 @@ async function timeExport(qed: Qed, root: string, written: number, runs: number)
   }
   const verify = qed.run(['verify', file, '--trust', qed.vkey, '--show-events']);
   assert.equal(await verify.ended, 0, verify.output());
-  assert.deepEqual(
-    verify
-      .stdout()
-      .match(/\{"action".*\}/g)
-      ?.sort(),
-    texts.toSorted(),
-  );
+  assert.deepEqual(eventsIn(verify.stdout()), texts.toSorted());
   rmSync(file);
   return { seconds: median(samples.map(({ result }) => result)) / 1_000, bytes: samples[0]!.bytes };
 }
@@ -185,35 +179,26 @@ export async function exportTenant({ qed, root, progress }: GrowingLog): Promise
   return { export: seconds, exportBytes: bytes / 1e6 };
 }
 
-/** Runs a quick search of the whole log, and returns the median of the seconds. */
-async function timeQuick(qed: Qed, args: readonly string[], expected: readonly string[]): Promise<number> {
+/** Runs a quick search of the whole log. Returns its output, and the median of the seconds. */
+async function timeQuick(qed: Qed, args: readonly string[]) {
   const times: number[] = [];
-  while (times.length < SAMPLES.commands && sumOf(times) < 20_000) {
-    const begin = performance.now();
-    const output = await outputOf(qed, ['search', '--quick', ...args]);
-    times.push(performance.now() - begin);
-    const lines = output.trim().split('\n');
-    assert.deepEqual(
-      lines
-        .map((line) =>
-          line
-            .replace(/^.*?(?=\{)/, '')
-            .trim()
-            .replace(/ +/, ' '),
-        )
-        .slice(0, 10),
-      expected,
-    );
-  }
-  return median(times) / 1_000;
+  let output = '';
+  while (times.length < SAMPLES.commands && sumOf(times) < 20_000)
+    times.push(await elapsed(async () => (output = await outputOf(qed, ['search', '--quick', ...args]))));
+  return { output, seconds: median(times) / 1_000 };
+}
+
+export async function timeTopTen(qed: Qed, written: number): Promise<number> {
+  const { output, seconds } = await timeQuick(qed, ['--count-by', 'action', '-n', '10', '--no-discover']);
+  checkTopTen(output, 0, written);
+  return seconds;
 }
 
 export async function wholeLog({ qed, progress }: GrowingLog): Promise<Figures> {
   const number = 1_000;
-  return {
-    identifier: await timeQuick(qed, [requestIdOf(number)], [eventAt(number).text]),
-    topTen: await timeQuick(qed, ['--count-by', 'action', '-n', '10'], topActions(0, progress.written)),
-  };
+  const { output, seconds } = await timeQuick(qed, [requestIdOf(number)]);
+  assert.deepEqual(eventsIn(output), [eventAt(number).text]);
+  return { identifier: seconds, topTen: await timeTopTen(qed, progress.written) };
 }
 
 /** The same export and first screens in another build, on a copy of the log. */
