@@ -2,6 +2,7 @@
 // into alerts. Snapshots that the replica covers are compared locally; the tracker proves the rest.
 import { type PrivateReaders } from '../../src/archive/private-reader.ts';
 import { QedError } from '../../src/base/errors.ts';
+import { progressLog, type Logger } from '../../src/base/logger.ts';
 import { backoffMs } from '../../src/base/retry.ts';
 import { sleep } from '../../src/base/sleep.ts';
 import { concatAll, decodeUtf8, encodeUtf8, equalBytes } from '../../src/crypto/encoding.ts';
@@ -37,6 +38,7 @@ export interface AuditOptions extends WatchContext, Pick<Pass, 'signal'> {
   readonly replayer: Replayer;
   readonly files: Files;
   readonly readers: PrivateReaders;
+  readonly logger: Logger;
 }
 
 const SUBJECTS: Partial<Record<Rule, string>> = {
@@ -180,6 +182,7 @@ export class Audit {
   private async runPass(head: SignedHead): Promise<Violation | undefined> {
     const { log, files, tracker, replayer, primitives } = this.options;
     const treeOf = (checkpoint: SignedHead) => openTree({ files, hash: primitives.hash, checkpoint });
+    const show = progressLog(this.options.logger);
     return replayer.run({
       ...this.options,
       head: { ...head, key: log },
@@ -187,6 +190,7 @@ export class Audit {
       newestTree: () => treeOf(tracker.head ? headOf(tracker.head) : head),
       // Otherwise a log could hide false derived labels by withholding their payloads.
       requiresPayloads: true,
+      onProgress: ({ size }) => show({ step: 'verified', events: size, of: head.size }),
     });
   }
 

@@ -182,6 +182,7 @@ async function start(agent: Agent, options: AuditorOptions, known: TrustedLog, c
     ...shared,
     tracker,
     replayer,
+    logger,
     signal,
     files,
     readers: openPrivateReaders(files),

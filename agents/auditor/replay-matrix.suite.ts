@@ -1,4 +1,5 @@
 // Runs every rule violation through all four callers of the replay pipeline.
+import { loggerTo } from '../../testutils/fixtures/silent-logger.ts';
 import { join } from 'node:path';
 import { copyVerdict } from '../../src/archive/copy-verdict.ts';
 import { QedError, type ErrorCode } from '../../src/base/errors.ts';
@@ -98,6 +99,7 @@ export async function openAgent(
   statePath?: string,
 ) {
   const alerts: AlertInput[] = [];
+  const lines: string[] = [];
   const raise = (alert: AlertInput): void => void alerts.push(alert);
   const now = Date.now;
   const replayer = await openReplayer({ ...scope, trust: trustKey(log), hash, now, statePath });
@@ -112,6 +114,7 @@ export async function openAgent(
     replayer,
     tracker,
     conditions,
+    logger: loggerTo((line) => lines.push(line)),
     primitives: NATIVE,
   });
 
@@ -122,7 +125,7 @@ export async function openAgent(
     tracker.head = signed;
     return pass.finally(() => agent.watch());
   }
-  return { agent, advance, alerts, close: replayer.close };
+  return { agent, advance, alerts, lines, close: replayer.close };
 }
 
 async function runAgent(forged: Forged, ends: readonly number[], scope?: AuditScope): Promise<Reported> {

@@ -23,6 +23,12 @@ testViolations('fast');
 
 const event = payloadRequest(['event'], { labels: [['a']] });
 
+it('logs the progress of an agent', async () => {
+  const { advance, lines, close } = await openAgent(build({ batches: [event, event] }));
+  await advance().finally(close);
+  expect(lines.at(-1)).toBe('verified 2 of 2 events');
+});
+
 describe('without a read key', () => {
   const denied = { items: () => Promise.reject(new QedError('unauthorized', 'no API key')) };
   const locked = (scenario: Scenario): Forged => ({

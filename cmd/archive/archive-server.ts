@@ -81,7 +81,7 @@ export async function startArchiveServer(
       logger: options.logger,
       path: join(scratch, 'data'),
       now: context.now,
-      onProgress: ({ events, of }) => context.progress(events, of),
+      onProgress: ({ step, events, of }) => context.progress(events, of, `events ${step}`),
     });
     app.addHook('preHandler', (_request, _reply, done) => {
       options.admit?.();

@@ -64,7 +64,7 @@ export const restoreCommand: Command<typeof options> = {
       log: head.key,
       hash,
       checkHistory: heads.check,
-      onProgress: ({ events, of }) => context.progress(events, of),
+      onProgress: ({ step, events, of }) => context.progress(events, of, `events ${step}`),
       onDamage: ({ message }) => context.err(`Warning: ${message}`),
     });
     const { size, note, before, lost, payloads } = restored;

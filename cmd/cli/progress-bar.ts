@@ -10,12 +10,17 @@ export function withProgressBar(context: Omit<ProcessContext, 'progress'>): Proc
     bar.stop();
     print(text);
   };
+  let shownUnit: string | undefined;
   context.defer(() => bar.stop());
   return {
     ...context,
     out: clearing(context.out),
     err: clearing(context.err),
-    progress: (done, of, unit = 'events') =>
-      bar.isActive ? bar.update(done) : bar.start(of, done, { unit }),
+    progress(done, of, unit = 'events') {
+      // Another unit is another step of the work, with its own total and speed.
+      if (bar.isActive && unit === shownUnit) return bar.update(done);
+      bar.stop();
+      bar.start(of, done, { unit: (shownUnit = unit) });
+    },
   };
 }

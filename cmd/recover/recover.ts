@@ -98,7 +98,7 @@ export const recoverCommand: Command<typeof options> = {
       acceptsDataLoss: flags['accept-data-loss'],
       isDryRun: flags['dry-run'],
       now: context.now,
-      onProgress: ({ events, of }) => context.progress(events, of),
+      onProgress: ({ step, events, of }) => context.progress(events, of, `events ${step}`),
       onSkippedSnapshot: (reason) => context.err(`ATTENTION: skipped a state snapshot: ${reason}.`),
       onGaps: (lost) =>
         context.err(`ATTENTION: ${describeGaps(lost)}; not checked: ${uncheckedIn(lost).join('; ')}.`),

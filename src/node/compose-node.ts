@@ -51,7 +51,7 @@ import { createCluster, watchLeader } from './cluster.ts';
 import { acceptsForwarded, createWriter } from './write/writer.ts';
 import { holdPurgeLease } from './catch-up/purge-lease.ts';
 import { registerNodeMetrics, type StorageBytes } from './metrics.ts';
-import { logThrottled, withHint } from '../base/logger.ts';
+import { logThrottled, progressLog, withHint } from '../base/logger.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
 import { createRouter, reportingErrors, type PeerRouter } from '../consensus/peers/peer-call.ts';
 import { lossesOf } from './maintenance/repair/losses.ts';
@@ -365,7 +365,7 @@ function openNodePipeline(
       hash,
       verify: nativeVerify,
       signal,
-      onProgress: ({ versions, of }) => logger.debug(`fetched ${versions} of ${of} events`),
+      onProgress: progressLog(logger),
     }).finally(releaseLease);
     logger.info('caught up with the others');
     return reached;

@@ -34,6 +34,14 @@ it('replays only the events after the snapshot', () =>
     expect(await contentOf(await cluster.start('copy'))).toEqual(content);
   }));
 
+it('shows the progress of fetching the segments, and then of verifying them', () =>
+  withTestCluster(async (cluster) => {
+    const { options } = await stoppedLog(cluster);
+    const shown = new Set<string>();
+    await restore({ ...options, onProgress: ({ step, events }) => shown.add(`${step} ${events}`) });
+    expect([...shown].join(', ')).toBe('fetched 344, fetched 600, verified 0, verified 256, verified 611');
+  }));
+
 it('replays everything if the snapshot is corrupt', () =>
   withTestCluster(async (cluster) => {
     const { options, store } = await stoppedLog(cluster);

@@ -11,6 +11,7 @@ import { openCheckpoint, type Checkpoint } from '../crypto/checkpoint.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { type Hash } from '../crypto/hash.ts';
+import { type EventProgress } from '../base/logger.ts';
 import { formatVkey, type Verifier } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
 import { TILE_WIDTH } from '../trees/history/position.ts';
@@ -71,7 +72,7 @@ export interface RestoreOptions extends StateOptions {
   readonly method?: FromSnapshot | ByReplay;
   /** Rejects the history, by throwing, before anything is written. */
   readonly checkHistory?: CheckHistory | undefined;
-  readonly onProgress?: ((progress: { readonly events: number; readonly of: number }) => void) | undefined;
+  readonly onProgress?: ((progress: EventProgress) => void) | undefined;
   readonly onDamage?: ((error: QedError) => void) | undefined;
 }
 
@@ -183,7 +184,7 @@ async function openState(archive: ObjectStore | undefined, method: Method, optio
         leavesSegments: method.kind === 'snapshot' ? method.leavesSegments : true,
         skipsVerification: method.kind === 'unverified',
         record: (isFromSnapshot) => writeState(path, { ...readState(path)!, isFromSnapshot }),
-        onProgress: ({ versions }) => options.onProgress?.({ events: versions, of: size }),
+        onProgress: (progress) => options.onProgress?.({ ...progress, of: size }),
       }));
     const state = await openStateMachine({ ...target, files: target.openFiles() });
     return { state, isInstalled: false, skipped: [], lost: [], ...snapshot };
@@ -242,7 +243,8 @@ async function importTree(note: string, state: StateMachine, options: RestoreCon
   const replica = await openStateReplica(state);
   const settings = { counts, now, segmentEntries: IMPORT_ENTRIES };
   for await (const event of replay(source, replica, settings)) {
-    if (event.kind === 'progress') options.onProgress?.({ events: event.size, of: tree.size });
+    if (event.kind === 'progress')
+      options.onProgress?.({ step: 'verified', events: event.size, of: tree.size });
     else throw event.error;
   }
 }

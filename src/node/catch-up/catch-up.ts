@@ -7,6 +7,7 @@
 //
 // A missing payload never stops a catch-up, because the peer may erase payloads meanwhile. It is
 // recorded as missing until its erasure is applied or another peer supplies it.
+import { type EventProgress } from '../../base/logger.ts';
 import { tableWrites } from '../../state/applied-records.ts';
 import { parseSignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { createRowCheck } from '../../state/idempotency.ts';
@@ -46,7 +47,7 @@ export interface CatchUpOptions {
   readonly verify: Verify;
   readonly signal: AbortSignal;
   readonly now?: (() => number) | undefined;
-  readonly onProgress?: (progress: { readonly versions: number; readonly of: number }) => void;
+  readonly onProgress?: (progress: EventProgress) => void;
 }
 
 type PeerHead = Awaited<ReturnType<typeof fetchHead>>;
@@ -80,7 +81,7 @@ async function catchUpFrom(peer: Peer, options: CatchUpOptions): Promise<void> {
   const settings = { now: options.now, segmentEntries, signal };
   for await (const event of source ? replay(source, replica, settings) : []) {
     if (event.kind === 'violation') throw event.error;
-    options.onProgress?.({ versions: event.size, of: head.size });
+    options.onProgress?.({ step: 'verified', events: event.size, of: head.size });
   }
   state.importLastIndex(head.lastIndex);
   await state.finishImport(head.position, head.records, head.clusterVersion, head.archiveFloor);

@@ -19,7 +19,7 @@ import { describeGaps, mergeGaps, uncheckedIn } from '../../storage/sealed/gaps.
 import { verifiedPayloads } from '../read/payload-matches.ts';
 import { createPeerPayloads } from '../maintenance/peer-payloads.ts';
 import { fetchGaps, fetchRange, fetchSnapshot, peerSegments } from './transfer.ts';
-import { type Logger } from '../../base/logger.ts';
+import { progressLog, type Logger } from '../../base/logger.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
 
 export interface JoinSources {
@@ -145,7 +145,7 @@ async function complete(
         sources: archived ? [archived.segments, ...fromPeers] : fromPeers,
         from: evicts ? Math.max(archived?.sealedEnd ?? 0, found?.range.first ?? 0) : 0,
         signal,
-        onProgress: ({ versions, of }) => logger.debug(`fetched ${versions} of ${of} events`),
+        onProgress: progressLog(logger),
       });
       if (lost.length > 0) logger.warn(`${describeGaps(lost)}; not checked: ${uncheckedIn(lost).join('; ')}`);
     } catch (error) {

@@ -12,6 +12,7 @@ import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { copyFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { type EventProgress } from '../../base/logger.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { Cleanup } from '../../base/cleanup.ts';
 import { assert, hasCode, QedError, reasonOf } from '../../base/errors.ts';
@@ -53,7 +54,7 @@ export interface CopyOptions extends TreeOptions {
   readonly path: string;
   readonly vkey: string;
   readonly heads: readonly KnownHead[];
-  readonly onProgress?: ((progress: { readonly events: number; readonly of: number }) => void) | undefined;
+  readonly onProgress?: ((progress: EventProgress) => void) | undefined;
 }
 
 export interface Copied extends Required<Pick<RecoveryPlan, 'erasures' | 'notes'>> {
@@ -193,7 +194,7 @@ async function copy(options: CopyOptions, remains: Remains): Promise<Copied | un
       state,
       folder,
       (version) => database && readSystemEvent(database.store, version)?.payload,
-      (events, of) => options.onProgress?.({ events, of }),
+      (events, of) => options.onProgress?.({ step: 'verified', events, of }),
     );
     await state.finishImport(state.balloon.appliedIndex, []);
     const fromFiles = state.balloon.size;

@@ -157,7 +157,7 @@ it('starts an interrupted snapshot again, but resumes the download of segments',
     await completeSnapshot(target, {
       sources: [corrupt, other, segments],
       from: 0,
-      onProgress: ({ versions }) => progress.push(versions),
+      onProgress: ({ step, events }) => step === 'fetched' && progress.push(events),
     });
     expect(progress).toEqual([800]);
     expect(await prepareTarget(target)).toBe('occupied');

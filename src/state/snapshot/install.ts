@@ -9,6 +9,7 @@
 // segment are missing. The replay also proves that the entries are a prefix of the signed log.
 import { ByteWriter, U64_BYTES } from '../../base/bytes.ts';
 import { hasCode, QedError, reasonOf } from '../../base/errors.ts';
+import { type EventProgress } from '../../base/logger.ts';
 import { STORAGE_VERSION } from '../../base/versions.ts';
 import { decodeUtf8, encodeHex, equalBytes } from '../../crypto/encoding.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
@@ -59,7 +60,7 @@ export interface DownloadOptions {
   /** Installs the snapshot unverified. Only for `openUnverifiedCopy`, on which no node starts. */
   readonly skipsVerification?: boolean | undefined;
   readonly signal?: AbortSignal | undefined;
-  readonly onProgress?: (progress: { readonly versions: number; readonly of: number }) => void;
+  readonly onProgress?: (progress: EventProgress) => void;
 }
 
 /** Discards an interrupted first step. `occupied` means that no snapshot can be installed. */
@@ -182,7 +183,7 @@ export async function completeSnapshot(target: SnapshotTarget, options: Download
     while (sealed.evictedEnd > from) {
       await downloadSegment(sealed, options);
       const of = entries.size - from;
-      options.onProgress?.({ versions: Math.min(of, entries.size - sealed.evictedEnd), of });
+      options.onProgress?.({ step: 'fetched', events: Math.min(of, entries.size - sealed.evictedEnd), of });
     }
     const isStored = (version: number): boolean =>
       entries.kind(version) === KIND.client && entries.header(version)[HEADER_STORED_AT] === 1;
@@ -283,11 +284,15 @@ async function verifyTarget(target: SnapshotTarget, options: DownloadOptions): P
   const state = await openStateMachine({ ...target, store, files: target.openFiles() });
   try {
     if (options.skipsVerification) return [];
+    const showVerified = (events: number) =>
+      options.onProgress?.({ step: 'verified', events, of: state.balloon.size });
+    showVerified(0);
     const { batches, lost } = await verifySnapshot(state, {
       ...target,
       allowsGaps: state.sealed.lost().length > 0 || (options.lost ?? []).length > 0,
       readEntries(segment) {
         options.signal?.throwIfAborted();
+        showVerified(segment.first);
         return readEntries(state.sealed, segment, options);
       },
     });
