@@ -159,12 +159,12 @@ export async function day(log: GrowingLog): Promise<Figures> {
   return { firstDay: times[0]!, day: median(times.slice(1)) };
 }
 
-async function timeExport(qed: Qed, root: string, written: number, runs: number) {
+async function timeExport(qed: Qed, root: string, written: number, runs: number, ...query: string[]) {
   const { tenant, texts } = smallTenant(written);
   const file = join(root, 'export.ndjson');
   const samples = [];
   for (let run = 0; run < runs; run++) {
-    const args = ['search', '--tenant', tenant, '--save', file, '--no-discover'];
+    const args = ['search', ...query, '--tenant', tenant, '--save', file, '--no-discover'];
     samples.push(await withByteCount(qed.url, (url) => elapsed(() => outputOf(qed, args, url))));
   }
   const verify = qed.run(['verify', file, '--trust', qed.vkey, '--show-events']);
@@ -174,10 +174,20 @@ async function timeExport(qed: Qed, root: string, written: number, runs: number)
   return { seconds: median(samples.map(({ result }) => result)) / 1_000, bytes: samples[0]!.bytes };
 }
 
-export async function exportTenant({ qed, root, progress }: GrowingLog): Promise<Figures> {
-  const { seconds, bytes } = await timeExport(qed, root, progress.written, SAMPLES.commands);
-  return { export: seconds, exportBytes: bytes / 1e6 };
+/** The second export has the same events, but selects them by a word, which no index covers. */
+async function timeExports(qed: Qed, root: string, written: number, runs: number): Promise<Figures> {
+  const all = await timeExport(qed, root, written, runs);
+  const byWord = await timeExport(qed, root, written, runs, 'document');
+  return {
+    export: all.seconds,
+    exportBytes: all.bytes / 1e6,
+    wordExport: byWord.seconds,
+    wordExportBytes: byWord.bytes / 1e6,
+  };
 }
+
+export const exportTenant = ({ qed, root, progress }: GrowingLog): Promise<Figures> =>
+  timeExports(qed, root, progress.written, SAMPLES.commands);
 
 /** Runs a quick search of the whole log. Returns its output, and the median of the seconds. */
 async function timeQuick(qed: Qed, args: readonly string[]) {
@@ -211,11 +221,11 @@ export async function baseline(log: GrowingLog, build: string): Promise<Figures>
   const qed = await startQed(log.processes, join(copy, 'log'), log.flags.slice(0, 2), { build });
   await untilIdle(qed.pid());
   const screens = await timeFirstScreens(qed, await clientOf(qed));
-  const { seconds, bytes } = await timeExport(qed, copy, log.progress.written, 1);
+  const exports = await timeExports(qed, copy, log.progress.written, 1);
   await qed.stop('SIGTERM');
   rmSync(copy, { recursive: true });
   await log.qed.restart();
-  const figures = { ...screens, export: seconds, exportBytes: bytes / 1e6 };
+  const figures = { ...screens, ...exports };
   return Object.fromEntries(Object.entries(figures).map(([name, value]) => [`baseline ${name}`, value]));
 }
 

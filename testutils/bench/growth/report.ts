@@ -34,6 +34,8 @@ const PAIRED: readonly Row[] = [
   ['explorerCpu', "the explorer's first screen, the node's CPU, ms", timesAtMost(1.5)],
   ['export', 'export of a tenant with 1,000 events, s', timesAtMost(2)],
   ['exportBytes', 'export of a tenant with 1,000 events, MB read', timesAtMost(1.5)],
+  ['wordExport', 'the same export by a word, s', timesAtMost(2)],
+  ['wordExportBytes', 'the same export by a word, MB read', timesAtMost(1.5)],
 ];
 
 const rowsFor = (memoryMib: number): Row[] => [
