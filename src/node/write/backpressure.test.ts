@@ -252,6 +252,18 @@ it('does not wait for the backlog of an earlier process, but builds it for searc
     expect([...jobs]).toEqual(['answerColumns']);
   }));
 
+it('works off the backlog of an earlier process without a search, although no core is idle', () =>
+  withNodes(1, async (node) => {
+    starve(node);
+    await append(node, 520);
+    await sleep(1_000);
+    await node.crash();
+    buildsStarving(node, 'buildSealed');
+    await node.start();
+    await sleep(10_000);
+    expect(node.running!.state.columns.builder.backlog()).toEqual([]);
+  }));
+
 it.each(['has caught up', 'is down'])(
   'waits for a searched peer, which still applies records, until it %s',
   (end) =>

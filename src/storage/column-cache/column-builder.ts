@@ -1,8 +1,8 @@
 // Decides which column files to build, and builds them. There are two kinds:
 //
 // - Final files cover a sealed segment, with as few files as its size allows. Only an idle core
-//   builds them, unless an import waits for them. The sealed segments that lack some are the
-//   backlog.
+//   builds them, unless the segment would have no columns meanwhile. The sealed segments that
+//   lack some are the backlog.
 // - Small files cover the open segment as it grows, so that a search scans only its last events,
 //   also after a restart. A sealed segment gets them too if its columns are urgent. Final files
 //   replace them.
@@ -265,11 +265,11 @@ export class ColumnBuilder {
   }
 
   /**
-   * True if most of the range is lag, and no small files are being built for it. Waiting for an
-   * idle core would then make builds urgent on a busy host, and so build these events twice.
+   * True if most of the range lacks columns, and no small files are being built for it. A busy host
+   * that waited for an idle core would build new events twice, and an old backlog only in days.
    */
   #isAwaited(range: VersionRange): boolean {
-    if (this.pressure().isUrgent || range.first < this.#lagFirst) return false;
+    if (this.pressure().isUrgent) return false;
     return eventsIn(this.#gapsIn(range)) > eventsIn([range]) / 2;
   }
 

@@ -252,7 +252,7 @@ it.each([
 ])('writes nothing of an event that is purged during %s', async (job, n) => {
   const log = await filled();
   log.hooks.afterJob = async (name) => {
-    if (name !== job || log.state.payloads.erasedBy(n)) return;
+    if (!name.startsWith(job) || log.state.payloads.erasedBy(n)) return;
     await append(log.state, erasureRequest(n));
     await log.state.maintenance.removeErased();
   };
