@@ -1,4 +1,4 @@
-// The log that the search benchmark compares with other tools, and that the restart benchmark reads.
+// The log that the search benchmark compares with other tools. The restart benchmark reads it too.
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { BULK_EVENTS, qedPost } from './servers.ts';
