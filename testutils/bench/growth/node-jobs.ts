@@ -139,7 +139,11 @@ function dropFromPageCache(root: string): void {
   ]);
 }
 
-export const screen = ({ qed, client }: GrowingLog): Promise<Figures> => timeFirstScreens(qed, client);
+/** After a restart, because the CPU time depends on the garbage and the threads of earlier jobs. */
+export async function screen(log: GrowingLog): Promise<Figures> {
+  await log.restart('SIGTERM');
+  return timeFirstScreens(log.qed, log.client);
+}
 
 /** Counts the actions of days from all over the log. The first count follows a restart. */
 export async function day(log: GrowingLog): Promise<Figures> {
