@@ -41,7 +41,7 @@ async function openLog(oldSegments: number, { isImported, member, hasRule, hasEr
     post('/events/bulk', {
       events: Array.from({ length }, (_, i) => ({
         json: { [member]: new Date(time).toISOString(), seen: new Date(now).toISOString(), status: 200 },
-        tenant: i % SMALL_SHARE === 0 ? 'small' : 'large',
+        tenant: i % SMALL_SHARE === 0 ? 'small' : time < now && i % SMALL_SHARE >= 10 ? 'medium' : 'large',
       })),
     });
   const setRule = (pointer: string, tenant?: string) =>
@@ -129,6 +129,21 @@ it.each<Scenario>([
   { isImported: true, member: 'when', hasRule: true },
 ])('searches the last hour with the same work in a longer log: %j', async (scenario) => {
   expect(await workOfLastHour(6, scenario)).toEqual(await workOfLastHour(2, scenario));
+});
+
+it.each<Scenario>([
+  { isImported: true, member: 'time', hasRule: true },
+  { isImported: true, member: 'time', hasErasures: true },
+])("lets one tenant's search spare the next one the old files: %j", async (scenario) => {
+  async function workOfSecondTenant(oldSegments: number) {
+    const { api, search } = await openLog(oldSegments, scenario);
+    await search.stats({ since: '1h', tenant: 'medium' });
+    const erased = scenario.hasErasures ? oldSegments : 0;
+    return workOf(api, async () => {
+      expect(await search.stats({ since: '1h', tenant: 'large' })).toMatchObject({ unsearched: { erased } });
+    });
+  }
+  expect(await workOfSecondTenant(6)).toEqual(await workOfSecondTenant(2));
 });
 
 it('follows later erasures and date rules in the files that it has skipped', async () => {

@@ -24,7 +24,11 @@ import { uncovered } from '../sealed/gaps.ts';
 const SCAN_EVENTS = 2048;
 /** About 2 MiB. */
 const CACHED_COUNTS_MAX = 8_192;
+/** About 4 MiB. Only tenants with unreadable events in a file take space. */
+const CACHED_TENANT_COUNTS_MAX = 32_768;
 const ALL_READABLE: Readonly<UnreadableCounts> = { erased: 0, expired: 0, notStored: 0, withheld: 0 };
+/** The causes that a row table can tell without headers. */
+const FINAL_CAUSES = ['erased', 'expired', 'notStored'] as const;
 
 type Versions = VersionRange | readonly number[];
 
@@ -54,6 +58,10 @@ export class ColumnSearch implements Searcher {
   readonly #exceptions = new WeakMap<ColumnFile, Exceptions>();
   /** By `countsKey`. Counting them again would take a pass over the rows in every search. */
   readonly #counts = new Lru<string, UnreadableCounts>(CACHED_COUNTS_MAX);
+  /** The same for whole tenants, by tenant ID in hex. One pass serves all of them. */
+  readonly #tenantCounts = new Lru<string, Map<string, UnreadableCounts>>(CACHED_TENANT_COUNTS_MAX, {
+    weigh: ({ size }) => 1 + size,
+  });
   #fileTimes: FileTimes | undefined;
 
   constructor(log: StoredLog, files: ColumnFiles, builder: ColumnBuilder, jobs: ColumnJobs | undefined) {
@@ -275,7 +283,9 @@ export class ColumnSearch implements Searcher {
     if (!exceptions || exceptions.absent.length > 0) return undefined;
     const isWhole = file.counts[STATE.present]! + file.counts[STATE.system]! === file.end - file.first;
     if (isWhole && exceptions.erased.length === 0) return ALL_READABLE;
-    return this.#counts.peek(countsKey(file, exceptions, part, chain));
+    if (!isWholeTenant(chain)) return this.#counts.peek(countsKey(file, exceptions, part, chain));
+    const byTenant = this.#tenantCounts.peek(countsKey(file, exceptions, part));
+    return byTenant && (byTenant.get(encodeHex(chain!.tenantId)) ?? ALL_READABLE);
   }
 
   /** False, with nothing counted, if the file is out of use. */
@@ -302,14 +312,19 @@ export class ColumnSearch implements Searcher {
     for (let row = part.first - file.first; row < part.end - file.first; row++)
       if (states[row] !== STATE.present && (!chain || table.tenants[row] === tenant))
         byState[states[row]!]!.push(file.first + row);
-    for (const cause of ['erased', 'expired', 'notStored'] as const) {
+    for (const cause of FINAL_CAUSES) {
       const versions = byState[STATE[cause]]!;
-      if (!chain || equalBytes(chain.labelDigest, NO_LABEL)) counts[cause] += versions.length;
+      if (!chain || isWholeTenant(chain)) counts[cause] += versions.length;
       else for await (const events of this.#headersInScope(versions, scope)) counts[cause] += events.length;
     }
     await this.#countByHeader(counts, byState[STATE.absent]!, scope);
-    if (exceptions.absent.length === 0)
-      this.#counts.get(countsKey(file, exceptions, part, chain), () => counts);
+    if (exceptions.absent.length > 0) return counts;
+    if (isWholeTenant(chain)) {
+      const rows = { first: part.first - file.first, end: part.end - file.first };
+      this.#tenantCounts.get(countsKey(file, exceptions, part), () =>
+        countByTenant({ ...table, states }, rows),
+      );
+    } else this.#counts.get(countsKey(file, exceptions, part, chain), () => counts);
     return counts;
   }
 
@@ -356,14 +371,26 @@ export class ColumnSearch implements Searcher {
 }
 
 /** A file never changes, and its erased rows only increase, so their number identifies them. */
-function countsKey(
-  file: ColumnFile,
-  { erased }: Exceptions,
-  part: VersionRange,
-  chain: ChainId | undefined,
-): string {
+function countsKey(file: ColumnFile, { erased }: Exceptions, part: VersionRange, chain?: ChainId): string {
   const owner = chain ? encodeHex(chain.tenantId) + encodeHex(chain.labelDigest) : '';
   return [file.name, erased.length, part.first, part.end, owner].join();
+}
+
+const isWholeTenant = (chain: ChainId | undefined): boolean =>
+  chain !== undefined && equalBytes(chain.labelDigest, NO_LABEL);
+
+function countByTenant(table: RowTable, rows: VersionRange): Map<string, UnreadableCounts> {
+  const byPosition: (UnreadableCounts | undefined)[] = [];
+  for (const cause of FINAL_CAUSES) {
+    const state = STATE[cause];
+    for (let row = rows.first; row < rows.end; row++)
+      if (table.states[row] === state) (byPosition[table.tenants[row]!] ??= { ...ALL_READABLE })[cause] += 1;
+  }
+  return new Map(
+    byPosition.flatMap((counts, position) =>
+      counts ? [[encodeHex(tenantIdAt(table, position)), counts]] : [],
+    ),
+  );
 }
 
 function sumOf(a = ALL_READABLE, b = ALL_READABLE): UnreadableCounts {

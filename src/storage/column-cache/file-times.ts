@@ -2,7 +2,7 @@
 // import gives old events a recent log time.
 //
 // A file's summary has its bounds in the absence of date rules. Under date rules, the first search
-// computes them, for its own tenant only, so that it does not pay for the events of others.
+// computes them for all tenants. Bounds for each tenant would not fit the cache of a large log.
 import { Lru } from '../../base/lru.ts';
 import type { Question, RuleHistories } from '../columns/question.ts';
 import type { TimeBounds } from '../columns/time-bounds.ts';
@@ -49,8 +49,7 @@ export class FileTimes {
   /** Computes the bounds that `excludes` needs, unless they are known or the file is damaged. */
   async load(file: ColumnFile, question: Question, signal?: AbortSignal): Promise<void> {
     if (!this.#isUnknown(file, question)) return;
-    const { histories, scope } = question;
-    const input = { columns: columnsIn(file), histories, tenantId: scope.tenantId };
+    const input = { columns: columnsIn(file), histories: question.histories };
     const bounds = await this.#jobs.run('bounds', input, signal);
     if (bounds) this.#computed.get(this.#keyOf(file, question), () => bounds);
   }
@@ -66,7 +65,8 @@ export class FileTimes {
       : this.#computed.peek(this.#keyOf(file, question));
   }
 
-  #keyOf({ name }: ColumnFile, { scope, histories }: Question): string {
-    return `${name} ${scope.tenantId ?? ''} ${this.#jobs.digestOfDateRules(histories)}`;
+  /** Questions with the same digest date each tenant's events alike, so they can share bounds. */
+  #keyOf({ name }: ColumnFile, { histories }: Question): string {
+    return `${name} ${this.#jobs.digestOfDateRules(histories)}`;
   }
 }

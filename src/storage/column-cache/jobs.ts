@@ -58,8 +58,8 @@ const JOBS = {
     return true;
   },
 
-  bounds: (job: { columns: Columns; histories: RuleHistories; tenantId?: string | undefined }, context) =>
-    timeBoundsOf(open(job.columns, context.read), job.histories, job.tenantId, context.checkpoint),
+  bounds: (job: { columns: Columns; histories: RuleHistories }, context) =>
+    timeBoundsOf(open(job.columns, context.read), job.histories, context.checkpoint),
 
   answerColumns: (job: { question: Question; columns: Columns; masked: readonly number[] }, context) =>
     answerFromColumns(job.question, open(job.columns, context.read), job.masked, context.checkpoint),

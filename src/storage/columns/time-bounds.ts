@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto';
 import { hasDateRule } from '../../search/event.ts';
 import { type RuleHistory } from '../../search/rule-history.ts';
-import { mayHaveTenant, readGroups } from './format.ts';
+import { readGroups } from './format.ts';
 import { Group } from './group.ts';
 import { type Checkpoint, type ColumnsSource, type Question, type RuleHistories } from './question.ts';
 import { rowTimes } from './row-times.ts';
@@ -26,13 +26,11 @@ const digests = new WeakMap<RuleHistories, string>();
 export function timeBoundsOf(
   source: ColumnsSource,
   histories: RuleHistories,
-  onlyTenantId?: string,
   checkpoint?: Checkpoint,
 ): TimeBounds {
   let log = EMPTY;
   let event = EMPTY;
   for (const stored of readGroups(source)) {
-    if (!mayHaveTenant(stored.header, onlyTenantId)) continue;
     const { earliestLogTime, latestLogTime } = stored.header;
     const { earliest, latest, unknown } = rowTimes(new Group(stored, checkpoint), 'event', histories);
     log = join(log, [earliestLogTime, latestLogTime]);
