@@ -55,6 +55,11 @@ function smallTenantOf(number: number): string | undefined {
 const actionOf = (number: number): string =>
   leaverOf(number) === undefined ? ACTIONS[rankOf(draw(number, 1), ACTIONS.length) - 1]! : RARE_ACTION;
 
+const tenantRankOf = (number: number): number => rankOf(draw(number, 4), TENANTS);
+
+const tenantOf = (number: number): string =>
+  leaverOf(number) === undefined ? (smallTenantOf(number) ?? `org_${tenantRankOf(number)}`) : LEAVERS.tenant;
+
 export const requestIdOf = (number: number): string => hexOf(draw(number, 2)) + hexOf(draw(number, 3));
 export const leaverEmail = (leaver: number): string => `leaver${leaver}@example.com`;
 export const dayOf = (number: number): string => timeOf(number).slice(0, 10);
@@ -65,13 +70,13 @@ export function eventAt(
   requestId = requestIdOf(number),
   action = actionOf(number),
 ): TenantEvent {
-  const leaver = action === actionOf(number) ? leaverOf(number) : undefined;
-  const rank = rankOf(draw(number, 4), TENANTS);
+  const leaver = leaverOf(number);
+  const rank = tenantRankOf(number);
   const actor = leaver ?? 100 * rank + rankOf(draw(number, 5), 40);
   const target = 1_000 * rank + rankOf(draw(number, 6), 400);
   const email = leaver === undefined ? `member${actor}@example.com` : leaverEmail(leaver);
   return {
-    tenant: leaver === undefined ? (smallTenantOf(number) ?? `org_${rank}`) : LEAVERS.tenant,
+    tenant: tenantOf(number),
     text:
       `{"action":"${action}","actor":{"id":"usr_${actor}","email":"${email}"},` +
       `"targets":[{"type":"document","id":"doc_${target}"}],"occurredAt":"${timeOf(number)}",` +
@@ -92,9 +97,10 @@ export const appendJsonOf = ({ tenant, text }: TenantEvent): string =>
   `{"event":"${text.replaceAll('"', '\\"')}","tenant":"${tenant}"}`;
 
 /** Checks a top ten of the actions of these events, which has the lines `count action`. */
-export function checkTopTen(output: string, first: number, end: number): void {
+export function checkTopTen(output: string, first: number, end: number, tenant?: string): void {
   const counts = new Map<string, number>();
   for (let number = first; number < end; number++) {
+    if (tenant !== undefined && tenantOf(number) !== tenant) continue;
     const action = actionOf(number);
     counts.set(action, (counts.get(action) ?? 0) + 1);
   }

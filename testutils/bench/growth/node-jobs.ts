@@ -39,7 +39,7 @@ import {
 
 export type Figures = Readonly<Record<string, number>>;
 
-const SAMPLES = { appends: 3_000, pages: 200, memberships: 500, commands: 3 };
+const SAMPLES = { appends: 3_000, pages: 200, memberships: 500, days: 40, commands: 3 };
 
 const eventsIn = (output: string) => output.match(/\{"action".*\}/g)?.sort();
 const p99 = (sorted: readonly number[]): number => sorted[Math.floor(0.99 * (sorted.length - 1))]!;
@@ -145,22 +145,30 @@ export async function screen(log: GrowingLog): Promise<Figures> {
   return timeFirstScreens(log.qed, log.client);
 }
 
-/** Counts the actions of days from all over the log. The first count follows a restart. */
+/**
+ * Counts the actions of days from all over the log: of all tenants, and then of one tenant after
+ * another. The first count follows a restart.
+ */
 export async function day(log: GrowingLog): Promise<Figures> {
   await log.restart('SIGTERM');
   await untilIdle(log.qed.pid());
   const days = Math.floor(log.progress.written / DAY_EVENTS);
-  const times: number[] = [];
-  for (let sample = 0; sample < 10; sample++) {
-    const first = DAY_EVENTS * Math.floor((days * sample) / 10);
-    const search = log.client.quickSearch('', { allTenants: true, since: dayOf(first), until: dayOf(first) });
+  async function timeCount(sample: number, tenant?: string): Promise<number> {
+    const first = DAY_EVENTS * Math.floor((days * sample) / SAMPLES.days);
+    const owner = tenant === undefined ? { allTenants: true } : { tenant };
+    const search = log.client.quickSearch('', { ...owner, since: dayOf(first), until: dayOf(first) });
     const begin = performance.now();
     const { by } = await search.stats({ by: ['action'], top: 10 });
-    times.push(performance.now() - begin);
+    const ms = performance.now() - begin;
     const counts = by['action']!.values.map(({ count, value }) => `${count} ${value}`);
-    checkTopTen(counts.join('\n'), first, first + DAY_EVENTS);
+    checkTopTen(counts.join('\n'), first, first + DAY_EVENTS, tenant);
+    return ms;
   }
-  return { firstDay: times[0]!, day: median(times.slice(1)) };
+  const [all, own]: [number[], number[]] = [[], []];
+  for (let sample = 0; sample < SAMPLES.days; sample++) all.push(await timeCount(sample));
+  for (let sample = 0; sample < SAMPLES.days; sample++)
+    own.push(await timeCount(sample, `org_${1 + sample}`));
+  return { firstDay: all[0]!, day: median(all), tenantDay: median(own) };
 }
 
 async function timeExport(qed: Qed, root: string, written: number, runs: number, ...query: string[]) {

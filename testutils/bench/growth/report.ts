@@ -51,6 +51,7 @@ const rowsFor = (memoryMib: number): Row[] => [
   ...PAIRED,
   ...PAIRED.map(([figure, description]): Row => [`baseline ${figure}`, `baseline: ${description}`]),
   ['day', 'count of one day, ms', timesAtMost(2)],
+  ['tenantDay', "count of one tenant's day, ms", timesAtMost(2)],
   ['firstDay', 'count of one day, the first after a start, ms'],
   ['identifier', 'one identifier in the whole log, s', LINEAR],
   ['topTen', 'top ten of the whole log, s', LINEAR],

@@ -27,12 +27,13 @@ const JOBS: Readonly<Record<string, Job>> = {
   warm: node.warm,
   screen: node.screen,
   export: node.exportTenant,
-  day: node.day,
   whole: node.wholeLog,
   baseline: (log) => node.baseline(log, options.baseline!),
   ...COPY_JOBS,
   cold: node.cold,
   erase: node.erase,
+  // After the erasure, because a count also says how many events are erased.
+  day: node.day,
   restart: node.restart,
   memory: node.memory,
 };
