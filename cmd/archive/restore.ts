@@ -2,6 +2,7 @@
 import { resolve } from 'node:path';
 import { payloadOptions, locationOptions, openFiles } from './locations.ts';
 import { type Command } from '../cli/command.ts';
+import { limitMemory, memoryOption, readMemory } from '../cli/memory-flag.ts';
 import { headOptions, readTrust, trustOption } from '../cli/trust-flag.ts';
 import { copyVerdict, describeEvents, withLost } from '../../src/archive/copy-verdict.ts';
 import { printVerdict } from './print-verdict.ts';
@@ -27,6 +28,7 @@ const options = {
   },
   json: { type: 'boolean', default: false, describe: 'Print JSON' },
   ...payloadOptions,
+  ...memoryOption,
   ...locationOptions,
 } as const;
 
@@ -41,6 +43,7 @@ export const restoreCommand: Command<typeof options> = {
   examples: [['$0 archive restore --from s3://backups/audit --trust log.pub -p ./qed-data', 'test a backup']],
   async run(flags, context) {
     const trust = readTrust(flags.trust);
+    context.defer(await limitMemory(readMemory(flags.memory), context.err));
     const { openStoredHeads } = await import('./stored-heads.ts');
     const heads = openStoredHeads(flags.from, trust, flags, context);
     const { readCheckpoint, restore } = await import('../../src/recovery/restore.ts');

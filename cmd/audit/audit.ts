@@ -12,6 +12,7 @@ import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { type Command } from '../cli/command.ts';
 import { readSeconds, splitList, usage, listOption } from '../cli/flags.ts';
 import { temporaryDirectory } from '../cli/temporary-directory.ts';
+import { limitMemory, memoryOption, readMemory } from '../cli/memory-flag.ts';
 import { headOptions, readTrust, trustOption } from '../cli/trust-flag.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { SUMMARIES } from '../cli/summaries.ts';
@@ -60,6 +61,7 @@ const options = {
     describe: 'Seconds to wait for the target to reach the stored head and the compared checkpoints',
   },
   json: { type: 'boolean', default: false, describe: 'Print JSON' },
+  ...memoryOption,
   ...locationOptions,
 } as const;
 
@@ -89,6 +91,7 @@ export const auditCommand: Command<typeof options> = {
         `${named} is a file, not a log. To check a saved proof, run: qed verify ${shellQuote(named)} --trust ${shellQuote(flags.trust)}`,
       );
     const trust = readTrust(flags.trust);
+    context.defer(await limitMemory(readMemory(flags.memory), context.err));
     const waitMs = readSeconds(flags.wait, '--wait', 0);
     const { audit } = await import('../../agents/auditor/one-shot/audit.ts');
     const { nativeHash: hash } = await import('../../src/crypto/hash-node.ts');

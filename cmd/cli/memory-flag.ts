@@ -47,11 +47,7 @@ export async function limitMemory(limit: number, warn: (message: string) => void
   setMemoryLimit(limit);
   let hasWarned = false;
   const stop = watchMemory(memoryBudget(), (resident) => {
-    if (!hasWarned)
-      warn(
-        `the process uses ${inMib(resident)}, more than --memory ${inMib(limit)}; ` +
-          'raise it, or if the trees grew under a higher limit, stop and delete hyper/ to rebuild them',
-      );
+    if (!hasWarned) warn(`the process uses ${inMib(resident)}, more than --memory ${inMib(limit)}; raise it`);
     hasWarned = true;
   });
   return () => {

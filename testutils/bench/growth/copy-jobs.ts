@@ -59,12 +59,14 @@ async function killAndResume(log: GrowingLog, name: string, start: () => Promise
 
 /** Runs a command in a terminal, where it shows a progress bar. Needs `script` of util-linux. */
 async function inTerminal({ qed, processes }: GrowingLog, args: readonly string[]): Promise<Run> {
-  const words = [join(qed.build, 'dist/bin/qed'), ...args, '--trust', qed.vkey].map((word) => `'${word}'`);
+  const words = [join(qed.build, 'dist/bin/qed'), ...args, '--trust', qed.vkey, '--memory', COPY_MEMORY].map(
+    (word) => `'${word}'`,
+  );
   const child = processes.start(
     ['-qefc', `stty cols 200; echo "pid $$"; exec ${words.join(' ')}`, '/dev/null'],
     {
       executable: 'script',
-      env: { ...qed.env, QED_MEMORY: COPY_MEMORY },
+      env: { ...qed.env },
     },
   );
   const [pid] = await child.waitForOutput(/pid (\d+)\s/);
