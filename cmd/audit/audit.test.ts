@@ -2,14 +2,17 @@ import { cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSyn
 import { join } from 'node:path';
 import { openSqliteSink } from '../../agents/publisher/sqlite-sink.ts';
 import { encodeManifest, parseManifest } from '../../src/archive/manifest.ts';
+import { memoryBudget } from '../../src/base/memory/budget.ts';
 import { createKeyFiles } from '../../src/crypto/keys.ts';
 import { LOG_KEY } from '../../src/crypto/vkey.ts';
 import { readLogKey } from '../../src/node/startup/identity.ts';
 import { openHead } from '../../src/verify/head.ts';
 import { nativeHash as hash } from '../../src/crypto/hash-node.ts';
 import { recoveryEvent } from '../../src/protocol/system-events/recovery.ts';
+import { TreeStore } from '../../src/state/hyper-disk/tree-store.ts';
 import { systemRequest } from '../../src/state/request.ts';
 import { continueTrust, parseTrust } from '../../src/verify/trust.ts';
+import { replaceMethod } from '../../testutils/fakes/replace-method.ts';
 import { salt } from '../../testutils/fixtures/replay-inputs.ts';
 import { publishLog } from '../../testutils/fixtures/publish-log.ts';
 import { payloadRequest } from '../../testutils/fixtures/records.ts';
@@ -17,6 +20,7 @@ import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { signedLog } from '../../testutils/fixtures/signed-log.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { openStoreAt } from '../archive/locations.ts';
+import { restoreCommand } from '../archive/restore.ts';
 import { auditCommand } from './audit.ts';
 
 const logOf = (...events: string[]) => signedLog(events.map((event) => payloadRequest([event])));
@@ -41,6 +45,24 @@ it('names qed verify when given a file', () =>
     ]);
     expect([exitCode, err]).toEqual([64, expect.stringContaining('qed verify')]);
   }));
+
+it.each(['audit', 'restore'])('opens the trees of %s within --memory', (name) =>
+  withTempDir(async (directory) => {
+    const { path, vkey } = await archive(directory, 'one');
+    const limits: number[] = [];
+    const restore = replaceMethod(TreeStore.prototype, 'load', (load, ...args) => {
+      limits.push(memoryBudget().limit);
+      return load(...args);
+    });
+    const [flags, state] = [['--trust', vkey, '--memory', '3G'], join(directory, 'state')];
+    const { exitCode } = await (
+      name === 'audit'
+        ? runCommand(auditCommand, ['audit', path, '--state-dir', state, ...flags])
+        : runCommand(restoreCommand, ['restore', '--from', path, '--path', state, ...flags])
+    ).finally(restore);
+    expect([exitCode, new Set(limits)]).toEqual([0, new Set([3 * 2 ** 30])]);
+  }),
+);
 
 it('keeps the evidence of earlier audits', () =>
   withTempDir(async (directory) => {
