@@ -205,7 +205,12 @@ async function start(at: World, { path, trust = trustKey(log.trust.log) }: Optio
     source: sourceOf(at, () => released.then(() => Promise.reject(new QedError('unreachable', 'closed')))),
     state: openMemoryStore(at.disk),
     conditions: watchConditions({ raise, clear, now }),
-    logger: { info: ignore, warn: ignore, error: ({ err }: { err: unknown }) => (at.broken = err) },
+    logger: {
+      debug: ignore,
+      info: ignore,
+      warn: ignore,
+      error: ({ err }: { err: unknown }) => (at.broken = err),
+    },
     primitives: NATIVE,
     alert: raise,
     readiness,

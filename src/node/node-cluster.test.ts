@@ -29,7 +29,7 @@ it('catches up, resumes replication, and restarts with the database ahead of the
   await open(c);
   expect(c.opened!.node.health.status().error?.code).toBe('busy');
   await until('c has caught up', () => isCaughtUp(c));
-  expect(loggedBy(c)).toMatch(/too far behind.*fetched \d+ of.*caught up/s);
+  expect(loggedBy(c)).toMatch(/too far behind.*verified \d+ of.*caught up/s);
   expect(await add(c)).toMatchObject({ versionFirst: 301 });
   await expectSame(all);
   await close(c);
