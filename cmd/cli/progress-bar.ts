@@ -18,9 +18,10 @@ export function withProgressBar(context: Omit<ProcessContext, 'progress'>): Proc
     err: clearing(context.err),
     progress(done, of, unit = 'events') {
       // Another unit is another step of the work, with its own total and speed.
-      if (bar.isActive && unit === shownUnit) return bar.update(done);
-      bar.stop();
-      bar.start(of, done, { unit: (shownUnit = unit) });
+      if (unit !== shownUnit) bar.stop();
+      shownUnit = unit;
+      if (bar.isActive) bar.update(done);
+      else bar.start(of, done, { unit });
     },
   };
 }
