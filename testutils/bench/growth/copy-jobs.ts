@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { ALLOCATOR_ENV } from '../../../cmd/start/allocator.ts';
 import { type RunningProcess } from '../../e2e/harness/processes.ts';
 import { freePort } from '../../fixtures/temp.ts';
-import { elapsed, peakBytesOf } from '../machine.ts';
+import { elapsed, peakBytesOf, report } from '../machine.ts';
 import { API_KEY, startQed, type Qed } from '../servers.ts';
 import { latenciesOf, singleAppends, untilSettled, type GrowingLog } from './growing-log.ts';
 import { timeTopTen, type Figures } from './node-jobs.ts';
@@ -43,6 +43,7 @@ async function killAndResume(log: GrowingLog, name: string, start: () => Promise
   const first = await start();
   await follow(first, () => shownBy(first).some((done) => done >= size / 2));
   const wasKilled = !(await first.isDone());
+  if (!wasKilled) report(`${name} ended before it showed that it was halfway`, 'resumes after a kill', false);
   const firstSeconds = (performance.now() - begin) / 1_000;
   if (wasKilled) {
     process.kill(first.pid, 'SIGKILL');
