@@ -55,6 +55,7 @@ async function open(
       const context = await browser.newContext();
       const page = await context.newPage();
       await work({ ...log, page, client, errors: collectPageErrors(page, log.url) });
+      await stopRouting(page);
       await context.close();
     },
     {
@@ -66,6 +67,9 @@ async function open(
     },
   );
 }
+
+/** A page keeps polling, so a route that forwards requests must end before its server does. */
+const stopRouting = (page: Page): Promise<void> => page.unrouteAll({ behavior: 'ignoreErrors' });
 
 async function lookUp(page: Page, kind: string, text: string): Promise<void> {
   await page.getByRole('link', { name: 'Exact lookup' }).click();
@@ -367,6 +371,7 @@ function inBrowser(browserPath: string): void {
         );
         await page.reload();
         await waitForVerdict(page, 'failed', /no events/);
+        await stopRouting(page);
       });
     }));
 
