@@ -59,7 +59,8 @@ export interface Pass extends Pick<
   readonly newestTree: (version: number) => Promise<Tree>;
   /** Also checks the files of the replayed entries from this version on. */
   readonly recheckFrom?: number;
-  readonly onProgress?: (progress: Progress) => void;
+  /** Called once the replica's database has all that a segment has shown. */
+  readonly onProgress?: (progress: Progress) => void | Promise<void>;
 }
 
 export interface Replayer {
@@ -113,9 +114,9 @@ export async function openReplayer(options: ReplayerOptions): Promise<Replayer> 
           if (event.rule === 'derived-labels') rejection.keep(event.error.message);
           return event;
         }
-        pass.onProgress?.(event);
+        await expired.save();
+        await pass.onProgress?.(event);
       }
-    await expired.save();
     return undefined;
   }
 

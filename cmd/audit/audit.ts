@@ -45,7 +45,7 @@ const options = {
   },
   'state-dir': {
     type: 'string',
-    describe: 'State directory from which the next audit resumes',
+    describe: 'State directory from which an interrupted or later audit resumes',
     defaultDescription: 'a temporary directory',
   },
   report: { type: 'string', describe: 'Write an HTML report to this file' },

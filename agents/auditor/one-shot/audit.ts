@@ -12,7 +12,7 @@ import { type Hash } from '../../../src/crypto/hash.ts';
 import { formatVkey } from '../../../src/crypto/vkey.ts';
 import { historyLost, openHead, pastOf, type Head } from '../../../src/verify/head.ts';
 import { type TrustRoot } from '../../../src/verify/trust.ts';
-import { type ChangeIndex, type Changes } from './changes.ts';
+import { type Changes } from './changes.ts';
 import { errorCheck, type Check, type CheckName } from './check-result.ts';
 import {
   compareCheckpoint,
@@ -33,7 +33,8 @@ import {
 } from './stored-checkpoints.ts';
 import { type ReplayLogOptions, replayLog, type ReplayResult } from './replay-log.ts';
 import { count, dateOf } from './format.ts';
-import { type PayloadCounts } from '../../../src/replay/payload-rules.ts';
+import { loadTally, type Tally } from './tally.ts';
+import { emptyCounts, type PayloadCounts } from '../../../src/replay/payload-rules.ts';
 import { openPrivateReaders, type PrivateReaders } from '../../../src/archive/private-reader.ts';
 import { isAccessDenied, openReplayer, PRIVATE_CHECKS, READ_KEY_HINT, type AuditScope } from '../pass.ts';
 import { isArchiveFiles } from '../../../src/archive/open-archive.ts';
@@ -99,7 +100,8 @@ interface Findings {
   walked?: ReplayResult;
   /** The first version that was read. */
   first: number;
-  changeIndex: ChangeIndex;
+  /** The start time and the progress of the unfinished audit that this one continues. */
+  unfinished?: { readonly time: number; readonly size: number } | undefined;
   readonly checks: Check[];
 }
 
@@ -114,11 +116,7 @@ const NO_PROGRESS = {
 
 export async function audit(options: AuditOptions): Promise<Audit> {
   const time = options.now();
-  const found: Findings = {
-    first: 0,
-    changeIndex: { versions: {}, omitted: 0 },
-    checks: [],
-  };
+  const found: Findings = { first: 0, checks: [] };
   try {
     await runChecks(options, found);
   } catch (error) {
@@ -143,14 +141,15 @@ export async function audit(options: AuditOptions): Promise<Audit> {
         status === 'verified' || !['signature', 'entries', 'head', 'since', 'policy'].includes(name),
     );
   if (options.statePath !== undefined && target && (isResumable || isHistoryVerified)) {
-    const progress = isResumable
-      ? {
-          size: target.size,
-          payloadsSize: walked?.payloads ? target.size : (before?.payloadsSize ?? 0),
-          firstTime: walked?.firstTime ?? null,
-          changeIndex: found.changeIndex,
-        }
-      : (before ?? NO_PROGRESS);
+    const progress =
+      isResumable && walked
+        ? {
+            size: target.size,
+            payloadsSize: walked.tally.payloads ? target.size : (before?.payloadsSize ?? 0),
+            firstTime: walked.tally.firstTime ?? null,
+            changeIndex: walked.tally.changeIndex,
+          }
+        : (before ?? NO_PROGRESS);
     await writeSavedAudit(options.statePath, { ...progress, time, note: target.note }).catch(
       (error: unknown) => found.checks.push(errorCheck('since', error)),
     );
@@ -165,10 +164,10 @@ export async function audit(options: AuditOptions): Promise<Audit> {
     size: target?.size,
     note: target?.note,
     since: before && { time: before.time, size: before.size },
-    firstTime: walked?.firstTime,
+    firstTime: walked?.tally.firstTime,
     lastTime: walked?.lastTime,
     changes: walked?.changes ?? null,
-    payloads: walked?.payloads,
+    payloads: walked?.tally.payloads,
     checks: found.checks,
     notChecked: limitsOf(options, found, skipped),
     verdictLimits: verdictLimitsOf(found),
@@ -287,7 +286,7 @@ async function replayPrivate(context: ReplayContext, found: Findings): Promise<b
 
 async function replayWith(scope: AuditScope, context: ReplayContext, found: Findings): Promise<void> {
   const options = { ...context, ...scope };
-  const { files, tree, publicOnly, skipsPayloads } = options;
+  const { files, tree, publicOnly } = options;
   const statePath = options.statePath ?? (await options.temporaryPath?.(tree.size));
   const replayer = await openReplayer({ ...options, statePath });
   const { replica } = replayer;
@@ -299,16 +298,13 @@ async function replayWith(scope: AuditScope, context: ReplayContext, found: Find
       (isArchiveFiles(files)
         ? files.readers((error) => (damage ??= errorCheck('payloads', error)))
         : openPrivateReaders(files, { end: tree.size, signal: scan.signal }));
-    const { before, changeIndex, checks } = found;
-    const audited = (publicOnly || skipsPayloads ? before?.size : before?.payloadsSize) ?? 0;
-    const first = (found.first = Math.min(audited, replica.size));
-    const progress = {
-      first,
-      changeIndex,
-      indexed: before?.size ?? 0,
-      firstTime: before?.firstTime ?? undefined,
-    };
-    found.walked = await replayLog(replayer, { ...options, ...progress, readers });
+    const { checks } = found;
+    const fresh = freshTally(options, found.before, replica.size);
+    const unfinished = await loadTally(replica, fresh, tree);
+    const first = (found.first = fresh.first);
+    found.unfinished = unfinished && { time: unfinished.startTime, size: unfinished.next };
+    const isDamaged = () => damage !== undefined;
+    found.walked = await replayLog(replayer, { ...options, readers, isDamaged, tally: unfinished ?? fresh });
     checks.push(...found.walked.checks);
     if (damage) checks.push(damage);
     if (!found.walked.isValid) return;
@@ -323,6 +319,24 @@ async function replayWith(scope: AuditScope, context: ReplayContext, found: Find
     scan.abort();
     await replayer.close();
   }
+}
+
+/** The tally of an audit that has read nothing since the audit `before`. */
+function freshTally(options: AuditOptions, before: SavedAudit | undefined, replicaSize: number): Tally {
+  const { size, payloadsSize, changeIndex, firstTime } = before ?? NO_PROGRESS;
+  const payloads = options.publicOnly || options.skipsPayloads ? undefined : emptyCounts();
+  const first = Math.min(payloads ? payloadsSize : size, replicaSize);
+  return {
+    source: options.files.name,
+    first,
+    indexed: size,
+    startTime: options.now(),
+    next: first,
+    firstTime: firstTime ?? undefined,
+    payloads,
+    erasures: [],
+    changeIndex: structuredClone(changeIndex),
+  };
 }
 
 /** A follower or an archive may lag behind the compared sources for a few seconds. */
@@ -367,7 +381,6 @@ async function resume(
     };
   }
   found.before = before;
-  found.changeIndex = structuredClone(before.changeIndex);
   const [date, entries] = [dateOf(before.time), count(known.size, 'entry')];
   if (known.size > context.tree.size) {
     const message = `Events are missing: on ${date} the log had ${entries}.`;
@@ -379,9 +392,15 @@ async function resume(
   );
 }
 
-function verdictLimitsOf({ first, uncompared = [] }: Findings): readonly string[] {
-  const unread = `the files and payloads of the first ${count(first, 'entry')}, because of --state-dir`;
-  return first > 0 ? [...uncompared, unread] : uncompared;
+function verdictLimitsOf({ first, unfinished, uncompared = [] }: Findings): readonly string[] {
+  const limits = [...uncompared];
+  if (first > 0)
+    limits.push(`the files and payloads of the first ${count(first, 'entry')}, because of --state-dir`);
+  if (unfinished)
+    limits.push(
+      `changes to the files of the first ${count(unfinished.size, 'entry')} since ${dateOf(unfinished.time)}, when this resumed audit began`,
+    );
+  return limits;
 }
 
 /** What a reader must not conclude from the verdict. */
@@ -395,7 +414,8 @@ function limitsOf(options: AuditOptions, found: Findings, skipped: readonly Chec
   if (options.publicOnly) limits.push(`${PRIVATE_CHECKS}, because of --public-only`);
   else if (options.skipsPayloads)
     limits.push('payloads and the labels derived from them, because of --no-events');
-  if (walked?.payloads && walked.payloads.erased + walked.payloads.expired > 0)
+  const payloads = walked?.tally.payloads;
+  if (payloads && payloads.erased + payloads.expired > 0)
     limits.push('the labels derived from erased or expired payloads');
   if (manifest && manifest.purged < manifest.size)
     limits.push(

@@ -2,33 +2,30 @@
 import { openNewestTree } from '../../../src/archive/newest-tree.ts';
 import { type PrivateReaders } from '../../../src/archive/private-reader.ts';
 import { checkErased, eventsIn, type PrivateSource } from '../../../src/archive/private-source.ts';
-import { KIND } from '../../../src/protocol/entry-kinds.ts';
-import { emptyCounts, payloadsCheck, type PayloadCounts } from '../../../src/replay/payload-rules.ts';
+import { payloadsCheck, type PayloadCounts } from '../../../src/replay/payload-rules.ts';
 import { type SignedHead } from '../../../src/replay/log-source.ts';
 import {
   describeViolation,
   implicatesLog,
   type Rule,
-  timeOf,
   type Violation,
 } from '../../../src/replay/public-rules.ts';
 import { type Progress } from '../../../src/replay/replay.ts';
 import { type Tree } from '../../../src/replay/tile-reader.ts';
 import { verifyTiles } from '../../../src/replay/verify-tiles.ts';
 import { type Files } from '../../../src/storage/archive-files.ts';
-import { ENTRY_BYTES, ENTRY_KIND_AT } from '../../../src/trees/history/entry.ts';
 import { type AuditScope, type Replayer } from '../pass.ts';
-import { indexChange, readChanges, type ChangeIndex, type Changes } from './changes.ts';
+import { readChanges, type Changes } from './changes.ts';
 import { type CheckName, errorCheck, type Check } from './check-result.ts';
 import { type CompareOptions } from './external-checkpoints.ts';
+import { addSegment, saveTally, type Tally } from './tally.ts';
 
 export interface ReplayResult {
   readonly checks: readonly Check[];
   readonly changes?: Changes | undefined;
-  readonly payloads?: PayloadCounts | undefined;
+  readonly tally: Tally;
   /** True if the replay reached the checkpoint. */
   readonly isValid: boolean;
-  readonly firstTime?: number | undefined;
   readonly lastTime?: number | undefined;
 }
 
@@ -36,13 +33,11 @@ export interface ReplayLogOptions extends AuditScope, CompareOptions {
   readonly files: Files;
   readonly isArchive?: boolean | undefined;
   readonly readers: PrivateReaders;
-  /** An earlier audit verified the entries before this version, and they are not read again. */
-  readonly first: number;
+  /** True once `readers` have met a damaged object. */
+  readonly isDamaged: () => boolean;
+  /** The findings so far. The replay continues at `tally.next`, and adds to them. */
+  readonly tally: Tally;
   readonly onProgress: (events: number, of: number) => void;
-  /** Covers the first `indexed` entries at the start, and grows with the replay. */
-  readonly changeIndex: ChangeIndex;
-  readonly indexed: number;
-  readonly firstTime: number | undefined;
   /** Moves the audit to a checkpoint that extends all these trees. Undefined if there is none. */
   readonly extend: (trees: readonly Tree[]) => Promise<CompareOptions | undefined>;
 }
@@ -51,13 +46,12 @@ export interface ReplayLogOptions extends AuditScope, CompareOptions {
 const EXTENSIONS_MAX = 5;
 
 export async function replayLog(replayer: Replayer, options: ReplayLogOptions): Promise<ReplayResult> {
-  const { files, hash, readers, first, publicOnly } = options;
+  const { files, hash, readers, tally, publicOnly } = options;
   const { replica } = replayer;
-  let { firstTime, tree, target } = options;
-  const payloads = publicOnly || options.skipsPayloads ? undefined : emptyCounts();
+  let { tree, target } = options;
+  const { payloads, erasures, changeIndex } = tally;
   // A later erasure counts only once it is audited: it could break a rule, or be on a private fork.
   const unaudited: Tree[] = [];
-  const erasures: number[] = [];
 
   async function newestTree(version: number): Promise<Tree> {
     const newest = await openNewestTree({ files, hash, log: target.key }, tree, version);
@@ -65,15 +59,12 @@ export async function replayLog(replayer: Replayer, options: ReplayLogOptions): 
     return newest;
   }
 
-  function onProgress({ size, entries }: Progress): void {
-    for (let at = 0; at < entries.length; at += ENTRY_BYTES) {
-      const version = size - (entries.length - at) / ENTRY_BYTES;
-      if (entries[at + ENTRY_KIND_AT] === KIND.erasure) erasures.push(version);
-      if (version === 0) firstTime = timeOf({ entries });
-      if (version < options.indexed) continue;
-      indexChange(options.changeIndex, entries[at + ENTRY_KIND_AT]!, version);
-    }
-    options.onProgress(size, tree.size);
+  async function onProgress(progress: Progress): Promise<void> {
+    addSegment(tally, progress);
+    // The next audit must read again whatever was withheld or damaged.
+    const isClean = !payloads?.withheld && !options.isDamaged();
+    if (isClean) await saveTally(replica, tally, [tree, ...unaudited]);
+    options.onProgress(tally.next, tree.size);
   }
 
   for (let extensions = 0; ; extensions++) {
@@ -82,13 +73,13 @@ export async function replayLog(replayer: Replayer, options: ReplayLogOptions): 
       // The audit of a copy also covers the files that a replay does not need.
       tree: { ...tree, bundles: (from, to) => verifyTiles(tree, from, to) },
       rejectsExtraItems: true,
-      recheckFrom: extensions === 0 ? first : replica.size,
+      recheckFrom: tally.next,
       counts: payloads,
       readers,
       newestTree,
       onProgress,
     });
-    if (invalid) return { checks: [violationCheck(invalid, target)], isValid: false, payloads, firstTime };
+    if (invalid) return { checks: [violationCheck(invalid, target)], isValid: false, tally };
     const later = unaudited.length > 0 && extensions < EXTENSIONS_MAX && (await options.extend(unaudited));
     if (!later) break;
     unaudited.length = 0;
@@ -97,17 +88,17 @@ export async function replayLog(replayer: Replayer, options: ReplayLogOptions): 
 
   const source = { ...readers, hash, tree };
   const checks = [verified('entries', 'The signed root matches every entry.'), verified('map', MAP_VERIFIED)];
-  const changes = publicOnly ? undefined : await readChanges(source, options.changeIndex);
+  const changes = publicOnly ? undefined : await readChanges(source, changeIndex);
   if (!publicOnly) checks.push(verified('headers', HEADERS_VERIFIED));
   // There is no list of changes, but a recovery may have lost events.
   else
-    for (const version of options.changeIndex.versions.recovery ?? [])
+    for (const version of changeIndex.versions.recovery ?? [])
       checks.push(verified('recovery', `The log was recovered at version ${version}.`));
   if (unaudited.length > 0) checks.push({ name: 'payloads', status: 'incomplete', message: ERASED_LATER });
   if (payloads) checks.push(await checkPayloads(source, erasures, payloads, options.isArchive));
   const withheld = replayer.withheld();
   if (payloads && withheld) checks.push(errorCheck('payloads', withheld));
-  return { checks, changes, payloads, isValid: true, firstTime, lastTime: replica.last?.time };
+  return { checks, changes, tally, isValid: true, lastTime: replica.last?.time };
 }
 
 const MAP_VERIFIED = 'The map behind membership proofs matches the entries after every batch.';

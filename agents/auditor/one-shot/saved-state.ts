@@ -10,6 +10,10 @@ import { CHANGE_TYPES } from './describe-change.ts';
 import { parseStored } from '../../../src/base/json.ts';
 
 const size = z.int().min(0);
+export const changeIndexSchema = z.strictObject({
+  versions: z.partialRecord(z.enum(CHANGE_TYPES), z.array(size).max(CHANGES_PER_TYPE_MAX)),
+  omitted: size,
+});
 const auditedSchema = z.strictObject({
   format: z.literal('qed audit v2'),
   /** Unix time in milliseconds, from the auditor's clock. */
@@ -20,10 +24,7 @@ const auditedSchema = z.strictObject({
   payloadsSize: size,
   note: z.string(),
   firstTime: size.nullable(),
-  changeIndex: z.strictObject({
-    versions: z.partialRecord(z.enum(CHANGE_TYPES), z.array(size).max(CHANGES_PER_TYPE_MAX)),
-    omitted: size,
-  }),
+  changeIndex: changeIndexSchema,
 });
 
 export type SavedAudit = Omit<z.output<typeof auditedSchema>, 'format'>;
