@@ -6,7 +6,7 @@ import { erasureOf, retention } from '../../../testutils/fixtures/replay-inputs.
 import { signedLog } from '../../../testutils/fixtures/signed-log.ts';
 import { withTempDir } from '../../../testutils/fixtures/temp.ts';
 import { archiveFiles } from '../../../src/archive/open-archive.ts';
-import { QedError } from '../../../src/base/errors.ts';
+import { DamageError } from '../../../src/storage/sealed/damage.ts';
 import { nativeHash as hash } from '../../../src/crypto/hash-node.ts';
 import { type Files } from '../../../src/storage/archive-files.ts';
 import { trustKey } from '../../../src/verify/trust.ts';
@@ -82,7 +82,8 @@ describe('an interrupted audit', () => {
     const damaged: typeof files = {
       ...files,
       readers(onDamage) {
-        onFirstBundle = () => onDamage?.(new QedError('archive-damaged', 'an object is corrupt'));
+        onFirstBundle = () =>
+          onDamage?.(new DamageError({ name: 'object', kind: 'payloads', first: 0, end: 256 }, 'corrupt'));
         return files.readers();
       },
       get(path) {
@@ -92,7 +93,9 @@ describe('an interrupted audit', () => {
     };
     await withTempDir(async (statePath) => {
       await interrupt(damaged, { statePath });
-      expect((await auditFiles(damaged, { statePath })).status).toBe('failed');
+      expect((await auditFiles(damaged, { statePath })).checks).toContainEqual(
+        expect.objectContaining({ code: 'block-damaged' }),
+      );
     });
   });
 
