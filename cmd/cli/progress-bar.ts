@@ -1,11 +1,24 @@
 // A progress bar for work of known size, where standard error is a terminal.
-import { SingleBar } from 'cli-progress';
+import { Format, SingleBar } from 'cli-progress';
 import { type ProcessContext } from './process-context.ts';
 
-export function withProgressBar(context: Omit<ProcessContext, 'progress'>): ProcessContext {
+export function withProgressBar(
+  context: Omit<ProcessContext, 'progress'>,
+  stream: NodeJS.WritableStream = process.stderr,
+): ProcessContext {
   if (!context.isTerminal) return { ...context, progress: () => undefined };
-  const format = '{bar} {percentage}% | {value} of {total} {unit} | {eta_formatted} left';
-  const bar = new SingleBar({ format, linewrap: true, etaBuffer: 100, clearOnComplete: true });
+  const bar = new SingleBar({
+    format: '{bar} {percentage}% | {value} of {total} {unit}{eta_formatted}',
+    // Without an estimate, the library passes a word or '0' instead of a number.
+    formatTime: (seconds, ...rest) =>
+      Number.isFinite(seconds) ? ` | ${Format.TimeFormat(seconds, ...rest)} left` : '',
+    // With counts of nine digits, the line then fits into 80 columns.
+    barsize: 20,
+    linewrap: true,
+    etaBuffer: 100,
+    clearOnComplete: true,
+    stream,
+  });
   const clearing = (print: (text: string) => void) => (text: string) => {
     bar.stop();
     print(text);
