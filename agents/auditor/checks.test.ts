@@ -1,5 +1,6 @@
 import { signedLog } from '../../testutils/fixtures/signed-log.ts';
 import { QedError, type ErrorCode } from '../../src/base/errors.ts';
+import { sleep } from '../../src/base/sleep.ts';
 import { type AlertInput } from '../runtime/alerts/alerts.ts';
 import { watchConditions } from '../runtime/alerts/conditions.ts';
 import { trackReadiness } from '../runtime/readiness.ts';
@@ -40,4 +41,13 @@ it('neither passes nor reports a check that fails during shutdown', async () => 
   const { checks, alerts, failWith } = open();
   await checks.close();
   expect([await failWith('history-mismatch'), alerts]).toEqual([false, []]);
+});
+
+it('prints no warning while many loops and requests wait', async () => {
+  const { checks } = open();
+  const onWarning = jest.fn();
+  process.on('warning', onWarning);
+  await Promise.all(Array.from({ length: 16 }, () => sleep(1, checks.signal)));
+  process.off('warning', onWarning);
+  expect(onWarning).not.toHaveBeenCalled();
 });

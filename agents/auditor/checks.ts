@@ -1,5 +1,6 @@
 // Repeats the checks of the auditor agent. Each has its own alert and counts towards readiness, so
 // that the success of one cannot hide the failure of another.
+import { setMaxListeners } from 'node:events';
 import { QedError } from '../../src/base/errors.ts';
 import { sleep } from '../../src/base/sleep.ts';
 import { remoteError, type LogClient } from '../runtime/log/log-client.ts';
@@ -42,6 +43,8 @@ export function createChecks({
   onFatal,
 }: ChecksOptions): Checks {
   const stop = new AbortController();
+  // Each loop listens to the signal, and so does each request that the rate limiter delays.
+  setMaxListeners(0, stop.signal);
   const { signal } = stop;
   const loops: Promise<void>[] = [];
 
