@@ -4,7 +4,7 @@
 // The options alone decide which checks are required. Nothing that the log serves can remove one.
 import { setTimeout } from 'node:timers/promises';
 import { decideVerdict, type VerdictStatus } from '../../../src/base/verdict.ts';
-import { hasCode } from '../../../src/base/errors.ts';
+import { hasCode, QedError, type ErrorCode } from '../../../src/base/errors.ts';
 import { type Files } from '../../../src/storage/archive-files.ts';
 import { openTree, type Tree } from '../../../src/replay/tile-reader.ts';
 import { equalBytes } from '../../../src/crypto/encoding.ts';
@@ -33,10 +33,17 @@ import {
 } from './stored-checkpoints.ts';
 import { type ReplayLogOptions, replayLog, type ReplayResult } from './replay-log.ts';
 import { count, dateOf } from './format.ts';
-import { loadTally, type Tally } from './tally.ts';
+import { dropTally, loadTally, type Tally } from './tally.ts';
 import { emptyCounts, type PayloadCounts } from '../../../src/replay/payload-rules.ts';
 import { openPrivateReaders, type PrivateReaders } from '../../../src/archive/private-reader.ts';
-import { isAccessDenied, openReplayer, PRIVATE_CHECKS, READ_KEY_HINT, type AuditScope } from '../pass.ts';
+import {
+  isAccessDenied,
+  openReplayer,
+  type Replayer,
+  PRIVATE_CHECKS,
+  READ_KEY_HINT,
+  type AuditScope,
+} from '../pass.ts';
 import { isArchiveFiles } from '../../../src/archive/open-archive.ts';
 import { readTrustedManifest } from '../../../src/archive/read/layout.ts';
 import { type Manifest } from '../../../src/archive/manifest.ts';
@@ -106,6 +113,9 @@ interface Findings {
 }
 
 const POLL_MS = 250;
+
+/** The errors that interrupt an audit, and say nothing about the files of the log. */
+const OUTAGES: readonly ErrorCode[] = ['unreachable', 'store-failed', 'store-full'];
 
 const NO_PROGRESS = {
   size: 0,
@@ -276,7 +286,8 @@ async function replayPrivate(context: ReplayContext, found: Findings): Promise<b
     await replayWith({}, context, found);
   } catch (error) {
     const check = errorCheck('headers', error);
-    if (check.status === 'failed') throw error;
+    // A lock means that another audit is using the state directory.
+    if (check.status === 'failed' || check.code === 'store-locked') throw error;
     const hint = isAccessDenied(error) || check.code === 'header-missing' ? ` (${READ_KEY_HINT})` : '';
     found.checks.push({ ...check, message: check.message + hint });
     return false;
@@ -284,12 +295,41 @@ async function replayPrivate(context: ReplayContext, found: Findings): Promise<b
   return true;
 }
 
+/** Only an interrupted audit is continued. After a finding, the next one must check the repair. */
 async function replayWith(scope: AuditScope, context: ReplayContext, found: Findings): Promise<void> {
+  const statePath = context.statePath ?? (await context.temporaryPath?.(context.tree.size));
+  const replayer = await openReplayer({ ...context, ...scope, statePath });
+  try {
+    await checkLog(replayer, scope, context, found);
+    await dropTally(replayer.replica);
+  } catch (error) {
+    if (error instanceof QedError && !hasCode(error, ...OUTAGES)) await dropTally(replayer.replica);
+    throw error;
+  } finally {
+    await replayer.close();
+  }
+}
+
+async function checkLog(
+  replayer: Replayer,
+  scope: AuditScope,
+  context: ReplayContext,
+  found: Findings,
+): Promise<void> {
   const options = { ...context, ...scope };
-  const { files, tree, publicOnly } = options;
-  const statePath = options.statePath ?? (await options.temporaryPath?.(tree.size));
-  const replayer = await openReplayer({ ...options, statePath });
+  const { files, tree, target, publicOnly, statePath } = options;
   const { replica } = replayer;
+  let savedNote = found.before?.note;
+
+  /** Saves the checkpoint early, so that the log must extend it even if this audit is killed. */
+  async function onProgress(events: number, of: number): Promise<void> {
+    const { note } = target;
+    if (statePath !== undefined && note !== savedNote)
+      await writeSavedAudit(statePath, { ...(found.before ?? NO_PROGRESS), time: options.now(), note });
+    savedNote = note;
+    options.onProgress(events, of);
+  }
+
   const scan = new AbortController();
   try {
     let damage: Check | undefined;
@@ -304,7 +344,8 @@ async function replayWith(scope: AuditScope, context: ReplayContext, found: Find
     const first = (found.first = fresh.first);
     found.unfinished = unfinished && { time: unfinished.startTime, size: unfinished.next };
     const isDamaged = () => damage !== undefined;
-    found.walked = await replayLog(replayer, { ...options, readers, isDamaged, tally: unfinished ?? fresh });
+    const tally = unfinished ?? fresh;
+    found.walked = await replayLog(replayer, { ...options, readers, isDamaged, tally, onProgress });
     checks.push(...found.walked.checks);
     if (damage) checks.push(damage);
     if (!found.walked.isValid) return;
@@ -317,12 +358,11 @@ async function replayWith(scope: AuditScope, context: ReplayContext, found: Find
       if (other.publishes) checks.push(...(await comparePublished(other, context, replica)));
   } finally {
     scan.abort();
-    await replayer.close();
   }
 }
 
 /** The tally of an audit that has read nothing since the audit `before`. */
-function freshTally(options: AuditOptions, before: SavedAudit | undefined, replicaSize: number): Tally {
+function freshTally(options: ReplayContext, before: SavedAudit | undefined, replicaSize: number): Tally {
   const { size, payloadsSize, changeIndex, firstTime } = before ?? NO_PROGRESS;
   const payloads = options.publicOnly || options.skipsPayloads ? undefined : emptyCounts();
   const first = Math.min(payloads ? payloadsSize : size, replicaSize);
@@ -331,6 +371,7 @@ function freshTally(options: AuditOptions, before: SavedAudit | undefined, repli
     first,
     indexed: size,
     startTime: options.now(),
+    startSize: options.tree.size,
     next: first,
     firstTime: firstTime ?? undefined,
     payloads,
@@ -386,7 +427,8 @@ async function resume(
     const message = `Events are missing: on ${date} the log had ${entries}.`;
     return { name, status: 'failed', code: 'head-rollback', message };
   }
-  const message = `The checkpoint extends the ${entries} audited on ${date}.`;
+  const verb = known.size > before.size ? 'seen' : 'audited';
+  const message = `The checkpoint extends the ${entries} ${verb} on ${date}.`;
   return (
     (await findFork(name, `the audit of ${date}`, known, context)) ?? { name, status: 'verified', message }
   );

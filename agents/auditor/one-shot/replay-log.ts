@@ -37,7 +37,7 @@ export interface ReplayLogOptions extends AuditScope, CompareOptions {
   readonly isDamaged: () => boolean;
   /** The findings so far. The replay continues at `tally.next`, and adds to them. */
   readonly tally: Tally;
-  readonly onProgress: (events: number, of: number) => void;
+  readonly onProgress: (events: number, of: number) => Promise<void>;
   /** Moves the audit to a checkpoint that extends all these trees. Undefined if there is none. */
   readonly extend: (trees: readonly Tree[]) => Promise<CompareOptions | undefined>;
 }
@@ -49,7 +49,7 @@ export async function replayLog(replayer: Replayer, options: ReplayLogOptions): 
   const { files, hash, readers, tally, publicOnly } = options;
   const { replica } = replayer;
   let { tree, target } = options;
-  const { payloads, erasures, changeIndex } = tally;
+  const { payloads, changeIndex } = tally;
   // A later erasure counts only once it is audited: it could break a rule, or be on a private fork.
   const unaudited: Tree[] = [];
 
@@ -64,7 +64,7 @@ export async function replayLog(replayer: Replayer, options: ReplayLogOptions): 
     // The next audit must read again whatever was withheld or damaged.
     const isClean = !payloads?.withheld && !options.isDamaged();
     if (isClean) await saveTally(replica, tally, [tree, ...unaudited]);
-    options.onProgress(tally.next, tree.size);
+    await options.onProgress(tally.next, tree.size);
   }
 
   for (let extensions = 0; ; extensions++) {
@@ -95,7 +95,7 @@ export async function replayLog(replayer: Replayer, options: ReplayLogOptions): 
     for (const version of changeIndex.versions.recovery ?? [])
       checks.push(verified('recovery', `The log was recovered at version ${version}.`));
   if (unaudited.length > 0) checks.push({ name: 'payloads', status: 'incomplete', message: ERASED_LATER });
-  if (payloads) checks.push(await checkPayloads(source, erasures, payloads, options.isArchive));
+  if (payloads) checks.push(await checkPayloads(source, tally, payloads, options.isArchive));
   const withheld = replayer.withheld();
   if (payloads && withheld) checks.push(errorCheck('payloads', withheld));
   return { checks, changes, tally, isValid: true, lastTime: replica.last?.time };
@@ -116,14 +116,16 @@ function verified(name: CheckName, message: string): Check {
  */
 async function checkPayloads(
   source: PrivateSource,
-  erasures: readonly number[],
+  { erasures, startSize }: Tally,
   counts: PayloadCounts,
   isArchive = false,
 ): Promise<Check> {
   try {
     for (const version of erasures)
       await checkErased(source, (await eventsIn(source, version, version + 1))[0]!);
-    return payloadsCheck(counts);
+    const check = payloadsCheck(counts);
+    if (erasures.every((version) => version < startSize)) return check;
+    return { ...check, message: `${check.message} Payloads erased during the audit may count as present.` };
   } catch (error) {
     const check = errorCheck('payloads', error);
     return isArchive ? check : { ...check, status: 'incomplete' };

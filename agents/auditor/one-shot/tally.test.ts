@@ -1,3 +1,5 @@
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
 import { filesOfLog } from '../../../testutils/fakes/memory-files.ts';
 import { memoryObjectStore } from '../../../testutils/fakes/memory-object-store.ts';
 import { publishLog } from '../../../testutils/fixtures/publish-log.ts';
@@ -7,9 +9,12 @@ import { signedLog } from '../../../testutils/fixtures/signed-log.ts';
 import { withTempDir } from '../../../testutils/fixtures/temp.ts';
 import { archiveFiles } from '../../../src/archive/open-archive.ts';
 import { DamageError } from '../../../src/storage/sealed/damage.ts';
+import { QedError } from '../../../src/base/errors.ts';
+import { AUDIT_ENTRIES } from '../../../src/replay/audit-replica.ts';
 import { nativeHash as hash } from '../../../src/crypto/hash-node.ts';
 import { type Files } from '../../../src/storage/archive-files.ts';
 import { trustKey } from '../../../src/verify/trust.ts';
+import { openReplayer } from '../pass.ts';
 import { audit, type Audit, type AuditOptions } from './audit.ts';
 
 const events = (name: string, length: number) =>
@@ -49,7 +54,7 @@ describe('an interrupted audit', () => {
         const resumed = await auditFiles({ ...late, get }, { ...scope, statePath });
         expect(paths.filter((path) => path.includes('entries/001'))).toEqual([]);
         const { payloads, changes, firstTime } = await auditFiles(late, scope);
-        expect(resumed).toMatchObject({ status: 'verified', payloads, changes, firstTime, since: undefined });
+        expect(resumed).toMatchObject({ status: 'verified', payloads, changes, firstTime });
         expect(resumed.verdictLimits).toEqual([
           expect.stringMatching(/first 1,024 entries.* 2027-01-15 07:43 UTC/),
         ]);
@@ -65,6 +70,15 @@ describe('an interrupted audit', () => {
       const files = replacing(early, 'private/payloads/000/0', unerased);
       await interrupt(files, { statePath, isArchive: true });
       expect((await auditFiles(files, { statePath, isArchive: true })).status).toBe('failed');
+    }));
+
+  it('says that its counts may lack an erasure between the runs', () =>
+    withTempDir(async (statePath) => {
+      await interrupt(early, { statePath });
+      const erased = filesOfLog(signedLog([...start, erasureOf(300)]));
+      const messageOf = ({ checks }: Audit) => checks.find(({ name }) => name === 'payloads')?.message;
+      expect(messageOf(await auditFiles(erased, { statePath }))).toContain('erased during the audit');
+      expect(messageOf(await auditFiles(erased))).toBe('1021 present, 2 erased, 0 expired, 0 withheld.');
     }));
 
   it('asks again for a payload that was withheld', () =>
@@ -136,3 +150,49 @@ describe('an interrupted audit', () => {
     }),
   );
 });
+
+describe('the audit after one that stopped in its second segment', () => {
+  const batches = Array.from({ length: AUDIT_ENTRIES / 1_024 + 2 }, (_, at) => events(`${at}`, 1_024));
+  const log = signedLog(batches);
+  const files = filesOfLog(log);
+  const lastBundle = `tile/entries/0${4 * batches.length - 2}`;
+  const publicOnly = true;
+
+  it('detects a rollback of entries that were not yet read', () =>
+    withTempDir(async (statePath) => {
+      await interrupt(files, { statePath, publicOnly });
+      const { checks } = await auditFiles(filesOfLog(log, batches.length - 1), { statePath, publicOnly });
+      expect(checks.at(-1)).toMatchObject({ status: 'failed', code: 'head-rollback' });
+    }));
+
+  it.each([
+    { code: 'unreachable', isContinued: true },
+    { code: 'archive-damaged', isContinued: false },
+  ] as const)('continues after $code: $isContinued', ({ code, isContinued }) =>
+    withTempDir(async (statePath) => {
+      const get: Files['get'] = (path) =>
+        path === lastBundle ? Promise.reject(new QedError(code, 'cannot read it')) : files.get(path);
+      expect((await auditFiles({ ...files, get }, { statePath, publicOnly })).status).not.toBe('verified');
+      const { status } = await auditFiles(replacing(files, 'tile/entries/001'), { statePath, publicOnly });
+      expect(status === 'verified').toBe(isContinued);
+    }),
+  );
+});
+
+it('reads everything again after an audit that failed at its end', () =>
+  withTempDir(async (statePath) => {
+    const unerased = replacing(early, 'private/payloads/000/0', filesOfLog(signedLog(start.slice(0, 1))));
+    expect((await auditFiles(unerased, { statePath, isArchive: true })).status).toBe('failed');
+    expect((await auditFiles(replacing(early, PAYLOADS), { statePath })).status).toBe('incomplete');
+  }));
+
+it('leaves the state directory of a running audit alone', () =>
+  withTempDir(async (statePath) => {
+    const running = await openReplayer({ trust, hash, statePath, now: Date.now });
+    const { status, checks } = await auditFiles(early, { statePath }).finally(running.close);
+    expect([status, checks.at(-1)?.code]).toEqual(['incomplete', 'store-locked']);
+    expect([...readdirSync(statePath), ...readdirSync(join(statePath, 'replica'))]).toEqual([
+      'replica',
+      'full',
+    ]);
+  }));

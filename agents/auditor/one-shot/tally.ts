@@ -21,6 +21,8 @@ const tallySchema = z.strictObject({
   indexed: count,
   /** The time at which the reading began, in Unix milliseconds from the auditor's clock. */
   startTime: count,
+  /** The size of the log at `startTime`. */
+  startSize: count,
   /** The next version to read. */
   next: count,
   /** The log time of version 0. */
@@ -70,6 +72,10 @@ export async function loadTally(replica: AuditReplica, fresh: Tally, tree: Tree)
   for (const { size, root } of saved.trees)
     if (size > tree.size || encodeHex(await tree.rootAt(size)) !== root) return undefined;
   return saved.tally;
+}
+
+export function dropTally({ store }: AuditReplica): Promise<void> {
+  return store.write([{ type: 'del', key: TALLY }]);
 }
 
 function isSameAudit(a: Tally, b: Tally): boolean {
