@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { ALLOCATOR_ENV } from '../../../cmd/start/allocator.ts';
 import { type RunningProcess } from '../../e2e/harness/processes.ts';
 import { freePort } from '../../fixtures/temp.ts';
-import { elapsed, peakBytesOf, report } from '../machine.ts';
+import { cpuSecondsOf, elapsed, peakBytesOf, report } from '../machine.ts';
 import { API_KEY, startQed, type Qed } from '../servers.ts';
 import { latenciesOf, singleAppends, untilSettled, type GrowingLog } from './growing-log.ts';
 import { timeTopTen, type Figures } from './node-jobs.ts';
@@ -32,12 +32,16 @@ const shownBy = ({ child }: Run): number[] =>
 async function killAndResume(log: GrowingLog, name: string, start: () => Promise<Run>): Promise<Figures> {
   const size = await log.qed.size();
   let peak = 0;
+  let cpuSeconds = 0;
   async function follow(run: Run, isEnough: () => boolean): Promise<void> {
+    let used = 0;
     while (!isEnough() && !(await run.isDone())) {
       assert(run.child.isRunning(), `${name} has ended: ${run.child.output().slice(-2_000)}`);
       peak = Math.max(peak, peakBytesOf(run.pid) ?? 0);
+      used = cpuSecondsOf(run.pid) ?? used;
       await sleep(250);
     }
+    cpuSeconds += used;
   }
   const begin = performance.now();
   const first = await start();
@@ -53,6 +57,7 @@ async function killAndResume(log: GrowingLog, name: string, start: () => Promise
   const seconds = (performance.now() - begin) / 1_000;
   return {
     [name]: seconds,
+    [`${name}Cpu`]: cpuSeconds,
     [`${name}Peak`]: peak / 2 ** 20,
     ...(wasKilled && { [`${name}Resumed`]: seconds - firstSeconds }),
   };

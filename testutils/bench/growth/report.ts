@@ -24,6 +24,7 @@ type Row = readonly [figure: string, description: string, target?: Target];
 const copyRows = (figure: string, name: string): Row[] => [
   [figure, `${name}, with a kill, s`],
   [`${figure}Resumed`, `${name}, after that kill, s`],
+  [`${figure}Cpu`, `${name}, CPU of both runs, s`],
   [`${figure}Peak`, `${name}, peak memory, MiB`, atMost(1_024)],
 ];
 
