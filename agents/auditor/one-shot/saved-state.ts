@@ -18,7 +18,7 @@ const auditedSchema = z.strictObject({
   format: z.literal('qed audit v2'),
   /** Unix time in milliseconds, from the auditor's clock. */
   time: size,
-  /** The size of the last complete audit. `note` is larger after an incomplete or interrupted one. */
+  /** The size of the last complete audit. `note` is larger after an unfinished one. */
   size,
   /** The size of the last audit that included payloads. */
   payloadsSize: size,
