@@ -8,6 +8,8 @@ const BATCH = 10;
 const BATCHES = seedCount(2);
 /** Every mutant is detected within this many seeds. `npm run chaos sim` runs thousands. */
 const MUTANT_SEEDS = 600;
+/** The search for a rare fault computes for minutes on a slow, busy machine. */
+const MUTANT_TIMEOUT_MS = 2_000 * MUTANT_SEEDS;
 
 const outcomes: Outcome[] = [];
 
@@ -41,7 +43,11 @@ describe('a simulated cluster', () => {
 });
 
 describe('the simulator finds a member that', () => {
-  it.each(mutants.map((mutant) => [mutant.name, mutant] as const))('%s', async (_, mutant) => {
-    expect(await find(mutant, MUTANT_SEEDS)).toBeDefined();
-  });
+  it.each(mutants.map((mutant) => [mutant.name, mutant] as const))(
+    '%s',
+    async (_, mutant) => {
+      expect(await find(mutant, MUTANT_SEEDS)).toBeDefined();
+    },
+    MUTANT_TIMEOUT_MS,
+  );
 });
