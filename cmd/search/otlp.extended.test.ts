@@ -132,10 +132,12 @@ itWith('victoria-logs', 'go install github.com/VictoriaMetrics/VictoriaLogs/app/
           expect(await query('user:bob')).toEqual([]);
           expect(await query('"plain text"')).toHaveLength(1);
           await client.snapshot();
-          const { checkpoint } = (await client.head())!;
-          expect(await query('qed.checkpoint:* | uniq by (qed.checkpoint)')).toEqual([
-            { 'qed.checkpoint': checkpoint },
-          ]);
+          // The node renews its cosignature, so only the text before that line is constant.
+          const signed = (await client.head())!.checkpoint.split('— node0')[0]!;
+          const checkpoint: unknown = expect.stringContaining(signed);
+          const notes = await query('qed.checkpoint:* | uniq by (qed.checkpoint)');
+          expect(notes).not.toEqual([]);
+          for (const note of notes) expect(note).toEqual({ 'qed.checkpoint': checkpoint });
           const alert = /expr: '(.*)'/.exec(GUIDE)![1]!;
           expect(await query(alert.replace('>10', '>0'))).toMatchObject([{ denied: '3' }]);
           expect(await query(alert)).toEqual([]);
