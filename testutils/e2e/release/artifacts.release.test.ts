@@ -131,7 +131,7 @@ describeUnless(missing)('a release', () => {
       });
       expect(server).toEqual(expect.arrayContaining(['fastify', 'preact', 'abstract-level']));
       expect(server).not.toContain('jest');
-      expect(client).toEqual(['@noble/ed25519', '@noble/hashes']);
+      expect(client).toEqual(['@noble/ed25519', '@noble/hashes', '@noble/post-quantum']);
     },
     SLOW_MS,
   );
