@@ -1,5 +1,6 @@
 // A progress bar for work of known size, where standard error is a terminal.
-import { Format, SingleBar } from 'cli-progress';
+// A default import, because Node detects only some exports of this CommonJS package.
+import cliProgress from 'cli-progress';
 import { type ProcessContext } from './process-context.ts';
 
 export function withProgressBar(
@@ -7,11 +8,11 @@ export function withProgressBar(
   stream: NodeJS.WritableStream = process.stderr,
 ): ProcessContext {
   if (!context.isTerminal) return { ...context, progress: () => undefined };
-  const bar = new SingleBar({
+  const bar = new cliProgress.SingleBar({
     format: '{bar} {percentage}% | {value} of {total} {unit}{eta_formatted}',
     // Without an estimate, the library passes a word or '0' instead of a number.
     formatTime: (seconds, ...rest) =>
-      Number.isFinite(seconds) ? ` | ${Format.TimeFormat(seconds, ...rest)} left` : '',
+      Number.isFinite(seconds) ? ` | ${cliProgress.Format.TimeFormat(seconds, ...rest)} left` : '',
     // With counts of nine digits, the line then fits into 80 columns.
     barsize: 20,
     linewrap: true,

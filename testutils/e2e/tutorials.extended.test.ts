@@ -1,7 +1,10 @@
-// Runs the gateway, application and search guides on free ports, and the object storage commands.
+// Runs the gateway, application and search guides on free ports, the object storage commands, and
+// the demo store from its source.
+import { join } from 'node:path';
 import { itUnless } from '../fixtures/prerequisites.ts';
 import { findProgram } from './harness/find-program.ts';
 import { noObjectStore, startObjectStore } from './harness/object-store.ts';
+import { withProcesses } from './harness/processes.ts';
 import { readTutorial, runOnFreePorts } from './harness/tutorial.ts';
 import { runWalkThrough } from './harness/walk-through.ts';
 
@@ -43,3 +46,15 @@ itUnless(noObjectStore)('archives to object storage, and starts a new node from 
   const stdout = await runOnFreePorts(commands, setup.join('\n')).finally(close);
   expect(stdout).toContain('Exists: true');
 });
+
+// Jest and the bundles convert imports. Only Node's loader refuses a name that it cannot detect in
+// a CommonJS package.
+it('starts the demo store from its source', () =>
+  withProcesses(async ({ start }) => {
+    const source = join(import.meta.dirname, '..', 'notifierstore.ts');
+    const store = start(['--import', 'tsx', source, '--http-addr', '127.0.0.1:0'], {
+      executable: process.execPath,
+    });
+    const [url] = await store.waitForOutput(/(http:\/\/127\.0\.0\.1:\d+)/);
+    expect((await fetch(`${url}/alert`)).status).toBe(200);
+  }));
