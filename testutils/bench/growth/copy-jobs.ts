@@ -8,7 +8,7 @@ import { ALLOCATOR_ENV } from '../../../cmd/start/allocator.ts';
 import { type RunningProcess } from '../../e2e/harness/processes.ts';
 import { freePort } from '../../fixtures/temp.ts';
 import { cpuSecondsOf, elapsed, peakBytesOf, report } from '../machine.ts';
-import { API_KEY, startQed, type Qed } from '../servers.ts';
+import { API_KEY, bytesUnder, startQed, type Qed } from '../servers.ts';
 import { latenciesOf, singleAppends, untilSettled, type GrowingLog } from './growing-log.ts';
 import { timeTopTen, type Figures } from './node-jobs.ts';
 
@@ -104,11 +104,12 @@ export const audit = (log: GrowingLog): Promise<Figures> =>
       assert.equal(await child.ended, 0, child.output());
     }
     const figures = await killAndResume(log, 'audit', start);
+    const auditBytes = bytesUnder(path) / log.progress.written;
     const idleMs = await elapsed(again);
     await latenciesOf(log.qed, singleAppends(log, SINGLE_EVENTS));
     await untilSettled(log.qed);
     const singlesRate = (1_000 * SINGLE_EVENTS) / ((await elapsed(again)) - idleMs);
-    return { ...figures, auditAgain: idleMs / 1_000, auditSinglesRate: singlesRate };
+    return { ...figures, auditBytes, auditAgain: idleMs / 1_000, auditSinglesRate: singlesRate };
   });
 
 export const auditor = (log: GrowingLog): Promise<Figures> =>
@@ -131,7 +132,7 @@ export const auditor = (log: GrowingLog): Promise<Figures> =>
       return Promise.resolve({ child, pid: child.pid, isDone });
     });
     await children.at(-1)!.kill('SIGTERM');
-    return figures;
+    return { ...figures, auditorBytes: bytesUnder(path) / size };
   });
 
 /**

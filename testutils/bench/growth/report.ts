@@ -73,9 +73,11 @@ const rowsFor = (memoryMib: number): Row[] => [
   ['joinTopTen', 'top ten on the joined node, without columns, s'],
   ...copyRows('restore', 'restore'),
   ...copyRows('audit', 'audit'),
+  ['auditBytes', "audit's state directory, bytes per event"],
   ['auditAgain', 'audit without new events, s'],
   ['auditSinglesRate', 'audit of single appends, per second'],
   ...copyRows('auditor', "an auditor's first start"),
+  ['auditorBytes', "auditor's state directory, bytes per event"],
 ];
 
 const format = (value: number | undefined): string =>
