@@ -17,6 +17,28 @@ describeObjectStore('a directory', (work) =>
   withTempDir((path) => work(openDirectory(join(path, 'a', 'b')), openDirectory(join(path, 'a', 'b')))),
 );
 
+describe('without hard links, as on exFAT', () => {
+  const failLinks = (code: string) =>
+    jest.spyOn(fs, 'link').mockRejectedValue(Object.assign(new Error(code), { code }));
+  afterEach(() => jest.restoreAllMocks());
+
+  describeObjectStore('a directory', (work) => {
+    failLinks('EPERM');
+    return withTempDir((path) => work(openDirectory(path), openDirectory(path)));
+  });
+
+  it.each(['ENOTSUP', 'ENOSYS', 'EISDIR'])('creates an object after %s, but not after a disk error', (code) =>
+    withTempDir(async (path) => {
+      const store = openDirectory(path);
+      failLinks(code);
+      expect(await store.create('entries/1', Uint8Array.of(1))).toBe(true);
+      failLinks('EIO');
+      await expect(store.create('entries/2', Uint8Array.of(1))).rejects.toThrow('EIO');
+      expect(await collect(store.list(''))).toEqual(['entries/1']);
+    }),
+  );
+});
+
 it.each([
   [0o755, ['750', '640']],
   [0o700, ['700', '600']],

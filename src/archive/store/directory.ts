@@ -1,5 +1,6 @@
 // Directory backend. A new file is written to a temporary name, synced and hard-linked into place,
 // which is atomic and never overwrites. A swap takes a lock that is released on process exit.
+// A file system without hard links, such as exFAT, gets its new files by a rename under that lock.
 // The owner of an archive is not trusted, so symbolic links below the top directory are rejected.
 import { randomUUID } from 'node:crypto';
 import fs from 'node:fs/promises';
@@ -21,6 +22,8 @@ const TEMP_PREFIX = '.new-';
 const LOCK = '.lock';
 const LOCK_TRIES = 200;
 const LOCK_PAUSE_MS = 50;
+/** How Linux, macOS, FUSE and Windows report that a file system has no hard links. */
+const NO_HARD_LINKS: readonly unknown[] = ['EPERM', 'ENOTSUP', 'ENOSYS', 'EISDIR'];
 
 /**
  * Node.js runs all file I/O on four threads. Archive directories share two of them, so that a hung
@@ -58,30 +61,47 @@ export function openDirectory(path: string): ObjectStore {
     durableFolders.add(path);
   }
 
-  async function write(
+  async function write<Result>(
     target: string,
     bytes: Uint8Array,
-    install: (temporary: string, target: string) => Promise<void>,
-  ): Promise<void> {
+    install: (temporary: string, target: string) => Promise<Result>,
+  ): Promise<Result> {
     const temporary = join(root, ownPrefix + randomUUID());
     const file = await fs.open(temporary, 'wx', 0o600);
     try {
       await inheritMode(file, 0o640);
       await writeAll(file, bytes);
       await file.datasync();
-      await withSafePath(root, target, (safe) => install(temporary, safe));
+      return await withSafePath(root, target, (safe) => install(temporary, safe));
     } finally {
       await file.close();
       await fs.rm(temporary, { force: true });
     }
   }
 
+  /** Returns false, changing nothing, if the target exists. */
+  async function installIfAbsent(temporary: string, target: string): Promise<boolean> {
+    try {
+      await fs.link(temporary, target);
+      return true;
+    } catch (error) {
+      const code = fieldOf(error, 'code');
+      if (code === 'EEXIST') return false;
+      if (!NO_HARD_LINKS.includes(code)) throw error;
+    }
+    const unlock = await lock();
+    try {
+      if (await fs.lstat(target).catch(ignore('ENOENT'))) return false;
+      await renameDurably(temporary, target);
+      return true;
+    } finally {
+      await unlock();
+    }
+  }
+
   async function create(target: string, bytes: Uint8Array): Promise<boolean> {
     await makeFolder(dirname(target));
-    try {
-      await write(target, bytes, fs.link);
-    } catch (error) {
-      if (fieldOf(error, 'code') !== 'EEXIST') throw error;
+    if (!(await write(target, bytes, installIfAbsent))) {
       const found = await read(target);
       if (!found || Buffer.compare(found, bytes) !== 0) return false;
     }

@@ -4,11 +4,12 @@ import { writeFileSync } from 'node:fs';
 import { createServer, type IncomingHttpHeaders, type RequestListener } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import { join } from 'node:path';
+import { fakeS3, type S3Quirks } from '../../../testutils/fakes/fake-s3.ts';
 import { startForwardProxy } from '../../../testutils/fakes/forward-proxy.ts';
 import { withTempDir } from '../../../testutils/fixtures/temp.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
 import { resolveBucket } from './s3-credentials.ts';
-import { collect } from './object-store.suite.ts';
+import { collect, describeObjectStore } from './object-store.suite.ts';
 import { type ObjectStore } from './object-store.ts';
 import { openBucket } from './s3.ts';
 
@@ -200,27 +201,62 @@ it('takes only NoSuchKey for a missing object, and no 412 for a conflict with on
     },
   ));
 
-it.each(['nothing', 'If-None-Match', 'If-Match', 'If-Match on a missing key'])(
-  'probes a store that ignores %s, and leaves no object',
-  async (ignored) => {
-    let stored: Buffer | undefined;
-    function violated(headers: IncomingHttpHeaders): string | undefined {
-      if (headers['if-none-match']) return stored && 'If-None-Match';
-      if (!stored) return 'If-Match on a missing key';
-      return headers['if-match'] === stored.toString('hex') ? undefined : 'If-Match';
-    }
-    const respond: RequestListener = (request, response) => {
-      const { method, headers } = request;
-      if (method === 'DELETE') stored = undefined;
-      if (method !== 'PUT') response.setHeader('etag', stored?.toString('hex') ?? '').end(stored);
-      else if ((violated(headers) ?? ignored) !== ignored) response.writeHead(412).end();
-      else request.on('data', (body: Buffer) => (stored = body)).on('end', () => response.end());
-    };
-    const result = await withServer(respond, (store) => store.checkWritable().then(() => 'accepted', String));
-    expect(result).toMatch(ignored === 'nothing' ? 'accepted' : 'does not support conditional writes');
-    expect(stored).toBeUndefined();
-  },
-);
+describe.each<[string, S3Quirks]>([
+  ['needs quotes in If-Match', {}],
+  ['ignores If-Match without quotes', { ignores: ['If-Match without quotes'] }],
+  ['matches only without quotes, like Ceph', { matches: 'unquoted' }],
+])('a store that %s', (_, quirks) => {
+  describeObjectStore('its bucket', (work) => {
+    const { respond } = fakeS3(quirks);
+    return withServer(respond, (one) => withServer(respond, (other) => work(one, other)));
+  });
+
+  it('gets one request for each swap after the probe', () => {
+    const respond = jest.fn(fakeS3(quirks).respond);
+    return withServer(respond, async (store) => {
+      const tag = await store.swap('manifest', BODY, undefined);
+      await store.checkWritable();
+      respond.mockClear();
+      expect(await store.swap('manifest', Uint8Array.of(1), tag)).toBeDefined();
+      expect(await store.swap('manifest', Uint8Array.of(2), tag)).toBeUndefined();
+      expect(respond).toHaveBeenCalledTimes(2);
+    });
+  });
+});
+
+it.each<[string, S3Quirks, string]>([
+  ['Garage', { ignores: ['If-None-Match', 'If-Match'] }, 'ignores If-None-Match'],
+  ['Ceph with Object Lock', { matches: 'unquoted', ignores: ['If-None-Match'] }, 'ignores If-None-Match'],
+  ['an old MinIO', { ignores: ['If-Match on a missing object'] }, 'ignores If-Match on a missing object'],
+  ['a store without If-Match', { ignores: ['If-Match'] }, 'ignores If-Match with a wrong ETag'],
+  ['a store that matches no tag', { matches: 'never' }, 'rejects If-Match with the current ETag'],
+  [
+    'a store that accepts any unquoted tag',
+    { matches: 'never', ignores: ['If-Match without quotes'] },
+    'ignores If-Match with a wrong ETag',
+  ],
+  [
+    'a store that creates an object for an unquoted tag',
+    { matches: 'unquoted', ignores: ['If-Match on a missing object'] },
+    'ignores If-Match on a missing object',
+  ],
+])('refuses %s, names the condition, and leaves no object', (_, quirks, fault) => {
+  const { respond, objects } = fakeS3(quirks);
+  return withServer(respond, async (store) => {
+    const refusal = store.checkWritable();
+    await expect(refusal).rejects.toThrow(`does not support conditional writes: it ${fault}`);
+    await expect(refusal).rejects.toHaveProperty('code', 'store-failed');
+    await expect(refusal).rejects.toHaveProperty('hint', expect.stringContaining('SeaweedFS 4.18'));
+    await expect(store.swap('manifest', BODY, '"0"')).rejects.toThrow(fault);
+    expect(objects.size).toBe(0);
+  });
+});
+
+it('names the condition that a store does not implement', () =>
+  withServer(
+    (_, response) => response.writeHead(501).end(),
+    (store) => expect(store.checkWritable()).rejects.toThrow('it does not implement If-None-Match'),
+  ));
 
 it('does not take a truncated configuration for a bucket without versions', () =>
   withServer(

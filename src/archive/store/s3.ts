@@ -24,24 +24,42 @@ const RETAIN_UNTIL = 'x-amz-object-lock-retain-until-date';
 const ENCRYPTION = 'x-amz-server-side-encryption';
 const KMS_KEY_ID = 'x-amz-server-side-encryption-aws-kms-key-id';
 
+/** Turns an ETag into the value of If-Match. */
+type TagFormat = (tag: string) => string;
+/** In order of preference. HTTP requires the quotes of an ETag, but Ceph matches only without. */
+const TAG_FORMATS: readonly TagFormat[] = [(tag) => tag, (tag) => tag.replaceAll('"', '')];
+
 export function openBucket(bucket: Bucket): ObjectStore {
   const objects = currentObjects(bucket);
   const { client, get, getRange, create, put, list } = objects;
   const versions = objectVersions(objects);
+  /** Set only by a probe that passed, because a store may ignore a tag that it cannot parse. */
+  let formatTag: TagFormat | undefined;
+
+  async function swap(name: string, bytes: Uint8Array, tag?: string): Promise<string | undefined> {
+    if (tag === undefined) return put(name, bytes);
+    formatTag ??= await probeConditionalWrites(objects, versions);
+    return put(name, bytes, formatTag(tag));
+  }
+
+  async function checkWritable(): Promise<void> {
+    await checkObjectLock(client, bucket);
+    formatTag = await probeConditionalWrites(objects, versions);
+  }
+
   return {
     name: client.name,
     locksCheckpoints: bucket.lockMs.entries !== undefined,
     get,
     getRange,
     create,
-    swap: put,
+    swap,
     list,
     listOldVersions: versions.listOld,
     listVersions: versions.listAll,
     remove: versions.remove,
     lockedUntil: versions.lockedUntil,
-    checkWritable: () =>
-      checkObjectLock(client, bucket).then(() => checkConditionalWrites(objects, versions)),
+    checkWritable,
     close: client.close,
   };
 }
@@ -102,13 +120,17 @@ function currentObjects(bucket: Bucket) {
       return tagOf(response);
     }
     if (response.status === 412 || isAbsent(response)) return undefined;
-    throw response.status === 501 ? noConditionalWrites(client) : response.toError();
+    if (response.status !== 501) throw response.toError();
+    throw noConditionalWrites(
+      client,
+      `does not implement ${tag === undefined ? 'If-None-Match' : 'If-Match'}`,
+    );
   }
 
   async function create(name: string, bytes: Uint8Array, lock?: LockClass): Promise<boolean> {
     if ((await put(name, bytes, undefined, lock)) !== undefined) return true;
     const found = await get(name);
-    if (!found) throw noConditionalWrites(client);
+    if (!found) throw noConditionalWrites(client, 'rejects If-None-Match on a missing object');
     return Buffer.compare(found.bytes, bytes) === 0;
   }
 
@@ -233,11 +255,14 @@ async function checkObjectLock(client: S3Client, bucket: Bucket): Promise<void> 
     });
 }
 
-/** Some stores accept the conditional headers and ignore them. */
-async function checkConditionalWrites(
+/**
+ * Some stores accept the conditional headers and ignore them. Returns the tag format with which
+ * this store enforces every condition, and throws if there is none.
+ */
+async function probeConditionalWrites(
   { client, get, put, create }: Objects,
   { loadVersioning, remove }: ReturnType<typeof objectVersions>,
-): Promise<void> {
+): Promise<TagFormat> {
   const name = PROBE_PREFIX + randomUUID();
   const accepts = async (tag?: string) => (await put(name, Uint8Array.of(1), tag)) !== undefined;
   // Before the write, because `remove` fails without this permission.
@@ -245,20 +270,28 @@ async function checkConditionalWrites(
   await create(name, Uint8Array.of(0));
   try {
     const tag = (await get(name))?.tag;
-    if ((await accepts()) || (await accepts(`"${'0'.repeat(32)}"`))) throw noConditionalWrites(client);
-    // The content decides, because a retransmitted write conflicts with itself.
-    await accepts(tag);
-    if ((await get(name))?.bytes[0] !== 1) throw noConditionalWrites(client);
-    await remove(name);
-    if (await accepts(tag)) throw noConditionalWrites(client);
+    if (tag === undefined) throw noConditionalWrites(client, 'does not return an object that it just stored');
+    if (await accepts()) throw noConditionalWrites(client, 'ignores If-None-Match on an existing object');
+    for (const format of TAG_FORMATS) {
+      if (await accepts(format(`"${'0'.repeat(32)}"`)))
+        throw noConditionalWrites(client, 'ignores If-Match with a wrong ETag');
+      // The content decides, because a retransmitted write conflicts with itself.
+      await accepts(format(tag));
+      if ((await get(name))?.bytes[0] !== 1) continue;
+      await remove(name);
+      if (await accepts(format(tag)))
+        throw noConditionalWrites(client, 'ignores If-Match on a missing object');
+      return format;
+    }
+    throw noConditionalWrites(client, 'rejects If-Match with the current ETag');
   } finally {
     await remove(name);
   }
 }
 
-function noConditionalWrites(client: S3Client): QedError {
-  return new QedError('store-failed', `${client.name} does not support conditional writes`, {
-    hint: 'Use a store that enforces If-Match and If-None-Match on PUT, or a shared directory.',
+function noConditionalWrites(client: S3Client, fault: string): QedError {
+  return new QedError('store-failed', `${client.name} does not support conditional writes: it ${fault}`, {
+    hint: 'Use a shared directory, or a store that enforces them: Amazon S3, SeaweedFS 4.18, MinIO from October 2025 or later, or Ceph 18 with a bucket that has neither versioning nor Object Lock.',
   });
 }
 

@@ -1,4 +1,4 @@
-// An S3-compatible server for tests: SeaweedFS, if it is installed. Start one per test file.
+// An S3-compatible server for tests: by default SeaweedFS. Start one per test file.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -10,13 +10,14 @@ import { freePort } from '../../fixtures/temp.ts';
 import { until } from '../../fixtures/wait-until.ts';
 import { findProgram } from './find-program.ts';
 
-const program = findProgram('weed');
-const [accessKey, secretKey, region] = ['test', 'testsecret', 'us-east-1'];
-const IDENTITY = { name: 'test', credentials: [{ accessKey, secretKey }], actions: ['Admin'] };
+const weed = findProgram('weed');
+export const REGION = 'us-east-1';
+export const KEYS = { accessKey: 'test', secretKey: 'testsecret' };
+const IDENTITY = { name: 'test', credentials: [KEYS], actions: ['Admin'] };
 
 /** The skip reason, or undefined if SeaweedFS is installed. */
 export const noObjectStore =
-  program === undefined ? 'there is no weed: install seaweedfs from conda-forge' : undefined;
+  weed === undefined ? 'there is no weed: install seaweedfs from conda-forge' : undefined;
 
 export interface S3Server {
   /** Standard AWS environment variables. A bucket named `bucket` exists. */
@@ -27,22 +28,42 @@ export interface S3Server {
   readonly close: () => Promise<void>;
 }
 
-export async function startObjectStore(): Promise<S3Server> {
-  const path = await mkdtemp(join(tmpdir(), 'qed-test-'));
+/** How to run one S3 server. */
+export interface S3Launch {
+  readonly program: string;
+  readonly args: readonly string[];
+  readonly env?: Readonly<Record<string, string>>;
+  readonly keys?: typeof KEYS;
+  /** Runs once the server listens, before the first bucket is created. */
+  readonly setUp?: () => Promise<void>;
+  /** Files outside the server's directory, to delete after it has stopped. */
+  readonly leftovers?: readonly string[];
+}
+
+/** Writes a server's configuration to `path`, which becomes its working directory. */
+export type S3Launcher = (path: string, port: number) => S3Launch | Promise<S3Launch>;
+
+async function seaweedFs(path: string, port: number): Promise<S3Launch> {
   await writeFile(join(path, 's3.json'), JSON.stringify({ identities: [IDENTITY] }));
-  const port = await freePort();
-  const endpoint = `http://127.0.0.1:${port}`;
   const args = `server -dir=. -ip=127.0.0.1 -ip.bind=127.0.0.1 -master.peers=none -master.telemetry=false
     -master.volumeSizeLimitMB=1024 -volume.max=100 -volume.minFreeSpace=0 -filer.localSocket=filer.sock
     -s3 -s3.config=s3.json -s3.localSocket=s3.sock -s3.port.iceberg=0`.split(/\s+/);
-  /** SeaweedFS creates these outside its directory. */
   const sockets: string[] = [];
   for (const service of ['master', 'volume', 'filer', 's3']) {
     const [http, grpc] = [service === 's3' ? port : await freePort(), await freePort()];
     args.push(`-${service}.port=${http}`, `-${service}.port.grpc=${grpc}`);
     sockets.push(`/tmp/seaweedfs-${service}-grpc-${grpc}.sock`);
   }
-  const child = spawn(program!, args, { cwd: path, env: { HOME: path }, stdio: 'ignore' });
+  return { program: weed!, args, leftovers: sockets };
+}
+
+export async function startObjectStore(launcher: S3Launcher = seaweedFs): Promise<S3Server> {
+  const path = await mkdtemp(join(tmpdir(), 'qed-test-'));
+  const port = await freePort();
+  const endpoint = `http://127.0.0.1:${port}`;
+  const { program, args, env, keys = KEYS, setUp, leftovers = [] } = await launcher(path, port);
+  const { accessKey, secretKey } = keys;
+  const child = spawn(program, args, { cwd: path, env: { HOME: path, ...env }, stdio: 'ignore' });
   const ended = once(child, 'close');
 
   const server: S3Server = {
@@ -50,13 +71,13 @@ export async function startObjectStore(): Promise<S3Server> {
       AWS_ACCESS_KEY_ID: accessKey,
       AWS_SECRET_ACCESS_KEY: secretKey,
       AWS_ENDPOINT_URL: endpoint,
-      AWS_REGION: region,
+      AWS_REGION: REGION,
     },
     bucket: (prefix, bucket = 'bucket') => ({
       bucket,
       prefix,
       lockMs: {},
-      region,
+      region: REGION,
       endpoint,
       credentials: () => Promise.resolve({ accessKeyId: accessKey, secretAccessKey: secretKey }),
     }),
@@ -70,14 +91,15 @@ export async function startObjectStore(): Promise<S3Server> {
     async close() {
       child.kill('SIGKILL');
       await ended;
-      for (const file of [path, ...sockets]) await rm(file, { recursive: true, force: true });
+      for (const file of [path, ...leftovers]) await rm(file, { recursive: true, force: true });
     },
   };
   try {
-    await until('SeaweedFS listens', () => succeeds(fetch(endpoint, { method: 'HEAD' })));
-    await server.send('bucket');
+    await until(`${program} listens`, () => succeeds(fetch(endpoint, { method: 'HEAD' })));
+    await setUp?.();
+    await until(`${program} creates a bucket`, () => succeeds(server.send('bucket')));
     const upload = { key: '.ready', body: Uint8Array.of(1) };
-    await until('SeaweedFS has a volume', () => succeeds(server.send('bucket', upload)));
+    await until(`${program} stores objects`, () => succeeds(server.send('bucket', upload)));
     return server;
   } catch (error) {
     await server.close();
