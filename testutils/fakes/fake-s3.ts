@@ -1,4 +1,4 @@
-// An unversioned S3 bucket in memory, with the mistakes that real stores make in conditional writes.
+// An unversioned S3 bucket in memory, with the mistakes of real stores in conditional writes.
 import { hash } from 'node:crypto';
 import { type IncomingHttpHeaders, type RequestListener } from 'node:http';
 import { buffer } from 'node:stream/consumers';
