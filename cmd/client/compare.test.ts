@@ -110,6 +110,13 @@ describe.each([
       });
   });
 
+  it('is partial, because it proves no event, and incomplete for a request about events', async () => {
+    const file = keep(honest, 11);
+    expect(await compare(file, honest)).toMatchObject({ ...OK, err: containing('Verify: PARTIAL') });
+    for (const flag of ['--tenant=acme', '--query=action=login', '--label=a', '--event=x'])
+      expect(await compare(file, honest, { flags: [flag] })).toMatchObject(incomplete('Verify: INCOMPLETE'));
+  });
+
   it('proves a rewrite', async () => {
     for (const size of [8, 11, 40])
       expect(await compare(keep(honest, size), rewritten)).toMatchObject(PROVEN);

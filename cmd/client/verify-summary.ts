@@ -17,6 +17,8 @@ export function briefOf({ content, verdict }: CheckedFile): Required<Brief> {
   const compared = verdict.checks.findLast(({ name }) => name === 'comparison')?.status;
   const isRewritten = verdict.checks.some(({ name, status }) => name === 'comparison' && status === 'failed');
   if (isRewritten) return { headline: 'the log contradicts the file', caveats: [] };
+  if (verdict.checks.some(({ name, code }) => name === 'signature' && code === 'history-lost'))
+    return { headline: 'the old key signed this file, but the log has declared a loss', caveats: [] };
   if (!hasPassed(verdict.status))
     return {
       headline:

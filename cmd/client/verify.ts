@@ -54,6 +54,7 @@ const options = {
     describe:
       'A saved proof, an export, a tlog-proof or evidence; with --compare, also a checkpoint or the output of a feed',
   },
+  more: { type: 'string', array: true, describe: 'Further exports, whose events are compared' },
   compare: {
     type: 'string',
     describe: 'URL of the log, which must still extend the file',
@@ -92,14 +93,22 @@ const options = {
     describe: 'If its key is revoked or it lacks a quorum, link the file to the current log and rewrite it',
   },
   ...refreshOptions,
+  trust: {
+    ...refreshOptions.trust,
+    ...listOption,
+    describe: `${refreshOptions.trust.describe}; may be repeated to compare exports`,
+  },
 } as const;
+
+/** The flags of a check under one trust file. */
+type Flags = Omit<InferredOptionTypes<typeof options>, 'trust'> & { readonly trust: string | undefined };
 
 const VERIFYING = { verify: true, forget: false, 'max-age': undefined };
 
 const PRIMITIVES = { hash: nativeHash, verify: nativeVerify };
 
 export const verify: Command<typeof options> = {
-  command: 'verify <proof>',
+  command: 'verify <proof> [more..]',
   describe: SUMMARIES.verify,
   options,
   epilogue: 'Exit codes: 0 verified, 1 failed, 2 incomplete, 64 usage error.',
@@ -120,11 +129,20 @@ export const verify: Command<typeof options> = {
     ],
     ['$0 verify proof.json --trust trust.txt --refresh', 'after the key of the proof was revoked'],
   ],
-  async run(flags, context) {
-    if (/^\w+:\/\//.test(flags.proof) || (await isDirectory(flags.proof)))
-      throw usage(`${flags.proof} is not a saved proof`, {
-        hint: 'To verify an archive or a node, run qed audit.',
+  async run({ trust: trusts = [], ...given }, context) {
+    const flags = { ...given, trust: trusts[0] };
+    const paths = [flags.proof, ...(flags.more ?? [])];
+    for (const path of paths)
+      if (/^\w+:\/\//.test(path) || (await isDirectory(path)))
+        throw usage(`${path} is not a saved proof`, {
+          hint: 'To verify an archive or a node, run qed audit.',
+        });
+    if (paths.length > 1 && flags.compare === undefined) throw usage('give one file');
+    if (trusts.length > 1)
+      throw usage('--trust is given more than once', {
+        hint: 'Only a comparison of exports with each other takes several keys.',
       });
+    if (paths.length > 1) throw usage('--compare takes one file');
     if (flags.compare !== undefined && flags.refresh)
       throw usage('--compare cannot be combined with --refresh, which rewrites the file');
     const isNamed = [flags.event, flags.file, flags['event-digest']].some((flag) => flag !== undefined);
@@ -162,7 +180,7 @@ export const verify: Command<typeof options> = {
 };
 
 async function check(
-  flags: InferredOptionTypes<typeof options>,
+  flags: Flags,
   request: FileRequest,
   { trust, heads }: ReturnType<typeof offlineTrust>,
   context: ProcessContext,
@@ -171,7 +189,13 @@ async function check(
   const read = (): Promise<ComparedFile> =>
     url === undefined
       ? verifyFile(readParts(proof), request, trust, PRIMITIVES)
-      : compareFile(sessionAt(url, flags, trust, context), readParts(proof), request, trust);
+      : compareFile(
+          sessionAt(url, flags, trust, context),
+          readParts(proof),
+          request,
+          trust,
+          flags.tenant === undefined,
+        );
   const checked = await read().catch(async (error: unknown) => {
     if (!flags.refresh || !hasCode(error, 'key-revoked', 'cosignatures-missing')) throw error;
     await refresh(proof, request, { ...flags, ...VERIFYING }, context);
@@ -191,12 +215,7 @@ async function check(
 }
 
 /** The session has no stored head: the file takes its place. */
-function sessionAt(
-  url: string,
-  flags: InferredOptionTypes<typeof options>,
-  trust: TrustRoot,
-  context: ProcessContext,
-) {
+function sessionAt(url: string, flags: Flags, trust: TrustRoot, context: ProcessContext) {
   const endpoint = [...readUrls([url], '--compare')];
   return openSession({ ...readConnection({ ...flags, ...VERIFYING, endpoint }, context), trust });
 }

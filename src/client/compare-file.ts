@@ -1,5 +1,5 @@
 // Verifies a file that someone has kept, and compares its checkpoints with the log.
-import { hasCode, QedError, reasonOf, usage } from '../base/errors.ts';
+import { usage } from '../base/errors.ts';
 import { type Evidence } from '../verify/evidence/evidence.ts';
 import { Comparison } from '../verify/live/compare.ts';
 import { CheckpointReader, hasOnlyCheckpoints } from '../verify/saved/checkpoints.ts';
@@ -22,8 +22,9 @@ export async function compareFile(
   file: ProofFile,
   request: FileRequest,
   trust: TrustRoot,
+  isTenantImplied: boolean,
 ): Promise<ComparedFile> {
-  const context = { ...readRequest(request), trust, primitives: session.primitives };
+  const context = { ...readRequest(request), trust, primitives: session.primitives, isTenantImplied };
   const comparison = new Comparison(session, trust);
   const rest = splitLines(file);
   const start = await rest.next();
@@ -35,17 +36,6 @@ export async function compareFile(
   const compare = hasOnlyCheckpoints(first) ? compareCheckpoints : compareProof;
   try {
     return await compare(lines(), comparison, context);
-  } catch (cause) {
-    if (!hasCode(cause, 'history-lost')) throw cause;
-    // The trust file declares this loss, so it does not show that the log has misbehaved.
-    throw new QedError(
-      'result-incomplete',
-      `cannot compare: according to the trust file, ${reasonOf(cause)}`,
-      {
-        hint: 'Keep the file. It still verifies with the trust file from before the recovery.',
-        cause,
-      },
-    );
   } finally {
     await rest.return();
   }

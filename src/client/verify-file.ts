@@ -79,6 +79,7 @@ export async function* refresh(
   }
   const { content, history } = reader.end();
   if (!history) throw new QedError('bad-request', 'evidence cannot be refreshed');
+  history.checkPastLines();
   const { largest } = history;
   const { signedSnapshot, cosigned = signedSnapshot } = await latest(session);
   if (cosigned.snapshot.version + 1 < largest.size)

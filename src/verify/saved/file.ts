@@ -5,6 +5,7 @@ import { fieldOf } from '../../base/json.ts';
 import { decodeJson } from '../../crypto/encoding.ts';
 import { formatVkey } from '../../crypto/vkey.ts';
 import { checkDigest } from '../../protocol/arguments.ts';
+import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
 import { malformed } from '../../protocol/proofs/proof.ts';
 import { type Primitives } from '../../protocol/proofs/verify.ts';
 import {
@@ -41,6 +42,10 @@ export interface FileContext {
   readonly trust: TrustRoot;
   readonly primitives: Primitives;
   readonly now: number;
+  /** True if the expected tenant is only that of the caller's API key, and was not named. */
+  readonly isTenantImplied?: boolean | undefined;
+  /** Receives each page of events. They are not authentic until `concludeFile` has passed. */
+  readonly onEvents?: ((events: readonly VerifiedEvent[]) => void) | undefined;
 }
 
 /** A file that is read but not authenticated yet: pass it to `concludeFile`. */
@@ -77,7 +82,7 @@ export function openFile(context: FileContext) {
 }
 
 function* readFile(context: FileContext): LineReader<OpenedFile> {
-  const { expected, trust, primitives, now } = context;
+  const { expected, trust, primitives, now, onEvents } = context;
   const { hash } = primitives;
   let text = yield;
   if (text === undefined) throw usage('the file is empty');
@@ -92,7 +97,11 @@ function* readFile(context: FileContext): LineReader<OpenedFile> {
     const history = new FileHistory(trust, header.head, primitives);
     const clock = () => ({ now, asOf: expected.payloadsAsOf?.getTime() });
     const record = new ProofRecord();
-    return { history, record, ...(yield* replay(header, { expected, history, hash, clock, record })) };
+    return {
+      history,
+      record,
+      ...(yield* replay(header, { expected, history, hash, clock, record, onEvents })),
+    };
   }
   for (let line = yield; line !== undefined; line = yield) {
     text += line;
@@ -135,20 +144,32 @@ function openEvidence(text: string, { trust, primitives }: FileContext): OpenedF
 
 const SEARCH_UNPROVEN = 'a file can prove only labels and exact indexed terms';
 
+/** The kinds that prove no event. Anyone can turn an export into one of them. */
+const WITHOUT_EVENTS: readonly FileContent['kind'][] = ['checkpoints', 'snapshot', 'incremental'];
+const NO_EVENT_PROVEN: Check = {
+  name: 'inclusion',
+  status: 'partial',
+  message: 'the file has no proof of any event',
+};
+
 export function concludeFile(
   { content, checks, assumed, caveats: limits = [], history, record }: OpenedFile,
-  { expected, trust }: FileContext,
+  { expected, trust, isTenantImplied = false }: FileContext,
 ): CheckedFile {
-  const { by, quorumTime = null } = history?.authenticate() ?? {};
+  const loss = history?.declaredLoss();
+  const { by, quorumTime = null } = (loss ? undefined : history?.authenticate()) ?? {};
   // A policy does not apply to evidence: the log's own signatures prove the misbehaviour.
   const policy = content.kind === 'evidence' ? undefined : trust.policy;
   // These kinds are about the whole log, whichever tenant the caller's API key is bound to.
-  const hasNoTenant = content.kind === 'evidence' || content.kind === 'checkpoints';
+  const hasNoTenant = content.kind === 'evidence' || (content.kind === 'checkpoints' && isTenantImplied);
+  const isCompared = checks.some(({ name }) => name === 'comparison');
   const requested = requestedChecks(hasNoTenant ? { ...expected, tenant: undefined } : expected);
   const missing = requested.filter((name) => !checks.some((check) => check.name === name));
   const results = [
+    ...(loss ? [loss] : []),
     ...(by ? [signatureCheck(by.key, by.size)] : []),
     ...(by && needsQuorum(policy) ? [QUORUM_CHECK] : []),
+    ...(isCompared && WITHOUT_EVENTS.includes(content.kind) ? [NO_EVENT_PROVEN] : []),
     ...checks,
     ...missing.map((name): Check => ({
       name,

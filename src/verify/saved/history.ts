@@ -1,9 +1,11 @@
 // The signed heads of one file. All heads that the result uses are prefixes of the largest, so one
 // head of at least that size, with an unrevoked key and a quorum, authenticates the whole file.
+import { describeVersions } from '../../base/describe-versions.ts';
 import { unless } from '../../base/errors.ts';
 import { type SignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { checkCosignatures, notExtended, type Primitives } from '../../protocol/proofs/verify.ts';
 import { checkConsistency } from '../../trees/history/verify.ts';
+import { type Check } from '../checks.ts';
 import { openHead, pastOf, type Head } from '../head.ts';
 import { openSnapshot } from '../snapshot-head.ts';
 import { type TreeHead, type TrustRoot } from '../trust.ts';
@@ -37,7 +39,7 @@ export class FileHistory {
   use(signed: SignedSnapshot, consistency: Hashes): void {
     const head = this.#open(signed);
     checkLinked(this.#largest, head, consistency, this.#primitives);
-    if (head.size !== this.#largest.size) this.#used.push(head);
+    if (head.size !== this.#largest.size || head.origin !== this.#largest.origin) this.#used.push(head);
     if (head.size > this.#largest.size) this.#largest = head;
   }
 
@@ -46,10 +48,30 @@ export class FileHistory {
    * `use`. The result can survive a recovery that lost an anchor.
    */
   anchor(signed: SignedSnapshot, consistency: Hashes): void {
-    const stored = openSnapshot(this.#trust, signed, 'stored', this.#primitives);
-    checkLinked(this.#largest, stored, consistency, this.#primitives);
-    const head = unless('history-lost', () => this.#open(signed));
-    if (head) this.#anchors.push(head);
+    const head = this.#open(signed);
+    checkLinked(this.#largest, head, consistency, this.#primitives);
+    if (unless('history-lost', () => this.#checkPastLine(head))) this.#anchors.push(head);
+  }
+
+  /** Throws if a `past` line of the trust file excludes a head that the result relies on. */
+  checkPastLines(): void {
+    for (const head of [this.head, ...this.#used]) this.#checkPastLine(head);
+  }
+
+  /**
+   * The signature check of a file that reaches beyond the cut of a recovery. The file is not false
+   * for that, because the log has signed it. Undefined for any other file.
+   */
+  declaredLoss(): Check | undefined {
+    for (const head of [this.head, ...this.#used]) {
+      const cut = pastOf(this.#trust, head);
+      if (!cut || head.size <= cut.size) continue;
+      const versions = describeVersions(cut.size, head.size - 1);
+      const thief = cut.isRevoked ? ', and revoked that key, which a thief may have used' : '';
+      const message = `the old key of ${head.origin} signed these events, but the log has since declared ${versions} lost in a recovery${thief}. Keep the file`;
+      return { name: 'signature', status: 'incomplete', code: 'history-lost', message };
+    }
+    return undefined;
   }
 
   /**
@@ -57,6 +79,7 @@ export class FileHistory {
    * revoked key could have forged the file.
    */
   authenticate(): { readonly by: Head; readonly quorumTime: number | null } {
+    this.checkPastLines();
     const trusted = [...new Set([this.head, this.#largest, ...this.#anchors])]
       .filter((head) => pastOf(this.#trust, head)?.isRevoked !== true)
       .flatMap((head) => unless('cosignatures-missing', () => this.#checkQuorum(head)) ?? []);
@@ -74,13 +97,18 @@ export class FileHistory {
     return { head, time: checkCosignatures(head.note, trust, this.#primitives.verify).quorumTime };
   }
 
-  /** Opens a head, but leaves the revocation check to `authenticate`. */
+  /** Applies the size and root of a `past` line, but leaves its revocation to `authenticate`. */
+  #checkPastLine(head: Head): Head {
+    if (pastOf(this.#trust, head))
+      unless('key-revoked', () => openHead(this.#trust, head.note, 'saved', this.#primitives.verify));
+    return head;
+  }
+
+  /** Opens a head under any listed key, so that the events of a disowned file can still be read. */
   #open(signed: SignedSnapshot | string): Head {
-    const open = (use: 'saved' | 'stored'): Head =>
-      typeof signed === 'string'
-        ? openHead(this.#trust, signed, use, this.#primitives.verify)
-        : openSnapshot(this.#trust, signed, use, this.#primitives);
-    return unless('key-revoked', () => open('saved')) ?? open('stored');
+    return typeof signed === 'string'
+      ? openHead(this.#trust, signed, 'stored', this.#primitives.verify)
+      : openSnapshot(this.#trust, signed, 'stored', this.#primitives);
   }
 }
 

@@ -58,7 +58,7 @@ export function readHeader(line: string): ProofHeader {
 interface ReplayOptions extends QueryContext {
   readonly expected: Expected;
   readonly history: Pick<FileHistory, 'use' | 'anchor'>;
-  readonly onEvents?: (events: readonly VerifiedEvent[]) => void;
+  readonly onEvents?: ((events: readonly VerifiedEvent[]) => void) | undefined;
 }
 
 /** Reads all lines after the header. The caller must then authenticate the history. */
