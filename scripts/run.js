@@ -14,6 +14,7 @@ const TOOLS = {
     compare: 'bench/compare/run.ts',
     console: 'bench/console.ts',
     digests: 'bench/digests.ts',
+    exports: 'bench/exports.ts',
     growth: 'bench/growth/run.ts',
     idle: 'bench/idle.ts',
     ingest: 'bench/ingest.ts',

@@ -120,7 +120,7 @@ function perEvent(seconds: number, count: number): string {
 }
 
 /** Includes the start of the process. Its counters disappear with it, so they are sampled. */
-export async function measure(child: RunningProcess, count: number) {
+export async function measure(child: RunningProcess, count: number, exitCode = 0) {
   let [peak, cpu] = [NaN, NaN];
   const timer = setInterval(() => {
     peak = peakBytesOf(child.pid) ?? peak;
@@ -128,7 +128,7 @@ export async function measure(child: RunningProcess, count: number) {
   }, 20);
   const ms = await elapsed(() => child.ended);
   clearInterval(timer);
-  assert.equal(child.exitCode(), 0, child.output());
+  assert.equal(child.exitCode(), exitCode, child.output());
   const text = `${(ms / 1000).toFixed(1)} s, ${perSecond(count, ms)}, ${perEvent(cpu, count)}`;
   return { rate: count / ms, peak, cpu, text, stdout: child.stdout() };
 }
