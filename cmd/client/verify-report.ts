@@ -1,13 +1,13 @@
 // The HTML report of qed verify, in the words of the offline verifier.
 import { existsSync, statSync } from 'node:fs';
-import { dateOf } from '../../agents/auditor/one-shot/format.ts';
+import { dateOf } from '../../src/web/report/date-of.ts';
 import {
   checksSection,
   escape,
   factsSection,
   notCheckedSection,
   page,
-} from '../../agents/auditor/one-shot/html-page.ts';
+} from '../../src/web/report/html-page.ts';
 import { reasonOf } from '../../src/base/errors.ts';
 import { checkFromError } from '../../src/base/verdict.ts';
 import { type FileRequest } from '../../src/client/verify-file.ts';
@@ -16,7 +16,7 @@ import { formatVkey } from '../../src/crypto/vkey.ts';
 import { type CheckedFile } from '../../src/verify/saved/file.ts';
 import { type TrustRoot } from '../../src/verify/trust.ts';
 import { describeFile, headingOf, TOO_LARGE, type FileReport } from '../../src/web/verifier/verify-file.ts';
-import { eventTable } from '../../src/web/verifier/event-table.ts';
+import { eventsSection } from '../../src/web/report/html-events.ts';
 import { usage } from '../cli/flags.ts';
 import { writeOutputFile } from '../cli/output-file.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
@@ -31,24 +31,34 @@ interface Subject {
   readonly request: FileRequest & { readonly now: number };
 }
 
-export function openReport(path: string, { proof, trust, request }: Subject, context: ProcessContext) {
+/** Throws if a report would replace another kind of file, such as an export. */
+export function checkReportPath(path: string): void {
   if (existsSync(path) && statSync(path).isFile() && !/\.html?$/i.test(path))
     throw usage(`--report: ${path} exists and is not an HTML file`, { hint: 'Choose another name.' });
+}
+
+export async function writeReport(path: string, html: string, context: ProcessContext): Promise<void> {
+  try {
+    await writeOutputFile(path, html);
+    context.err(`The report is in ${path}.`);
+  } catch (cause) {
+    throw usage(`--report: ${path} cannot be written: ${reasonOf(cause)}`, { cause });
+  }
+}
+
+export function openReport(path: string, { proof, trust, request }: Subject, context: ProcessContext) {
+  checkReportPath(path);
 
   async function save(...sections: readonly string[]): Promise<void> {
     const facts = factsSection('This verification', [
       ['When', dateOf(request.now)],
       ['Trusted key', formatVkey(trust.log)],
     ]);
-    try {
-      await writeOutputFile(
-        path,
-        page(`Verification of ${proof}`, request.now, [...sections, facts].join('\n')),
-      );
-      context.err(`The report is in ${path}.`);
-    } catch (cause) {
-      throw usage(`--report: ${path} cannot be written: ${reasonOf(cause)}`, { cause });
-    }
+    await writeReport(
+      path,
+      page(`Verification of ${proof}`, request.now, [...sections, facts].join('\n')),
+      context,
+    );
   }
 
   return {
@@ -65,7 +75,7 @@ export function openReport(path: string, { proof, trust, request }: Subject, con
         ),
         checksSection(verdict.checks.map((check) => ({ ...check, message: visible(check.message) }))),
         notCheckedSection(verdict.notChecked),
-        eventsSection(events),
+        listEvents(events),
       );
     },
     /** Replaces the report of an earlier run. Never throws, which would hide the error. */
@@ -85,18 +95,9 @@ function headline(status: string, title: string, detail: string): string {
   return `<div class="verdict ${status}">${escape(title)}<p>${escape(visible(detail))}</p></div>`;
 }
 
-function eventsSection(events: FileReport['events']): string {
+function listEvents(events: FileReport['events']): string {
   if (!events) return `<h2>Events</h2>\n<section>${TOO_LARGE}</section>`;
   if (events.length === 0) return '';
-  const { titles, rows } = eventTable(events.slice(0, EVENTS_MAX));
-  const line = (tag: string, cells: readonly string[]) =>
-    `<tr>${cells.map((cell) => `<${tag}>${escape(cell)}</${tag}>`).join('')}</tr>`;
-  const bodies = rows.map(({ cells, heading, payload }) => {
-    const details = payload
-      ? `<details><summary>${escape(heading)}</summary><pre>${escape(payload)}</pre></details>`
-      : escape(heading);
-    return `<tbody>${line('td', cells)}<tr><td colspan="${titles.length}">${details}</td></tr></tbody>`;
-  });
   const title = events.length > EVENTS_MAX ? `The first ${EVENTS_MAX} events` : 'Events';
-  return `<h2>${title}</h2>\n<section class="events"><table>\n<thead>${line('th', titles)}</thead>\n${bodies.join('\n')}\n</table></section>`;
+  return `<h2>${title}</h2>\n${eventsSection(events.slice(0, EVENTS_MAX))}`;
 }

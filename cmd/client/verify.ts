@@ -8,6 +8,7 @@ import { hasPassed, VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { readCredential } from '../../src/verify/live/bound-credential.ts';
 import { openSession } from '../../src/client/client.ts';
 import { compareFile, type ComparedFile } from '../../src/client/compare-file.ts';
+import { type CompareOptions } from '../../src/client/compare-exports.ts';
 import { verifyFile, type FileRequest } from '../../src/client/verify-file.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { encodeHex } from '../../src/crypto/encoding.ts';
@@ -34,6 +35,8 @@ import {
   type ConnectionFlags,
 } from './connect.ts';
 import { compareWithHead } from './compare-head.ts';
+import { readTrust } from '../cli/trust-flag.ts';
+import { verifyExports } from './verify-exports.ts';
 import { openReport } from './verify-report.ts';
 import { readQuery } from '../cli/query-flags.ts';
 import { SUMMARIES } from '../cli/summaries.ts';
@@ -122,6 +125,11 @@ export const verify: Command<typeof options> = {
       '$0 verify march.ndjson --tenant acme --query action=login --since 2026-03-01 --until 2026-03-31',
       'these are all events that rules labelled as logins of that month',
     ],
+    ['$0 verify may.ndjson june.ndjson --trust "$VKEY"', 'which events of the older export were removed'],
+    [
+      '$0 verify may.ndjson june.ndjson --trust old.pub --trust new.pub --report dispute.html',
+      'the same across a change of key, with a report for a third party',
+    ],
     ['$0 verify log.ndjson --trust "$VKEY"', 'this part of the log is whole and unchanged'],
     [
       '$0 verify kept.ndjson --trust trust.txt --compare https://log.example',
@@ -137,7 +145,8 @@ export const verify: Command<typeof options> = {
         throw usage(`${path} is not a saved proof`, {
           hint: 'To verify an archive or a node, run qed audit.',
         });
-    if (paths.length > 1 && flags.compare === undefined) throw usage('give one file');
+    if (paths.length > 1 && flags.compare === undefined)
+      return verifyExports(paths, readCompareOptions(flags, trusts, context), flags, context);
     if (trusts.length > 1)
       throw usage('--trust is given more than once', {
         hint: 'Only a comparison of exports with each other takes several keys.',
@@ -150,10 +159,7 @@ export const verify: Command<typeof options> = {
     const request = {
       eventDigest: isNamed ? await readEventDigest(flags, context) : undefined,
       version: readVersion(flags.version, '--version'),
-      label: flags.label?.map((label) => [label]),
-      query: flags.query === undefined ? undefined : readQuery(flags.query),
-      since: flags.since,
-      until: flags.until,
+      ...readSelection(flags),
       now: context.now(),
       allowIncomplete: true,
       ...scope,
@@ -178,6 +184,32 @@ export const verify: Command<typeof options> = {
     await report?.write(checked);
   },
 };
+
+function readSelection({ label, query, since, until }: Flags): FileRequest {
+  return {
+    label: label?.map((one) => [one]),
+    query: query === undefined ? undefined : readQuery(query),
+    since,
+    until,
+  };
+}
+
+/** Ignores the tenant of an API key, so that a third party gets the same result. */
+function readCompareOptions(
+  flags: Flags,
+  trusts: readonly string[],
+  context: ProcessContext,
+): CompareOptions {
+  const other = (['event', 'file', 'event-digest', 'version', 'refresh'] as const).find(
+    (flag) => (flags[flag] ?? false) !== false,
+  );
+  if (other !== undefined) throw usage(`--${other} applies to one file, not to a comparison of exports`);
+  return {
+    trusts: trusts.map(readTrust),
+    request: { ...readSelection(flags), ...readScope(flags), now: context.now() },
+    primitives: PRIMITIVES,
+  };
+}
 
 async function check(
   flags: Flags,

@@ -7,6 +7,7 @@
 import { createPrivateKey, type KeyObject } from 'node:crypto';
 import { ByteReader } from '../base/bytes.ts';
 import { QedError } from '../base/errors.ts';
+import { shellQuote } from '../base/shell-quote.ts';
 import { decodeBase64, decodeUtf8, encodeUtf8, equalBytes } from './encoding.ts';
 import { privateKeyFromSeed, publicKeyOf, SEED_BYTES } from './ed25519-node.ts';
 
@@ -29,10 +30,7 @@ export function parsePrivateKey(text: string, source: PrivateKeySource): KeyObje
   }
 }
 
-/** Quotes a path for the shell commands in our hints. */
-export function shellQuote(path: string): string {
-  return /^[\w@%+=:,./-]+$/.test(path) ? path : `'${path.replaceAll("'", "'\\''")}'`;
-}
+export { shellQuote };
 
 /**
  * Accepts one PEM block and nothing else. Lines may end in CRLF and have any length, but their

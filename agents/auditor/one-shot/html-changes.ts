@@ -2,7 +2,7 @@
 import { changesWarning, TOPICS, type Changes } from './changes.ts';
 import { type Change } from './describe-change.ts';
 import { dateOf } from './format.ts';
-import { escape } from './html-page.ts';
+import { escape } from '../../../src/web/report/html-page.ts';
 
 export function changesSection(changes: Changes | null): string {
   const parts = ['<h2>Erasures, losses and administrative changes</h2>', '<section class="changes">'];

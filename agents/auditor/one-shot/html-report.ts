@@ -3,7 +3,13 @@
 import { type Audit } from './audit.ts';
 import { count, dateOf } from './format.ts';
 import { changesSection } from './html-changes.ts';
-import { checksSection, escape, factsSection, notCheckedSection, page } from './html-page.ts';
+import {
+  checksSection,
+  escape,
+  factsSection,
+  notCheckedSection,
+  page,
+} from '../../../src/web/report/html-page.ts';
 
 export interface ReportOptions {
   /** The local identity that ran the audit. */

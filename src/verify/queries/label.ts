@@ -77,7 +77,7 @@ export interface SavedLabel extends SavedEvents {
 
 export function* savedLabel(json: unknown, context: SavedContext): SavedQuery<SavedLabel> {
   const { expected } = context;
-  const { period, ...request } = guarded(() => readRequest(context.hash, json, expected));
+  const { period, ...request } = guarded(() => readLabelRequest(context.hash, json, expected));
   const { clauses: query, tenant, interval, order, limit } = request;
   if (expected.tenant !== undefined && !isExpectedTenant(tenant, expected.tenant))
     throw new QedError('query-mismatch', 'the proof is for another tenant');
@@ -202,7 +202,7 @@ const parseRequest = object('request', {
  * Parses the request of a label file. Always requests payloads, so that a file cannot remove that
  * check.
  */
-function readRequest(
+export function readLabelRequest(
   hash: Hash,
   json: unknown,
   { label }: Expected,

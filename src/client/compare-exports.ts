@@ -1,0 +1,24 @@
+// Compares exports with each other offline, with the verifier of src/verify/saved/exports.
+import { loadAlgorithms } from '../crypto/policy.ts';
+import { PORTABLE, type Primitives } from '../protocol/proofs/verify.ts';
+import { compareSources, type ExportComparison } from '../verify/saved/exports/compare.ts';
+import { type ExportSource } from '../verify/saved/exports/read-export.ts';
+import { type TrustRoot } from '../verify/trust.ts';
+import { readRequest, type FileRequest } from './verify-file.ts';
+
+export interface CompareOptions {
+  /** The trusted keys. A file that none of them has signed gives neither success nor proof. */
+  readonly trusts: readonly TrustRoot[];
+  /** What every file must prove by itself. */
+  readonly request?: FileRequest | undefined;
+  readonly primitives?: Primitives | undefined;
+}
+
+/** Give the files in the order of their export. One that does not verify is part of the result. */
+export async function compareExports(
+  files: readonly ExportSource[],
+  { trusts, request = {}, primitives = PORTABLE }: CompareOptions,
+): Promise<ExportComparison> {
+  for (const { policy } of trusts) await loadAlgorithms(policy);
+  return compareSources(files, { ...readRequest(request), trusts, primitives });
+}

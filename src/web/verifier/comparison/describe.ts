@@ -1,0 +1,284 @@
+// The words for a comparison of exports, which the command, the page and the report share. Only
+// `facts` and `limits` may assume that the reader knows how the log works.
+import { type CheckResult, type VerdictStatus } from '../../../base/verdict.ts';
+import { revealControls } from '../../../client/display/reveal-controls.ts';
+import { encodeHex } from '../../../crypto/encoding.ts';
+import { type LoggedEvent } from '../../../verify/logged-event.ts';
+import { describeQuery } from '../../../verify/queries/label-run.ts';
+import { describePeriod } from '../../../verify/queries/period.ts';
+import { type ComparedExport, type ExportComparison } from '../../../verify/saved/exports/compare.ts';
+import { type DifferenceKind, type DifferingEvent } from '../../../verify/saved/exports/differences.ts';
+import { type ComparedPair } from '../../../verify/saved/exports/outcomes.ts';
+import { type ExportContent, type RejectedFile } from '../../../verify/saved/exports/read-export.ts';
+import { formatCount, formatNumber, sentence } from '../../console/format.ts';
+import { formatInstant } from '../../explorer/time.ts';
+import { scopeOf, type Fact } from '../scope.ts';
+
+/** All text is free of control characters, but not escaped for HTML. Events are as logged. */
+export interface ComparisonText {
+  readonly status: VerdictStatus;
+  /** The answer, such as "1 event was removed". */
+  readonly title: string;
+  /** What the answer means, and what to do. */
+  readonly paragraphs: readonly string[];
+  readonly sections: readonly EventSection[];
+  /** The compared files, oldest first, and then those that could not be compared. */
+  readonly files: readonly FileText[];
+  /** What no comparison checks. */
+  readonly limits: readonly string[];
+}
+
+export interface EventSection {
+  readonly kind: DifferenceKind;
+  readonly title: string;
+  readonly explanation: string;
+  /** The number of such events, which can be more than are listed. */
+  readonly count: number;
+  readonly events: readonly { readonly event: LoggedEvent; readonly note: string }[];
+}
+
+export interface FileText {
+  readonly name: string;
+  /** The signed time, and which events the file has. */
+  readonly summary: string;
+  readonly problems: readonly string[];
+  /** The vkey that has signed the file, if it is not a given one. */
+  readonly unconfirmedKey: string | undefined;
+  readonly facts: readonly Fact[];
+}
+
+const SECTIONS: Readonly<Record<DifferenceKind, readonly [title: string, explanation: string]>> = {
+  removed: ['Removed', 'The log had signed these events, and has since signed a history without them.'],
+  replaced: [
+    'Replaced',
+    'The newer file has other events in their places. It covers too little to show whether they have moved.',
+  ],
+  inserted: ['Inserted', 'These events are in a part of the history that the log had signed without them.'],
+  missing: ['Not in the other file', 'The older file has these events, and the newer one does not.'],
+  extra: [
+    'Only in the newer file',
+    'These events are in a part of the history that the older file also covers.',
+  ],
+  withheld: [
+    'Withheld',
+    'A file lists these events without their content, and gives no reason. Either the log did not send it, or it was cut from the file. Export again.',
+  ],
+  rewritten: ['Logged again', 'The newer file has the same content, but the log has recorded it anew.'],
+  'not-compared': [
+    'Not compared',
+    'The newest file does not cover these events. Export the whole audit trail again, without a filter or limit.',
+  ],
+  erased: ['Erased', 'The log has recorded the erasure of these events. Check that each one was justified.'],
+  expired: ['Expired', 'These events have passed the expiry date that they were logged with.'],
+  added: ['Later events', 'Only the newest file has these events.'],
+};
+
+const LIMITS = [
+  'Events that are in no older file, and the rest of the log.',
+  'What the log shows now, or to anyone else. No stored head is used.',
+  'When the files were exported. A signed time is that of the last event in the log, by its own clock. If the true order is the reverse, inserted and later events were removed.',
+  'Whether an erasure was justified, and legal holds on expired events.',
+];
+
+export function describeComparison(comparison: ExportComparison): ComparisonText {
+  const { status, differences, files, rejected } = comparison;
+  return {
+    status,
+    title: titleOf(comparison),
+    paragraphs: paragraphsOf(comparison).map(oneLine),
+    sections: differences
+      .filter(({ events }) => events.length > 0)
+      .map(({ kind, count, events }) => {
+        const [title, explanation] = SECTIONS[kind];
+        const listed = events.map((one) => ({ event: one.event, note: oneLine(noteOf(kind, one, files)) }));
+        return { kind, title, explanation, count, events: listed };
+      }),
+    files: [...files.map(describeExport), ...rejected.map(describeRejected)],
+    limits: LIMITS,
+  };
+}
+
+/** Names, labels and reasons are chosen by others, and must not imitate a line of the result. */
+const oneLine = (text: string): string => revealControls(text).replaceAll('\n', '\\n');
+
+const countOf = ({ differences }: ExportComparison, kind: DifferenceKind): number =>
+  differences.find((one) => one.kind === kind)?.count ?? 0;
+
+const eventsAre = (count: number): string => formatCount(count, 'event is', 'events are');
+const eventsWere = (count: number): string => formatCount(count, 'event was', 'events were');
+const isDamaged = ({ check }: RejectedFile): boolean => check.status === 'failed';
+
+function titleOf(comparison: ExportComparison): string {
+  const { status, isProof, rejected, unchanged, files } = comparison;
+  const clauses = differenceClauses(comparison);
+  const damaged = rejected.filter(isDamaged).length;
+  if (damaged > 0) clauses.push(`${formatCount(damaged, 'file is', 'files are')} damaged or altered`);
+  if (clauses.length > 0) return clauses.join('; ');
+  if (isProof) return 'The log has signed two different histories';
+  if (files.length < 2) return 'The files could not be compared';
+  if (unchanged === 0) return 'There is no earlier event to compare';
+  if (status === 'incomplete') return 'No event differs, but the comparison is incomplete';
+  return `${eventsAre(unchanged)} unchanged`;
+}
+
+function differenceClauses(comparison: ExportComparison): string[] {
+  const count = (kind: DifferenceKind) => countOf(comparison, kind);
+  const gone = count('removed') + count('erased') + count('expired');
+  const ways = (['erased', 'expired'] as const)
+    .filter((kind) => count(kind) > 0)
+    .map((kind) => `${formatNumber(count(kind))} ${kind}`);
+  const clauses = [
+    [gone, eventsWere, ways.length > 0 ? `removed (${ways.join(', ')})` : 'removed'],
+    [count('replaced'), eventsWere, 'replaced'],
+    [count('inserted'), eventsWere, 'inserted'],
+    [count('missing'), eventsAre, 'not in the other file'],
+    [count('extra'), eventsAre, 'only in the newer file'],
+    [isListed(comparison, 'rewritten') ? count('rewritten') : 0, eventsWere, 'logged again'],
+    [count('withheld'), eventsAre, 'withheld'],
+    [count('not-compared'), eventsWere, 'not compared'],
+  ] as const;
+  return clauses
+    .filter(([number]) => number > 0)
+    .map(([number, subject, what]) => `${subject(number)} ${what}`);
+}
+
+const isListed = ({ differences }: ExportComparison, kind: DifferenceKind): boolean =>
+  differences.some((one) => one.kind === kind && one.events.length > 0);
+
+function paragraphsOf(comparison: ExportComparison): readonly string[] {
+  const { files, rejected, isReordered, status, isProof } = comparison;
+  const names = rejected.map(({ name }) => name).join(', ');
+  const leftOut = rejected.length > 0 ? [`Not compared: ${names}. That says nothing about the log.`] : [];
+  if (files.length < 2) return leftOut;
+  const newest = files.at(-1)!;
+  const isOneMoment =
+    new Set(files.map(({ content }) => encodeHex(content.snapshot.historyDigest))).size === 1;
+  return [
+    describeRelation(comparison),
+    ...leftOut,
+    status === 'incomplete' &&
+      files.some(({ isConfirmed }) => !isConfirmed) &&
+      'Anyone can make a file under a key of their own, so nothing here is certain until every key is confirmed.',
+    isReordered &&
+      !isProof &&
+      `Check the order: by the signed times, ${newest.name} is the newest file. If you exported another one after it, the log was set back, and has lost the later events.`,
+    isOneMoment &&
+      'All files show the log at the same moment. If events were recorded between the exports, you were shown an old copy.',
+    describeRest(comparison),
+  ].filter((text) => typeof text === 'string');
+}
+
+/** Describes the gravest pair of files. Of several, the first whose files are closest. */
+function describeRelation({ pairs, files, differences }: ExportComparison): string | undefined {
+  const closest = pairs.toSorted((a, b) => a.newer - b.newer || b.older - a.older);
+  const namesOf = ({ older, newer }: ComparedPair) => `${files[older]!.name} and ${files[newer]!.name}`;
+  const proof = closest.find(({ isContradictory, sharedKey }) => isContradictory && sharedKey !== undefined);
+  if (proof)
+    return `The log's key has signed both ${namesOf(proof)}, and they contradict each other. Keep both files: with the public key, they prove this to anyone.`;
+  const hasMissing = differences.some(({ kind }) => kind === 'missing');
+  const pair = closest.find(
+    (one) => one.isContradictory || one.hasOtherTenant || one.hasShrunk || (one.hasOtherKey && hasMissing),
+  );
+  if (!pair) return undefined;
+  return `${namesOf(pair)} ${whatDiffers(pair, files[pair.older]!, files[pair.newer]!)}, so they cannot show who is at fault. Keep both files, and ask the operator to explain the difference.`;
+}
+
+function whatDiffers(pair: ComparedPair, older: ComparedExport, newer: ComparedExport): string {
+  if (pair.hasOtherKey)
+    return older.checks.some(({ code }) => code === 'history-lost')
+      ? 'are from before and after a recovery, in which the log declared a loss and changed its key'
+      : 'are signed with different keys';
+  if (pair.hasOtherTenant) {
+    const names = new Set([older, newer].map(({ content }) => tenantOf(content)));
+    return names.size > 1
+      ? `are for different tenants, ${[...names].join(' and ')}`
+      : 'are for two tenants of the same name';
+  }
+  if (pair.isContradictory)
+    return `are signed with a key that is ${older.isConfirmed ? 'revoked' : 'unconfirmed'}`;
+  return 'show that the log has become shorter, but have no conflicting event';
+}
+
+function describeRest(comparison: ExportComparison): string | undefined {
+  const { unchanged, files, status, differences } = comparison;
+  const { name, content } = files.at(-1)!;
+  if (status !== 'failed' && status !== 'incomplete' && differences.every(({ kind }) => kind === 'added'))
+    return `Every event of the older ${files.length > 2 ? 'files' : 'file'} is in ${name}, which shows the log as of ${formatInstant(content.snapshot.time)}. This covers these events, and not the whole log.`;
+  const rewritten = isListed(comparison, 'rewritten') ? 0 : countOf(comparison, 'rewritten');
+  const parts = [
+    ...(unchanged > 0 ? [`${eventsAre(unchanged)} unchanged.`] : []),
+    ...(rewritten > 0 ? [`${eventsWere(rewritten)} logged again with the same content.`] : []),
+  ];
+  return parts.length > 0 ? parts.join(' ') : undefined;
+}
+
+function noteOf(
+  kind: DifferenceKind,
+  { event, file, other, erasure }: DifferingEvent,
+  files: readonly ComparedExport[],
+) {
+  const source = `Shown from ${files[file]!.name}`;
+  if (kind === 'erased' && erasure)
+    return `Erased at ${formatInstant(erasure.time)}. Stated reason: ${JSON.stringify(erasure.reason)}. ${source}.`;
+  if (kind === 'expired' && event.expiresAt)
+    return `Expired at ${formatInstant(event.expiresAt)}. ${source}.`;
+  return kind === 'added' || kind === 'not-compared'
+    ? `${source}.`
+    : `${source}, compared with ${files[other]!.name}.`;
+}
+
+function describeExport({ name, vkey, isConfirmed, content, checks }: ComparedExport): FileText {
+  const { snapshot, eventCount, payloads } = content;
+  const gone = payloads.erased + payloads.expired;
+  const events = `${formatCount(eventCount, 'event')}${selectionOf(content)}${gone > 0 ? `, ${formatNumber(gone)} of them erased or expired` : ''}`;
+  const facts: readonly Fact[] = [
+    ['Public key', vkey],
+    ['Checkpoint', `size ${snapshot.version + 1}, root ${encodeHex(snapshot.historyDigest)}`],
+    ...scopeOf(content, {}).filter(([fact]) => fact !== 'Tenant'),
+    ...checks.filter((check) => check.name === 'tenant').map(({ message }): Fact => ['Tenant', message]),
+  ];
+  return {
+    name: oneLine(name),
+    summary: oneLine(`Signed as of ${formatInstant(snapshot.time)}: ${events}`),
+    problems: checks.filter(({ status }) => status !== 'verified').map((check) => oneLine(problemOf(check))),
+    unconfirmedKey: isConfirmed ? undefined : vkey,
+    facts: facts.map(([fact, value]) => [fact, oneLine(value)]),
+  };
+}
+
+const tenantOf = (content: ExportContent): string =>
+  content.kind === 'label' && content.tenant ? JSON.stringify(content.tenant.name) : 'the default tenant';
+
+function selectionOf(content: ExportContent): string {
+  if (content.kind !== 'label') return content.kind === 'range' ? ' of all tenants' : ' of a search';
+  const { query, period, from, to, snapshot } = content;
+  const labels = period ? query.slice(0, -1) : query;
+  return [
+    ` of ${tenantOf(content)}`,
+    labels.length > 0 ? ` with ${describeQuery(labels)}` : '',
+    period ? ` on ${describePeriod(period)}` : '',
+    from > 0 || to < snapshot.version ? ', in a part of the log' : '',
+  ].join('');
+}
+
+const PROBLEMS: Readonly<Partial<Record<NonNullable<CheckResult['code']>, string>>> = {
+  'vkey-unknown':
+    'Its key is unconfirmed: only the file names it. Ask the operator to confirm it in writing.',
+  'key-revoked': 'Its key has since been revoked, so only a file under a later key can confirm its events.',
+  'history-lost':
+    'The old key signed these events, but the log has since declared the end of that history lost.',
+  'consistency-mismatch': 'The old key signed these events, but the new trust file names another history.',
+  'payload-withheld': 'It lacks the content of events that are neither erased nor expired.',
+};
+
+const problemOf = ({ code, message }: CheckResult): string => (code && PROBLEMS[code]) ?? sentence(message);
+
+function describeRejected(file: RejectedFile): FileText {
+  return {
+    name: oneLine(file.name),
+    summary: isDamaged(file) ? 'Damaged or altered: do not trust this file' : 'Could not be verified',
+    problems: [oneLine(sentence(file.check.message))],
+    unconfirmedKey: undefined,
+    facts: [],
+  };
+}
