@@ -80,8 +80,8 @@ export class ReferenceLog {
     return unhex(eventDigest + hyperDigest + uint(time) + indexDigest + headerDigest + uint(kind, 1));
   });
 
-  constructor(origin = 'example.org/log') {
-    this.signer = createLogSigner(origin, privateKeyFromSeed(new Uint8Array(32).fill(1)));
+  constructor(origin = 'example.org/log', keySeed = 1) {
+    this.signer = createLogSigner(origin, privateKeyFromSeed(new Uint8Array(32).fill(keySeed)));
   }
 
   get last(): number {

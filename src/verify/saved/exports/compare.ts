@@ -74,7 +74,9 @@ export async function compareSources(
   );
   const isReordered = files.at(-1)?.head.size !== given.at(-1)?.head.size;
   // Shifted and later events would bury the one that is missing. If none is, they are the answer.
-  const isExplained = found.some((one) => ['removed', 'missing', 'inserted', 'extra'].includes(one));
+  const isExplained = found.some((one) =>
+    ['removed', 'replaced', 'missing', 'inserted', 'extra'].includes(one),
+  );
   const differences = await listDifferences(files.length > 1 ? outcomes : [], (kind) => {
     if (kind === 'added')
       return isReordered || (!isExplained && pairs.some((pair) => !hasPassed(statusOf(pair))));
