@@ -22,7 +22,7 @@ const ARGS = [
 ];
 
 /** UTC would hide mistakes. This zone has daylight saving time, and an offset with half an hour. */
-const TIME_ZONE = 'America/St_Johns';
+export const TIME_ZONE = 'America/St_Johns';
 
 /** The browser that CHROME_PATH names, or the first one on the PATH. */
 export function findBrowser(): string | undefined {
