@@ -1,0 +1,86 @@
+// The specification's table of relations, run through every caller of `relate`.
+import * as callers from './callers.ts';
+import { KEPT_SIZES, SITUATIONS, type Situation } from './cases.ts';
+
+const VERDICTS: Readonly<Record<Situation, string>> = {
+  honest: 'verified',
+  shorter: 'incomplete head-rollback',
+  rewritten: 'evidence',
+  'invalid proof': 'incomplete consistency-mismatch',
+  recovered: 'verified',
+  'recovered, with loss': 'incomplete history-lost',
+  'recovered, and rewritten': 'failed consistency-mismatch',
+  revoked: 'verified',
+  'revoked, forged before the cut': 'incomplete key-revoked',
+  'revoked, forged after the cut': 'incomplete history-lost',
+};
+
+/** Where a caller differs from the table. Null marks a situation that it cannot meet. */
+type Exceptions = Partial<Record<Situation, string | null>>;
+
+const situations = Object.keys(VERDICTS) as Situation[];
+const HAS_THE_TREE: Exceptions = { 'invalid proof': null };
+const HAS_ONE_KEY: Exceptions = Object.fromEntries(
+  situations.filter((name) => /^(recovered|revoked)/.test(name)).map((name) => [name, null]),
+);
+const whenCut = (answer: string): Exceptions => ({
+  'recovered, with loss': answer,
+  'revoked, forged after the cut': answer,
+});
+
+const EXCEPTIONS: Readonly<Record<keyof typeof callers, Exceptions>> = {
+  verifyCompare: {},
+  auditCompare: HAS_THE_TREE,
+  // The loss is reported later, when the stored head is replaced.
+  auditStoredHead: { ...HAS_THE_TREE, ...whenCut('not checked') },
+  auditLockedCheckpoints: {
+    ...HAS_THE_TREE,
+    ...whenCut('not checked'),
+    'revoked, forged before the cut': 'not checked',
+  },
+  verifyOffline: {
+    ...HAS_THE_TREE,
+    ...whenCut('not checked'),
+    shorter: 'not checked',
+    rewritten: 'failed consistency-mismatch',
+    'revoked, forged before the cut': 'not checked',
+  },
+  client: { ...whenCut('failed history-lost'), shorter: 'failed head-rollback', 'invalid proof': 'failed consistency-mismatch' },
+  archiveCopy: { ...HAS_THE_TREE, ...whenCut('incomplete result-incomplete'), shorter: 'failed head-rollback', rewritten: 'failed consistency-mismatch' },
+  // A replica is unsigned. The checkpoint that is saved beside it gives the evidence and the loss.
+  auditorPass: {
+    ...HAS_THE_TREE,
+    ...whenCut('verified'),
+    shorter: 'incomplete version-unknown',
+    rewritten: 'failed consistency-mismatch',
+  },
+  auditorLoop: { ...HAS_THE_TREE, ...HAS_ONE_KEY, shorter: 'pending' },
+  agentTracker: {
+    ...whenCut('alert history-lost, continues'),
+    shorter: 'pending',
+    'invalid proof': 'alert consistency-mismatch',
+    'recovered, and rewritten': 'alert consistency-mismatch',
+    'revoked, forged before the cut': 'alert key-revoked, continues',
+  },
+  witnessCosigned: { ...HAS_ONE_KEY, shorter: 'pending', 'invalid proof': 'pending' },
+  witnessRequest: {
+    ...HAS_ONE_KEY,
+    shorter: 'status 400',
+    rewritten: 'status 422',
+    'invalid proof': 'status 422',
+  },
+  nodeGuard: { ...HAS_THE_TREE, ...HAS_ONE_KEY, shorter: 'stops', rewritten: 'stops' },
+};
+
+describe.each(Object.entries(callers))('%s', (name, ask) => {
+  const answers = { ...VERDICTS, ...EXCEPTIONS[name as keyof typeof callers] };
+
+  it.each(situations.filter((situation) => answers[situation] !== null))('%s', async (situation) => {
+    const wrong: string[] = [];
+    for (const one of KEPT_SIZES.flatMap(SITUATIONS[situation])) {
+      const answer = await ask(one);
+      if (answer !== answers[situation]) wrong.push(`${one.kept.size} to ${one.shown.size}: ${answer}`);
+    }
+    expect(wrong).toEqual([]);
+  });
+});
