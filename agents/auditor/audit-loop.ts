@@ -5,7 +5,7 @@ import { QedError } from '../../src/base/errors.ts';
 import { progressLog, type Logger } from '../../src/base/logger.ts';
 import { backoffMs } from '../../src/base/retry.ts';
 import { sleep } from '../../src/base/sleep.ts';
-import { concatAll, decodeUtf8, encodeUtf8, equalBytes } from '../../src/crypto/encoding.ts';
+import { concatAll, decodeUtf8, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { formatLine, parseLine } from '../../src/gossip/snapshots.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { corruptReplica } from '../../src/replay/audit-replica-storage.ts';
@@ -23,7 +23,6 @@ import { readEntries } from '../../src/replay/tile-source.ts';
 import { versionsFrom } from '../../src/state/payloads.ts';
 import { type Files } from '../../src/storage/archive-files.ts';
 import { entryAt, inclusionProof } from '../../src/trees/history/reader.ts';
-import { inconsistent, splitView } from '../../src/verify/evidence/evidence.ts';
 import { BACKLOG_MS } from '../runtime/alerts/conditions.ts';
 import { remoteError } from '../runtime/log/log-client.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
@@ -32,6 +31,8 @@ import { forkAlert } from '../runtime/snapshots/fork-alert.ts';
 import { type HeadTracker } from '../runtime/snapshots/head-tracker.ts';
 import { type Checks } from './checks.ts';
 import { isAccessDenied, READ_KEY_HINT, type Pass, type Replayer } from './pass.ts';
+import { forkEvidence, ONE_KEY, relate } from '../../src/verify/relate.ts';
+import { type TreeHead } from '../../src/verify/trust.ts';
 
 export interface AuditOptions extends WatchContext, Pick<Pass, 'signal'> {
   readonly tracker: Pick<HeadTracker, 'head' | 'offer' | 'pending' | 'knownSize'>;
@@ -251,25 +252,24 @@ export class Audit {
       });
   }
 
-  private matches({ size, root }: SignedHead): boolean {
-    return size <= this.size && equalBytes(this.options.replayer.replica.rootAt(size), root);
+  /** True if the replica extends the checkpoint. */
+  matches(kept: TreeHead): boolean {
+    const { size, rootAt } = this.options.replayer.replica;
+    const startRoot = kept.size <= size ? rootAt(kept.size) : null;
+    return relate(ONE_KEY, kept, { size }, { startRoot }).kind === 'extends';
   }
 
   /** True if the replica confirms the checkpoint, or refutes it with evidence. */
   private compare(other: SignedHead): boolean {
     if (this.matches(other)) return true;
+    // Evidence needs a signed head, and the replica can be ahead of the last one.
     const known = this.head && headOf(this.head);
-    const { size, note } = other;
+    const { size } = other;
     if (!known || known.size < size) return false;
     const { log, raise, replayer } = this.options;
     const { rootAt, consistency } = replayer.replica;
-    const evidence =
-      known.size === size
-        ? splitView(log, known.note, note)
-        : inconsistent(log, note, known.note, {
-            startRoot: rootAt(size),
-            hashes: consistency(size, known.size),
-          });
+    const proof = { startRoot: rootAt(size), hashes: consistency(size, known.size) };
+    const evidence = forkEvidence(log, other, known, proof);
     raise(forkAlert(log, evidence, [size - 1]));
     return true;
   }

@@ -5,7 +5,6 @@ import { openPrivateReaders } from '../../src/archive/private-reader.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { counter, gauge } from '../../src/base/metrics.ts';
 import { sleep } from '../../src/base/sleep.ts';
-import { equalBytes } from '../../src/crypto/encoding.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { type BalloonEvent } from '../../src/state/hyper-disk/open-hyper.ts';
 import { type Files } from '../../src/storage/archive-files.ts';
@@ -119,10 +118,9 @@ async function approveCheckpoint(
   if (running === undefined) return 'later';
   const { audit, recheck } = running;
   for (let waitedMs = 0; waitedMs < APPROVAL_TIMEOUT_MS && !signal.aborted; waitedMs += APPROVAL_POLL_MS) {
-    const replayed = audit.rootAt(checkpoint.size);
-    if (replayed !== undefined) {
+    if (audit.rootAt(checkpoint.size) !== undefined) {
       audit.observe(checkpoint);
-      return equalBytes(replayed, checkpoint.root) && audit.endsBatch(checkpoint.size) ? 'yes' : 'never';
+      return audit.matches(checkpoint) && audit.endsBatch(checkpoint.size) ? 'yes' : 'never';
     }
     if (waitedMs % APPROVAL_RECHECK_MS === 0) recheck();
     await sleep(APPROVAL_POLL_MS, signal);

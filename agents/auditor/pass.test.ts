@@ -28,7 +28,14 @@ async function runPass(log: SignedLog, statePath?: string, trust = trustKey(log.
 it('rejects a log that is shorter than the replica, or has another history', () =>
   withTempDir(async (path) => {
     await runPass(audited, path);
-    for (const events of [['a'], ['a', 'x'], ['a', 'x', 'c']])
+    await expect(runPass(logOf(['a']), path)).rejects.toMatchObject({
+      code: 'version-unknown',
+      message: 'the checkpoint has 1 entries, but 2 were audited earlier',
+    });
+    for (const events of [
+      ['a', 'x'],
+      ['a', 'x', 'c'],
+    ])
       await expect(runPass(logOf(events), path)).rejects.toMatchObject({
         code: 'consistency-mismatch',
         message: 'the log no longer begins with the 2 entries audited earlier',

@@ -4,15 +4,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type PrivateReaders } from '../../src/archive/private-reader.ts';
 import { QedError } from '../../src/base/errors.ts';
-import {
-  concat,
-  decodeUtf8,
-  encodeU64,
-  encodeUtf8,
-  equalBytes,
-  readU64,
-  U64_BYTES,
-} from '../../src/crypto/encoding.ts';
+import { concat, decodeUtf8, encodeU64, encodeUtf8, readU64, U64_BYTES } from '../../src/crypto/encoding.ts';
 import { type Hash } from '../../src/crypto/hash.ts';
 import { type Verifier } from '../../src/crypto/vkey.ts';
 import {
@@ -30,6 +22,14 @@ import { pastOf, unlistedOrigin } from '../../src/verify/head.ts';
 import { type PastKey, type TrustRoot } from '../../src/verify/trust.ts';
 import { openExpiredPayloads } from './expired-payloads.ts';
 import { openRejection } from './rejection.ts';
+import {
+  keyChangeError,
+  relate,
+  relateToTree,
+  survivingSize,
+  type Kept,
+  type Relation,
+} from '../../src/verify/relate.ts';
 
 /** What is checked beyond the public data. */
 export interface AuditScope {
@@ -76,7 +76,9 @@ export const PRIVATE_CHECKS = 'headers, links, the label index, retention, erasu
 export const READ_KEY_HINT =
   'A full audit needs the private data, and on a node an unbound API key with the read scope. Set QED_API_KEY, or pass --public-only, for which a private log needs qed start --public-proofs.';
 
-/** The origin that the replica follows. */
+export const NEW_STATE_HINT = 'Keep the state directory, and continue with a new one.';
+
+/** The origin of the last checkpoint that was proven to extend the replica. */
 const ORIGIN = encodeUtf8('xo');
 
 export async function openReplayer(options: ReplayerOptions): Promise<Replayer> {
@@ -90,6 +92,8 @@ export async function openReplayer(options: ReplayerOptions): Promise<Replayer> 
     if (rejection.earlier !== undefined)
       return violation('derived-labels', replica.size, 'log-invalid', rejection.earlier);
     await checkPrefixes(trust, replica, pass);
+    if (originOf(replica) !== head.key.name)
+      await replica.store.write([{ type: 'put', key: ORIGIN, value: encodeUtf8(head.key.name) }]);
     const source: LogSource = {
       ...tileSource(tree, head.note, { newestTree }),
       head,
@@ -145,10 +149,7 @@ async function openContinued(options: ReplayerOptions): Promise<AuditReplica> {
   const path = join(statePath, 'replica', publicOnly ? 'public' : 'full');
   const replica = await openReplica({ ...options, path });
   try {
-    if (survivingSize(trust, replica) === replica.size) {
-      await replica.store.write([{ type: 'put', key: ORIGIN, value: encodeUtf8(trust.log.name) }]);
-      return replica;
-    }
+    if (survives(trust, replica)) return replica;
   } catch (error) {
     await replica.close();
     throw error;
@@ -158,42 +159,58 @@ async function openContinued(options: ReplayerOptions): Promise<AuditReplica> {
   return openContinued(options);
 }
 
-/** Throws for a rewrite below the cut, which only the replica can show. */
-function survivingSize(trust: TrustRoot, replica: AuditReplica): number {
-  if (replica.size === 0) return 0;
-  const origin = decodeUtf8(replica.store.get(ORIGIN) ?? new Uint8Array(0)) ?? '';
-  const cut = pastOf(trust, { origin });
-  if (!cut && origin !== trust.log.name) throw unlistedOrigin(trust, origin);
-  const size = Math.min(replica.size, cut?.size ?? Infinity);
-  for (const past of trust.past)
-    if (past.size > 0 && past.size <= size)
-      checkPastRoot(past, replica.rootAt(past.size), 'the history audited earlier');
-  return size;
+function originOf({ store }: AuditReplica): string {
+  return decodeUtf8(store.get(ORIGIN) ?? new Uint8Array(0)) ?? '';
+}
+
+/** False if a recovery has cut the replica. Throws for a rewrite below the cut, which only it shows. */
+function survives(trust: TrustRoot, replica: AuditReplica): boolean {
+  if (replica.size === 0) return true;
+  const origin = originOf(replica);
+  if (!pastOf(trust, { origin }) && origin !== trust.log.name) throw unlistedOrigin(trust, origin);
+  const size = survivingSize(trust, { origin, size: replica.size });
+  for (const past of trust.past.filter((one) => one.size > 0 && one.size <= size)) {
+    const relation = relate(trust, past, { origin, size }, { startRoot: replica.rootAt(past.size) });
+    if (relation.kind === 'extends') continue;
+    const subject = 'the history audited earlier';
+    throw (
+      keyChangeError(relation, `the trust file contradicts ${subject}`, NEW_STATE_HINT) ??
+      contradictsPast(subject, past)
+    );
+  }
+  return size === replica.size;
 }
 
 /** The tree must extend the replica, and the trees that all earlier keys have left. */
 async function checkPrefixes(trust: TrustRoot, replica: AuditReplica, { head, tree }: Pass): Promise<void> {
-  const { size } = replica;
-  if (size > tree.size || (size > 0 && !equalBytes(await tree.rootAt(size), replica.rootAt(size))))
-    throw new QedError(
-      'consistency-mismatch',
-      `the log no longer begins with the ${size} entries audited earlier`,
+  /** Throws for a tree that is shorter, which may only lag. `expected` says who had more. */
+  async function relationOf(kept: Kept, expected: string): Promise<Relation> {
+    const history = { size: tree.size, origin: head.key.name };
+    const relation = await relateToTree(trust, kept, history, { rootAt: tree.rootAt });
+    if (relation.kind !== 'shorter') return relation;
+    throw new QedError('version-unknown', `the checkpoint has ${tree.size} entries, but ${expected}`, {
+      hint: 'This copy lags or was truncated.',
+    });
+  }
+
+  const { size, root } = replica.view.history;
+  const relation = await relationOf(
+    { size, root, origin: originOf(replica) },
+    `${size} were audited earlier`,
+  );
+  const difference = `the log no longer begins with the ${size} entries audited earlier`;
+  if (relation.kind !== 'extends')
+    throw (
+      keyChangeError(relation, difference, NEW_STATE_HINT) ?? new QedError('consistency-mismatch', difference)
     );
   const own = trust.past.findIndex(({ verifier }) => verifier.name === head.key.name);
-  for (const past of trust.past.slice(own + 1)) {
-    if (past.size > tree.size)
-      throw new QedError(
-        'version-unknown',
-        `the checkpoint has ${tree.size} entries, but ${past.verifier.name} left ${past.size}`,
-        { hint: 'This copy lags or was truncated.' },
-      );
-    if (past.size > size) checkPastRoot(past, await tree.rootAt(past.size), 'the audited history');
-  }
+  for (const past of trust.past.slice(own + 1).filter((one) => one.size > size))
+    if ((await relationOf(past, `${past.verifier.name} left ${past.size}`)).kind !== 'extends')
+      throw contradictsPast('the audited history', past);
 }
 
-function checkPastRoot(past: PastKey, root: Uint8Array, subject: string): void {
-  if (equalBytes(past.root, root)) return;
-  throw new QedError(
+function contradictsPast(subject: string, past: PastKey): QedError {
+  return new QedError(
     'consistency-mismatch',
     `${subject} contradicts the past line of ${past.verifier.name} at size ${past.size}`,
     { hint: 'The history was rewritten, or the trust file is wrong. Keep the file and the state directory.' },

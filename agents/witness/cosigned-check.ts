@@ -1,22 +1,16 @@
 // Proves that what the witness has cosigned is a prefix of the agent's verified head. Otherwise a
 // log could show one history to the witness and another to the agent, each consistent by itself.
-import { parseIncremental } from '../../src/protocol/proofs/proof.ts';
 import { QedError } from '../../src/base/errors.ts';
-import { checkConsistency } from '../../src/trees/history/verify.ts';
 import { pairOf } from '../../src/verify/tracker.ts';
 import { type Conditions } from '../runtime/alerts/conditions.ts';
 import { type LogClient } from '../runtime/log/log-client.ts';
-import {
-  checkpointOf,
-  forkOf,
-  type Approve,
-  type SignedCheckpoint,
-  type Witness,
-  type WitnessOptions,
-} from './witness.ts';
+import { type Approve, type SignedCheckpoint, type Witness, type WitnessOptions } from './witness.ts';
+import { proofSource } from '../runtime/snapshots/proof-source.ts';
+import { ONE_KEY, relateByProof } from '../../src/verify/relate.ts';
+import { headOf } from '../../src/verify/snapshot-head.ts';
 
 interface ComparisonOptions extends Pick<WitnessOptions, 'log' | 'head' | 'primitives' | 'onConflict'> {
-  readonly client: Pick<LogClient, 'incremental' | 'failover'>;
+  readonly client: Pick<LogClient, 'incremental' | 'tile' | 'failover'>;
 }
 
 export interface CosignedCheckOptions extends ComparisonOptions {
@@ -77,17 +71,20 @@ async function agreesWithHead(options: ComparisonOptions, checkpoint: SignedChec
   const { client, primitives } = options;
   const [log, head] = [options.log(), options.head()];
   if (!log || !head) throw new QedError('version-unknown', 'no events are verified');
-  const { older, newer } = pairOf(checkpoint, checkpointOf(log, head));
-  const hashes =
-    older.size === newer.size
-      ? []
-      : parseIncremental(await client.incremental(older.size - 1, newer.size - 1)).hashes;
-  if (checkConsistency(primitives.hash, older.size, older.root, newer.size, newer.root, hashes)) return true;
-  const fork = forkOf(log, older, newer, hashes, primitives);
-  if (!fork) {
+  const { older, newer } = pairOf(checkpoint, headOf(log, head));
+  const { hash } = primitives;
+  const relation = await relateByProof(
+    ONE_KEY,
+    older,
+    { ...newer, key: log },
+    proofSource(client, hash),
+    hash,
+  );
+  if (relation.kind === 'extends') return true;
+  if (relation.kind !== 'forked') {
     client.failover();
     throw new QedError('consistency-mismatch', 'the consistency proof is invalid');
   }
-  options.onConflict(fork, checkpoint.size - 1);
+  options.onConflict(relation.evidence!, checkpoint.size - 1);
   return false;
 }

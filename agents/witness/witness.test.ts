@@ -425,6 +425,7 @@ describe('a cosigned checkpoint of size 5', () => {
       latest: witness.latest,
       client: {
         incremental: (start, end) => Promise.resolve(served.log.incremental(start, end)),
+        tile: () => Promise.resolve(new Uint8Array(0)),
         failover: () => undefined,
       },
       conditions: { set: (_kind, _subject, failure) => void (served.failure = failure?.code) },
@@ -482,6 +483,7 @@ it.each([
     onConflict: () => undefined,
     client: {
       incremental: (start: number, end: number) => Promise.resolve(served.incremental(start, end)),
+      tile: () => Promise.resolve(new Uint8Array(0)),
       failover: () => undefined,
     },
   };

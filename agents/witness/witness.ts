@@ -8,7 +8,7 @@
 // Anyone can submit an old checkpoint, and clients take the time of a cosignature as its age. The
 // time is therefore the last at which the agent knew no larger tree.
 import { Mutex } from '../../src/base/mutex.ts';
-import { inconsistent, splitView, type Evidence } from '../../src/verify/evidence/evidence.ts';
+import { type Evidence } from '../../src/verify/evidence/evidence.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { type Primitives } from '../../src/protocol/proofs/verify.ts';
 import { openCheckpoint, type Checkpoint } from '../../src/crypto/checkpoint.ts';
@@ -19,15 +19,16 @@ import {
   decodeUtf8,
   encodeHex,
   encodeUtf8,
-  equalBytes,
 } from '../../src/crypto/encoding.ts';
 import { DIGEST_BYTES } from '../../src/crypto/hash.ts';
 import { parseNote, formatNote } from '../../src/crypto/note.ts';
 import { type Cosigner } from '../../src/crypto/signer.ts';
 import { type Verifier } from '../../src/crypto/vkey.ts';
 import { QedError } from '../../src/base/errors.ts';
-import { checkConsistency, startRootOf } from '../../src/trees/history/verify.ts';
 import { put, type Store } from '../../src/storage/store.ts';
+import { provePrefix } from '../../src/verify/prefix-proof.ts';
+import { ONE_KEY, relate, type Relation } from '../../src/verify/relate.ts';
+import { headOf } from '../../src/verify/snapshot-head.ts';
 
 /** A checkpoint that the log has signed, with its note. Other signatures are removed. */
 export interface SignedCheckpoint extends Checkpoint {
@@ -131,10 +132,18 @@ export function openWitness(options: WitnessOptions): Witness {
   async function verifyAndCosign(log: Verifier, request: AddCheckpoint, signed: SignedCheckpoint) {
     const latest = latestOf(log);
     const head = options.head();
-    const forkFrom = (known: SignedCheckpoint) => forkOf(log, known, signed, request.proof, primitives);
-    const fork = (latest && forkFrom(latest)) ?? (head && forkFrom(checkpointOf(log, head)));
-    if (fork) options.onConflict(fork, signed.size - 1);
-    const rejection = rejectionOf(request, signed, latest, primitives);
+    const relationTo = (known: SignedCheckpoint) =>
+      relate(
+        ONE_KEY,
+        known,
+        { ...signed, key: log },
+        provePrefix(primitives.hash, known, signed, request.proof),
+      );
+    const toLatest = latest && relationTo(latest);
+    const toHead = head && relationTo(headOf(log, head));
+    const fork = [toLatest, toHead].find((relation) => relation?.kind === 'forked');
+    if (fork?.evidence) options.onConflict(fork.evidence, signed.size - 1);
+    const rejection = rejectionOf(request, signed.size, latest?.size ?? 0, toLatest);
     if (rejection) return rejection;
     const verdict = fork ? 'never' : await approve(signed);
     if (verdict === 'later') return rejected(503, 'checkpoint not verified yet');
@@ -207,41 +216,25 @@ function openSigned(note: string | Uint8Array, log: Verifier, { verify }: Primit
   return { ...checkpoint, note: formatNote(text, own) };
 }
 
-export function checkpointOf(log: Verifier, { snapshot, checkpoint }: SignedSnapshot): SignedCheckpoint {
-  return { origin: log.name, size: snapshot.version + 1, root: snapshot.historyDigest, note: checkpoint };
-}
-
-/** Evidence that both checkpoints cannot be true. An invalid proof is none: anyone can send one. */
-export function forkOf(
-  log: Verifier,
-  latest: SignedCheckpoint,
-  signed: SignedCheckpoint,
-  hashes: readonly Uint8Array[],
-  { hash }: Primitives,
-): Evidence | undefined {
-  if (latest.size === signed.size)
-    return equalBytes(latest.root, signed.root) ? undefined : splitView(log, latest.note, signed.note);
-  if (latest.size === 0 || latest.size > signed.size) return undefined;
-  const startRoot = startRootOf(hash, latest.size, signed.size, signed.root, hashes);
-  if (startRoot === undefined || equalBytes(startRoot, latest.root)) return undefined;
-  return inconsistent(log, latest.note, signed.note, { startRoot, hashes });
-}
-
-/** The protocol's error response, if the request must not be cosigned. */
+/**
+ * The protocol's error response, if the request must not be cosigned. `known` is the last cosigned
+ * size, and `relation` is undefined before the first cosignature.
+ */
 function rejectionOf(
   { oldSize, proof }: AddCheckpoint,
-  { size, root }: SignedCheckpoint,
-  latest: SignedCheckpoint | undefined,
-  { hash }: Primitives,
+  size: number,
+  known: number,
+  relation: Relation | undefined,
 ): WitnessResponse | undefined {
   if (oldSize > size) return rejected(400, 'the old size is larger than the checkpoint');
-  const known = latest?.size ?? 0;
   if (oldSize !== known) return { status: 409, size: known };
-  if (latest && size === known && !equalBytes(latest.root, root))
-    return rejected(422, 'another tree of that size was cosigned');
-  const follows = latest && known > 0 && size >= known;
-  const holds = follows ? checkConsistency(hash, known, latest.root, size, root, proof) : proof.length === 0;
-  return holds ? undefined : rejected(422, 'invalid consistency proof');
+  if (relation && relation.kind !== 'extends')
+    return rejected(
+      422,
+      size === known ? 'another tree of that size was cosigned' : 'invalid consistency proof',
+    );
+  const needsProof = known > 0 && known < size;
+  return needsProof || proof.length === 0 ? undefined : rejected(422, 'invalid consistency proof');
 }
 
 /** The response to a malformed request or an unsigned checkpoint. */

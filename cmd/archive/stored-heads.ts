@@ -4,14 +4,13 @@ import { type InferredOptionTypes } from 'yargs';
 import { isLoopbackUrl } from '../../src/base/address.ts';
 import { ifValid, hasCode, QedError, reasonOf } from '../../src/base/errors.ts';
 import { nativeVerify as verify } from '../../src/crypto/ed25519-node.ts';
-import { equalBytes } from '../../src/crypto/encoding.ts';
 import { nativeHash as hash } from '../../src/crypto/hash-node.ts';
 import { checkPolicy } from '../../src/crypto/policy.ts';
 import { formatSignedSnapshot, parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import {
   compareWithStored,
   notCheckedBy,
-  survivingSize,
+  relateToTiles,
   unknown,
   worstOf,
   type CheckHistory,
@@ -31,6 +30,7 @@ import { type headOptions } from '../cli/trust-flag.ts';
 import { headsPath, saveEvidence, saveLostHead } from '../client/connect.ts';
 import { forgetHeads, listHeads, otherKeys, replaceHeads, type HeadRecord } from '../client/heads-file.ts';
 import { isUrl } from './locations.ts';
+import { cutOf, survivingSize } from '../../src/verify/relate.ts';
 
 export interface HeadsFile extends StoredHeads {
   /** Like `compare`, but saves the evidence of a conflict and throws. */
@@ -97,10 +97,10 @@ export function openStoredHeads(
       if (!mayReplace(await check(signed, heads))) return;
       if (!heads.every((head) => supersedes(trust, signed, head))) return;
       const latest = await signedSnapshotOf(signed);
-      const lost = heads.filter((head) => survivingSize(trust, head) < head.size);
+      const lost = heads.filter((head) => cutOf(trust, head));
       for (const head of lost) await saveLostHead(formatSignedSnapshot(head.signed), context);
       if (!replace(latest, stored)) continue;
-      if (lost[0]) throw historyLost(lost[0], pastOf(trust, lost[0])!);
+      if (lost[0]) throw historyLost(lost[0], cutOf(trust, lost[0])!);
       return;
     }
   }
@@ -169,7 +169,7 @@ function isLocal(location: string): boolean {
 async function isStorable(trust: TrustRoot, { target, tree }: SignedTree): Promise<boolean> {
   if (tree.size === 0 || pastOf(trust, target)) return false;
   const [cut] = trust.past;
-  if (cut && (cut.size > tree.size || !equalBytes(await tree.rootAt(cut.size), cut.root))) return false;
+  if (cut && (await relateToTiles(trust, cut, { target, tree })).kind !== 'extends') return false;
   const { policy } = trust;
   return !policy || ifValid(() => checkPolicy(target.note, policy, verify)) !== undefined;
 }

@@ -203,7 +203,7 @@ describe('a recovered log', () => {
 
   it.each([
     ['resumes at the cut', kept, /^0.*first 2 entries, because of --state-dir/s],
-    ['reports a loss once', ahead, /^1.*history-lost.*lost-\d+\.json/s],
+    ['reports a loss once', ahead, /^2.*history-lost.*lost-\d+\.json/s],
   ])('%s, but rejects a rewrite', (_name, before, expected) =>
     withTempDir(async (directory) => {
       const state = ['--state-dir', join(directory, 'state')];

@@ -14,5 +14,7 @@ it.each([
   const heads = [0, 1].map((version) =>
     openHead(trustKey(real.trust.log), other.signedSnapshot(version).checkpoint, 'saved'),
   );
-  expect(codeOf(() => compareWithHead(heads, real.signedSnapshot(1)))).toBe(expected);
+  expect(codeOf(() => compareWithHead(heads, real.signedSnapshot(1), trustKey(real.trust.log)))).toBe(
+    expected,
+  );
 });

@@ -16,10 +16,10 @@ import { checkUnchanged, type HeadStore } from '../../src/verify/live/verified-h
 import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { decodeHex, encodeHex, isSize } from '../../src/crypto/encoding.ts';
 import { formatVkey } from '../../src/crypto/vkey.ts';
-import { survivingSize, thinRoots } from '../../src/replay/stored-head.ts';
-import { pastOf } from '../../src/verify/head.ts';
+import { thinRoots } from '../../src/replay/stored-head.ts';
 import { liveKey } from '../../src/verify/saved-key.ts';
 import { keysOf, type TreeHead, type TrustRoot } from '../../src/verify/trust.ts';
+import { cutOf, survivingSize } from '../../src/verify/relate.ts';
 
 const FORMAT = 'qed-heads/v1';
 
@@ -106,7 +106,7 @@ function survivingRoots(trust: TrustRoot, { head, earlier }: HeadRecord): TreeHe
   const origin = String(fieldOf(head, 'checkpoint')).split('\n', 1)[0]!;
   const surviving = survivingSize(trust, { origin, size: tree.size });
   // A thief may have signed all of them.
-  if (surviving < tree.size && pastOf(trust, { origin })?.isRevoked) return [];
+  if (cutOf(trust, { origin, size: tree.size })?.isRevoked) return [];
   return [...earlier, tree].filter(({ size }) => size <= surviving);
 }
 

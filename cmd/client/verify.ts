@@ -236,7 +236,7 @@ async function check(
   const { content, verified, verdict } = checked;
   // A contradiction with the stored head would throw, and so lose the evidence.
   const stored = content.kind === 'evidence' || checked.evidence ? undefined : await heads.load();
-  const notChecked = [...verdict.notChecked, ...compareWithHead(checked.heads, stored)];
+  const notChecked = [...verdict.notChecked, ...compareWithHead(checked.heads, stored, trust)];
   // Unlike `membership`, a file covers only one of the two forms of a tenant's digest.
   const isTenantDigest = flags['event-digest'] !== undefined && request.tenant !== undefined;
   if (verified && isTenantDigest && content.kind === 'membership' && !content.exists)

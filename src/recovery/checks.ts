@@ -53,7 +53,7 @@ export async function checkLineage(trust: TrustRoot, vkey: string, tree: LocalTr
   const line = lineOf(trust, vkey);
   for (const past of trust.past)
     // An earlier recovery must not prevent all later ones by ending in a gap.
-    if ((await unlessLost(() => relationOf(past, tree))) === 'other')
+    if ((await unlessLost(() => relationOf(past, tree))) === 'forked')
       throw otherHistory(`the past line of ${past.verifier.name}`);
   if (!line) return [];
   if (tree.size > line.size) throw otherHistory(`the cut of ${line.verifier.name} at size ${line.size}`);
@@ -119,7 +119,7 @@ export async function checkHeads(heads: readonly KnownHead[], tree: LocalTree): 
     if (!head) return [];
     const relation = await unlessLost(() => relationOf(head, tree));
     if (!relation) return `${source} cannot be checked: its checkpoint ends among lost versions`;
-    if (relation === 'ours') return [];
+    if (relation === 'extends') return [];
     if (head.size > tree.size) return `${source} shows ${head.size} entries, but the data has ${tree.size}`;
     if (isForgeable) return `${source} shows a different history`;
     throw otherHistory(`the checkpoint of ${source}`);

@@ -6,16 +6,25 @@
 // root the source cannot compute because of a gap.
 import { describeVersions } from '../base/describe-versions.ts';
 import { QedError } from '../base/errors.ts';
-import { equalBytes } from '../crypto/encoding.ts';
 import { type Hash } from '../crypto/hash.ts';
 import { subtreesOf, TILE_WIDTH } from '../trees/history/position.ts';
 import { rootBefore } from '../trees/history/verify.ts';
-import { inconsistent, splitView, type Evidence } from '../verify/evidence/evidence.ts';
-import { pastOf, type Head } from '../verify/head.ts';
+import { type Evidence } from '../verify/evidence/evidence.ts';
+import { type Head } from '../verify/head.ts';
 import { type OpenedSnapshot } from '../verify/snapshot-head.ts';
 import { type TreeHead, type TrustRoot } from '../verify/trust.ts';
 import { type Tree } from './tile-reader.ts';
 import { unlessLost } from '../storage/sealed/gaps.ts';
+import { FORGET_HINT } from '../verify/live/verified-head.ts';
+import {
+  cutOf,
+  keyChangeError,
+  relateToTree,
+  survivingSize,
+  type Kept,
+  type KeyChanges,
+  type Relation,
+} from '../verify/relate.ts';
 
 /** A signed checkpoint, and the tiles that match it. */
 export interface SignedTree {
@@ -39,7 +48,7 @@ interface Consistent {
   readonly matched: number;
 }
 
-/** The log has signed both, and they cannot both be true. */
+/** The two histories differ. The error says whether a change of keys can explain that. */
 interface Conflicting {
   readonly relation: 'conflicting';
   readonly error: QedError;
@@ -118,9 +127,12 @@ export function thinRoots<Root extends { readonly size: number }>(
   return kept;
 }
 
-/** How many entries of the head no recovery has cut off. */
-export function survivingSize(trust: TrustRoot, head: Pick<Head, 'origin' | 'size'>): number {
-  return Math.min(head.size, pastOf(trust, head)?.size ?? Infinity);
+/** Relates a checkpoint to a tree of tiles. A root that lies in a gap is unproven. */
+export function relateToTiles(keys: KeyChanges, kept: Kept, { target, tree }: SignedTree): Promise<Relation> {
+  return relateToTree(keys, kept, target, {
+    rootAt: (size) => unlessLost(() => tree.rootAt(size)),
+    consistency: (size) => unlessLost(() => tree.consistency(size)),
+  });
 }
 
 export async function compareWithStored(
@@ -132,28 +144,27 @@ export async function compareWithStored(
   const { tree } = signed;
   const surviving = survivingSize(trust, stored);
   // Beyond its cut, a revoked key may have signed anything.
-  if (surviving < stored.size && pastOf(trust, stored)?.isRevoked)
+  if (cutOf(trust, stored)?.isRevoked)
     return unknown('trust', 0, 'consistency with the stored head, whose key is revoked');
 
-  /** Compares the longest known prefix up to a size. Throws if its root lies in a gap. */
-  async function compareUpTo(sizeMax: number): Promise<Consistent | Conflicting> {
+  /** Compares the longest known prefix up to a size. Undefined if its root lies in a gap. */
+  async function compareUpTo(sizeMax: number): Promise<Consistent | Conflicting | undefined> {
     const prefix = longestPrefix(stored, sizeMax, hash);
-    if (!prefix || equalBytes(await tree.rootAt(prefix.size), prefix.root))
-      return { relation: 'consistent', matched: prefix?.size ?? 0 };
-    const evidence =
-      prefix.size === stored.size ? await unlessLost(() => proveFork(stored, signed)) : undefined;
-    return {
-      relation: 'conflicting',
-      error: conflictError(trust, stored, signed.target, prefix.size),
-      evidence,
-    };
+    if (!prefix) return { relation: 'consistent', matched: 0 };
+    const relation = await relateToTiles(trust, { ...prefix, origin: stored.origin }, signed);
+    if (relation.kind === 'extends') return { relation: 'consistent', matched: prefix.size };
+    const difference = `the first ${prefix.size} entries differ from those of the stored head of ${stored.origin}`;
+    if (relation.kind === 'forked')
+      return { relation: 'conflicting', error: twoHistories(difference), evidence: relation.evidence };
+    const error = keyChangeError(relation, difference, FORGET_HINT);
+    return error && { relation: 'conflicting', error, evidence: undefined };
   }
 
   const common = Math.min(surviving, tree.size);
-  const found = await unlessLost(() => compareUpTo(common));
+  const found = await compareUpTo(common);
   if (!found) {
     // A gap keeps the root of each bundle, so a rewrite before the head's own bundle still shows.
-    const before = await unlessLost(() => compareUpTo(common - (common % TILE_WIDTH)));
+    const before = await compareUpTo(common - (common % TILE_WIDTH));
     if (before?.relation === 'conflicting') return before;
     return unknown(
       'gap',
@@ -184,25 +195,8 @@ function longestPrefix(head: StoredHead, sizeMax: number, hash: Hash): TreeHead 
   return size === 0 ? undefined : { size, root: rootBefore(hash, size, peaks) };
 }
 
-function conflictError({ next }: TrustRoot, stored: Head, target: Head, size: number): QedError {
-  const message = `the first ${size} entries differ from those of the stored head of ${stored.origin}`;
-  // The file does not say where the standby key took over, so a mismatch may be a declared loss.
-  if (stored.origin !== target.origin && [stored.origin, target.origin].some((one) => one === next?.name))
-    return new QedError('trust-outdated', message, {
-      hint: 'A recovery may have lost events. Get the new trust file from the operator.',
-    });
+function twoHistories(message: string): QedError {
   return new QedError('consistency-mismatch', message, {
     hint: 'The log has signed two histories: keep this copy and the stored head. If it was recreated on purpose, pass --forget.',
   });
-}
-
-/** For a head that the tree does not extend. Evidence holds the signatures of only one key. */
-export async function proveFork(
-  stored: Pick<Head, 'origin' | 'size' | 'note'>,
-  { target, tree }: SignedTree,
-): Promise<Evidence | undefined> {
-  if (stored.origin !== target.origin) return undefined;
-  if (stored.size === tree.size) return splitView(target.key, stored.note, target.note);
-  const proof = { startRoot: await tree.rootAt(stored.size), hashes: await tree.consistency(stored.size) };
-  return inconsistent(target.key, stored.note, target.note, proof);
 }

@@ -6,7 +6,7 @@ import { portableVerify, type Verify } from '../crypto/ed25519.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { parseNote } from '../crypto/note.ts';
 import { formatVkey, type Verifier } from '../crypto/vkey.ts';
-import { keysOf, type PastKey, type TreeHead, type TrustRoot } from './trust.ts';
+import { keysOf, type PastKey, type TrustRoot } from './trust.ts';
 
 declare const opened: unique symbol;
 
@@ -56,38 +56,16 @@ export function listedKey(trust: TrustRoot, vkey: unknown): Verifier | undefined
   return keysOf(trust).find((key) => formatVkey(key) === vkey);
 }
 
-export function pastOf({ past }: TrustRoot, { origin }: Pick<Checkpoint, 'origin'>): PastKey | undefined {
+export function pastOf(
+  { past }: Pick<TrustRoot, 'past'>,
+  { origin }: Pick<Checkpoint, 'origin'>,
+): PastKey | undefined {
   return past.find(({ verifier }) => verifier.name === origin);
 }
 
-/** A tree that the live tree must extend, and the error if it does not. */
-export interface RequiredPrefix extends TreeHead {
-  readonly code: 'consistency-mismatch' | 'trust-outdated';
-}
-
-export interface Continuity {
-  readonly prefixes: readonly RequiredPrefix[];
-  /**
-   * The recovery's cut, if the stored head is beyond it. The caller must set the head aside, report
-   * that once, and rewind cursors.
-   */
-  readonly lostAfter: PastKey | undefined;
-}
-
-/** What must be proven before `live` replaces `stored`. */
-export function continuity(trust: TrustRoot, stored: Head | undefined, live: Head): Continuity {
-  const standby = trust.next?.name;
-  if (stored && stored.origin === standby && live.origin !== standby)
-    throw replacedOrigin(live.origin, standby);
-  const past = stored && pastOf(trust, stored);
-  const lostAfter = past && stored.size > past.size ? past : undefined;
-  // The file does not say where the standby key took over, so a mismatch may be a declared loss.
-  const code =
-    live.origin === standby && stored?.origin !== standby ? 'trust-outdated' : 'consistency-mismatch';
-  const prefixes = [trust.past[0], lostAfter ? undefined : stored].flatMap((tree): RequiredPrefix[] =>
-    tree && tree.size > 0 ? [{ size: tree.size, root: tree.root, code }] : [],
-  );
-  return { prefixes, lostAfter };
+/** Once the standby key is known to have signed, the `log` key no longer counts as live. */
+export function checkNotReplaced({ next }: TrustRoot, known: Head, live: Head): void {
+  if (known.origin === next?.name && live.origin !== next.name) throw replacedOrigin(live.origin, next.name);
 }
 
 export function historyLost({ origin, size }: Checkpoint, cut: PastKey): QedError {

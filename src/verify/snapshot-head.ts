@@ -7,6 +7,7 @@ import { openHead, type Head, type HeadUse } from './head.ts';
 import { type TrustRoot } from './trust.ts';
 
 export interface SnapshotHead extends Checkpoint {
+  readonly note: string;
   readonly signed: SignedSnapshot;
 }
 
@@ -27,5 +28,5 @@ export function openSnapshot(
 /** The head of a snapshot, which must have passed `checkSignedSnapshot`. */
 export function headOf(log: Verifier, signed: SignedSnapshot): SnapshotHead {
   const { version, historyDigest } = signed.snapshot;
-  return { origin: log.name, size: version + 1, root: historyDigest, signed };
+  return { origin: log.name, size: version + 1, root: historyDigest, note: signed.checkpoint, signed };
 }

@@ -7,7 +7,8 @@ import { assert } from '../base/errors.ts';
 import { type Checkpoint } from '../crypto/checkpoint.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { type Hash } from '../crypto/hash.ts';
-import { checkConsistency } from '../trees/history/verify.ts';
+import { provePrefix } from './prefix-proof.ts';
+import { ONE_KEY, relate } from './relate.ts';
 
 type Tree = Pick<Checkpoint, 'size' | 'root'>;
 
@@ -16,9 +17,9 @@ export interface Pair<Head> {
   readonly newer: Head;
 }
 
-/** States that the first `older.size` entries of `newer` have the root `startRoot`. */
+/** States that the first `older.size` entries of `newer` have the root `startRoot`, if any. */
 export interface Proof<Head> extends Pair<Head> {
-  readonly startRoot: Uint8Array;
+  readonly startRoot: Uint8Array | null;
   readonly hashes: readonly Uint8Array[];
 }
 
@@ -98,7 +99,7 @@ function applyHead<Head extends Checkpoint>(state: HeadState<Head>, offer: Offer
   const { verified, pending } = state;
   const known = verifiedAt(state, head.size);
   const rival = known ?? pending.find((one) => one.head.size === head.size)?.head;
-  if (rival && !isSameTree(rival, head))
+  if (rival && relate(ONE_KEY, rival, head).kind === 'forked')
     return forked(state, { older: rival, newer: head, startRoot: head.root, hashes: [] });
   if (known || !verified || (head.size > verified.size && isSameTree(verified, prefix)))
     return accepted(state, head);
@@ -118,9 +119,10 @@ function applyProof<Head extends Checkpoint>(
   hash: Hash,
 ): Step<Head> {
   const { older, newer, startRoot, hashes } = proof;
-  if (!checkConsistency(hash, older.size, startRoot, newer.size, newer.root, hashes))
-    return { state, outcome: 'invalid' };
-  if (!equalBytes(startRoot, older.root)) return forked(state, proof);
+  const proven = provePrefix(hash, { size: older.size, root: startRoot ?? older.root }, newer, hashes);
+  const { kind } = relate(ONE_KEY, older, newer, proven);
+  if (kind === 'forked') return forked(state, { older, newer, ...proven });
+  if (kind !== 'extends') return { state, outcome: 'invalid' };
   if (isSameTree(older, state.verified)) return accepted(state, newer);
   if (isSameTree(newer, state.verified)) return accepted(state, older);
   // The proof settles nothing: both branches of a fork can extend an earlier verified head.

@@ -70,6 +70,11 @@ const EXCLUSIVE = [
     owners: [OPEN_HEAD],
   },
   {
+    rule: 'must let relate.ts build the evidence of a fork',
+    pattern: /\b(splitView|inconsistent)\(/,
+    owners: ['src/verify/relate.ts', 'src/verify/evidence/evidence.ts'],
+  },
+  {
     rule: 'must let the tracker advance heads',
     pattern: /\.\.\.[\w.#]*[sS]tate,[^}]*\b(verified|recent)\b/,
     owners: [TRACKER],

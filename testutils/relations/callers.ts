@@ -63,7 +63,7 @@ const headOf = perView((view) =>
 const treeOf = perView(async ({ log, size }) => ({ ...(await signedTreeOf(log, size)), hash }));
 
 const isConclusive = (evidence: unknown): boolean =>
-  evidence !== undefined && verifyEvidence(evidence, FIRST_TRUST, NATIVE).conclusive;
+  evidence !== undefined && verifyEvidence(evidence, { log: FIRST_TRUST.log }, NATIVE).conclusive;
 
 function answerOf({ status, code, evidence }: CheckResult & { readonly evidence?: unknown }): string {
   if (status === 'verified') return status;
@@ -85,7 +85,9 @@ function nodeOf({ shown: { log, size }, spoilsProofs }: Case) {
     incremental(start: number, end: number) {
       if (end >= size) return Promise.reject(new QedError('version-unknown', 'not reached'));
       const proof = log.incremental(start, end);
-      return Promise.resolve(spoilsProofs ? { ...proof, hashes: proof.hashes.with(0, '0'.repeat(64)) } : proof);
+      return Promise.resolve(
+        spoilsProofs ? { ...proof, hashes: proof.hashes.with(0, '0'.repeat(64)) } : proof,
+      );
     },
     covering: (version: number) => Promise.resolve(headOf({ log, size: version + 1 }).signed),
     tile: (name: TileName) => Promise.resolve(tileBytes(log.balloon.view, name)),
@@ -97,7 +99,8 @@ function sessionOf(one: Case, options: Partial<VerifierOptions> = {}) {
   const caller: LogCaller = {
     call: () => Promise.reject(new Error('unexpected request')),
     callJson({ path, body }) {
-      if (!body) return Promise.resolve(jsonOf(path === '/snapshots/0' ? { ...one.shown, size: 1 } : one.shown));
+      if (!body)
+        return Promise.resolve(jsonOf(path === '/snapshots/0' ? { ...one.shown, size: 1 } : one.shown));
       const { start, end } = decodeJson(body) as { start: number; end: number };
       return nodeOf(one).incremental(start, end);
     },
@@ -123,7 +126,9 @@ export function client(one: Case): Promise<string> {
 }
 
 export async function verifyCompare(one: Case): Promise<string> {
-  const { comparison, evidence } = await new Comparison(sessionOf(one), one.trust).run([headOf(one.kept).note]);
+  const { comparison, evidence } = await new Comparison(sessionOf(one), one.trust).run([
+    headOf(one.kept).note,
+  ]);
   return answerOf({ ...comparison, evidence });
 }
 
@@ -140,7 +145,9 @@ export async function auditStoredHead({ kept, shown, trust }: Case): Promise<str
   const comparison = await compareWithStored(trust, { ...headOf(kept), earlier: [] }, signed, hash);
   const [check] = checkStoredHead(comparison, signed.target, kept.size);
   if (check && check.status !== 'verified') return answerOf(check);
-  return comparison.relation === 'consistent' && comparison.matched === kept.size ? 'verified' : 'not checked';
+  return comparison.relation === 'consistent' && comparison.matched === kept.size
+    ? 'verified'
+    : 'not checked';
 }
 
 export async function auditCompare({ kept, shown, trust }: Case): Promise<string> {
@@ -153,7 +160,11 @@ export async function auditLockedCheckpoints({ kept, shown, trust }: Case): Prom
   const { note, key } = headOf(kept);
   const store = memoryObjectStore(new Map([[checkpointName(kept.size, key), encodeUtf8(note)]]));
   const stored = await readStoredCheckpoints(store, trust);
-  const { checks, notChecked } = await compareStoredCheckpoints(stored, { ...(await treeOf(shown)), trust }, 0);
+  const { checks, notChecked } = await compareStoredCheckpoints(
+    stored,
+    { ...(await treeOf(shown)), trust },
+    0,
+  );
   return checks.length === 0 && notChecked.length > 0 ? 'not checked' : answerOf(checks[0]!);
 }
 
@@ -174,8 +185,10 @@ async function replayEach(views: readonly View[], trust: TrustRoot, statePath?: 
 }
 
 export function auditorPass({ kept, shown, trust }: Case): Promise<string> {
-  if (trust === FIRST_TRUST) return attempt(() => replayEach([kept, shown], trust));
-  // A new trust file needs a restart, so this replica is on disk.
+  return attempt(() => replayEach([kept, shown], trust));
+}
+
+export function auditorRestart({ kept, shown, trust }: Case): Promise<string> {
   return withTempDir(async (path) => {
     await replayEach([kept], FIRST_TRUST, path);
     return attempt(() => replayEach([shown], trust, path));
@@ -245,7 +258,8 @@ export async function witnessRequest(one: Case): Promise<string> {
     onConflict: () => undefined,
   });
   await addCheckpoint(encodeUtf8(`old 0\n\n${headOf(kept).note}`));
-  const proof = kept.size < shown.size ? await nodeOf(one).incremental(kept.size - 1, shown.size - 1) : undefined;
+  const proof =
+    kept.size < shown.size ? await nodeOf(one).incremental(kept.size - 1, shown.size - 1) : undefined;
   const lines = (proof?.hashes ?? []).map((hex) => `${encodeBase64(decodeHex(hex)!)}\n`).join('');
   const { status } = await addCheckpoint(encodeUtf8(`old ${kept.size}\n${lines}\n${headOf(shown).note}`));
   return status === 200 ? 'verified' : `status ${status}`;
@@ -261,7 +275,9 @@ export async function witnessCosigned(one: Case): Promise<string> {
     onConflict: (found: unknown) => void (evidence = found),
   };
   const approval = await approveOwnBranch(options, () => true)(headOf(one.kept));
-  return { yes: 'verified', later: 'pending', never: isConclusive(evidence) ? 'evidence' : 'never' }[approval];
+  return { yes: 'verified', later: 'pending', never: isConclusive(evidence) ? 'evidence' : 'never' }[
+    approval
+  ];
 }
 
 const archiveOf = perView(async ({ log, size }) => {
@@ -291,5 +307,7 @@ export async function nodeGuard({ kept, shown, trust }: Case): Promise<string> {
     watch: watchHealth(() => undefined),
     logger,
   });
-  return (await guard.checkCheckpoint(headOf(kept).note, 'a peer').finally(guard.close)) ? 'verified' : 'stops';
+  return (await guard.checkCheckpoint(headOf(kept).note, 'a peer').finally(guard.close))
+    ? 'verified'
+    : 'stops';
 }

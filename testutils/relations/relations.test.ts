@@ -2,6 +2,8 @@
 import * as callers from './callers.ts';
 import { KEPT_SIZES, SITUATIONS, type Situation } from './cases.ts';
 
+type Caller = keyof typeof callers;
+
 const VERDICTS: Readonly<Record<Situation, string>> = {
   honest: 'verified',
   shorter: 'incomplete head-rollback',
@@ -23,12 +25,18 @@ const HAS_THE_TREE: Exceptions = { 'invalid proof': null };
 const HAS_ONE_KEY: Exceptions = Object.fromEntries(
   situations.filter((name) => /^(recovered|revoked)/.test(name)).map((name) => [name, null]),
 );
-const whenCut = (answer: string): Exceptions => ({
+/** A replica is unsigned. The checkpoint that is saved beside it gives the evidence and the loss. */
+const HAS_A_REPLICA: Exceptions = {
+  ...HAS_THE_TREE,
+  shorter: 'incomplete version-unknown',
+  rewritten: 'failed consistency-mismatch',
+};
+const whenCut = (answer: string | null): Exceptions => ({
   'recovered, with loss': answer,
   'revoked, forged after the cut': answer,
 });
 
-const EXCEPTIONS: Readonly<Record<keyof typeof callers, Exceptions>> = {
+const EXCEPTIONS: Readonly<Record<Caller, Exceptions>> = {
   verifyCompare: {},
   auditCompare: HAS_THE_TREE,
   // The loss is reported later, when the stored head is replaced.
@@ -45,15 +53,19 @@ const EXCEPTIONS: Readonly<Record<keyof typeof callers, Exceptions>> = {
     rewritten: 'failed consistency-mismatch',
     'revoked, forged before the cut': 'not checked',
   },
-  client: { ...whenCut('failed history-lost'), shorter: 'failed head-rollback', 'invalid proof': 'failed consistency-mismatch' },
-  archiveCopy: { ...HAS_THE_TREE, ...whenCut('incomplete result-incomplete'), shorter: 'failed head-rollback', rewritten: 'failed consistency-mismatch' },
-  // A replica is unsigned. The checkpoint that is saved beside it gives the evidence and the loss.
-  auditorPass: {
+  client: {
+    ...whenCut('failed history-lost'),
+    shorter: 'failed head-rollback',
+    'invalid proof': 'failed consistency-mismatch',
+  },
+  archiveCopy: {
     ...HAS_THE_TREE,
-    ...whenCut('verified'),
-    shorter: 'incomplete version-unknown',
+    ...whenCut('incomplete result-incomplete'),
+    shorter: 'failed head-rollback',
     rewritten: 'failed consistency-mismatch',
   },
+  auditorPass: { ...HAS_A_REPLICA, ...whenCut(null) },
+  auditorRestart: { ...HAS_A_REPLICA, ...whenCut('verified') },
   auditorLoop: { ...HAS_THE_TREE, ...HAS_ONE_KEY, shorter: 'pending' },
   agentTracker: {
     ...whenCut('alert history-lost, continues'),
@@ -72,13 +84,15 @@ const EXCEPTIONS: Readonly<Record<keyof typeof callers, Exceptions>> = {
   nodeGuard: { ...HAS_THE_TREE, ...HAS_ONE_KEY, shorter: 'stops', rewritten: 'stops' },
 };
 
-describe.each(Object.entries(callers))('%s', (name, ask) => {
-  const answers = { ...VERDICTS, ...EXCEPTIONS[name as keyof typeof callers] };
+describe.each(Object.keys(EXCEPTIONS) as Caller[])('%s', (name) => {
+  const answers = { ...VERDICTS, ...EXCEPTIONS[name] };
+  // A restart opens a database on disk, and then runs a pass.
+  const sizes = name === 'auditorRestart' ? [4] : KEPT_SIZES;
 
   it.each(situations.filter((situation) => answers[situation] !== null))('%s', async (situation) => {
     const wrong: string[] = [];
-    for (const one of KEPT_SIZES.flatMap(SITUATIONS[situation])) {
-      const answer = await ask(one);
+    for (const one of sizes.flatMap(SITUATIONS[situation])) {
+      const answer = await callers[name](one);
       if (answer !== answers[situation]) wrong.push(`${one.kept.size} to ${one.shown.size}: ${answer}`);
     }
     expect(wrong).toEqual([]);

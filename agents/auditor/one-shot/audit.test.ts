@@ -268,7 +268,7 @@ describe('an audit', () => {
       expect((await auditLog(log, { ...options, statePath })).status).toBe('verified');
       const others = [{ files: filesOfLog(log), isCompared: true, publishes: false }];
       for (const [more, status] of [
-        [{ statePath }, 'failed'],
+        [{ statePath }, 'incomplete'],
         [{ others }, 'incomplete'],
       ] as const) {
         const audited = await auditFiles(wiped, { ...options, ...more });

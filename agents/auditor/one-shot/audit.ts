@@ -7,7 +7,6 @@ import { decideVerdict, type VerdictStatus } from '../../../src/base/verdict.ts'
 import { hasCode, QedError, type ErrorCode } from '../../../src/base/errors.ts';
 import { type Files } from '../../../src/storage/archive-files.ts';
 import { openTree, type Tree } from '../../../src/replay/tile-reader.ts';
-import { equalBytes } from '../../../src/crypto/encoding.ts';
 import { type Hash } from '../../../src/crypto/hash.ts';
 import { formatVkey } from '../../../src/crypto/vkey.ts';
 import { historyLost, openHead, pastOf, type Head } from '../../../src/verify/head.ts';
@@ -16,7 +15,7 @@ import { type Changes } from './changes.ts';
 import { errorCheck, type Check, type CheckName } from './check-result.ts';
 import {
   compareCheckpoint,
-  findFork,
+  checkExtended,
   observe,
   type CompareOptions,
   type ExternalSource,
@@ -24,13 +23,9 @@ import {
 import { comparePublished } from './published-snapshots.ts';
 import { readSavedAudit, setAsideSavedAudit, writeSavedAudit, type SavedAudit } from './saved-state.ts';
 import { checkStateSnapshots } from './state-snapshots.ts';
-import { notCheckedBy, type StoredHeads } from '../../../src/replay/stored-head.ts';
+import { notCheckedBy, type StoredHeads, relateToTiles } from '../../../src/replay/stored-head.ts';
 import { checkQuorum, checkStoredHead, signed } from './target.ts';
-import {
-  compareStoredCheckpoints,
-  readStoredCheckpoints,
-  type StoredCheckpoints,
-} from './stored-checkpoints.ts';
+import { compareStoredCheckpoints, readStoredCheckpoints } from './stored-checkpoints.ts';
 import { type ReplayLogOptions, replayLog, type ReplayResult } from './replay-log.ts';
 import { count, dateOf } from './format.ts';
 import { dropTally, loadTally, type Tally } from './tally.ts';
@@ -49,6 +44,7 @@ import { readTrustedManifest } from '../../../src/archive/read/layout.ts';
 import { type Manifest } from '../../../src/archive/manifest.ts';
 import { readHead } from '../../../src/archive/signed-notes.ts';
 import { gapCheck } from '../../../src/archive/copy-verdict.ts';
+import { cutOf, survivingSize } from '../../../src/verify/relate.ts';
 
 export interface Audit {
   readonly target: string;
@@ -102,7 +98,8 @@ interface Findings {
   manifest?: Manifest;
   /** What could not be compared with the stored head. */
   uncompared?: readonly string[];
-  stored?: readonly StoredCheckpoints[];
+  /** The objects in `checkpoints/` that could not be compared. */
+  skippedObjects?: readonly string[];
   before?: SavedAudit | undefined;
   walked?: ReplayResult;
   /** The first version that was read. */
@@ -200,11 +197,10 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
   const { policy } = trust;
   const { checks } = found;
   const observations = await observe(options.others, trust);
-  const sizes = observations.map((one) => ('checkpoint' in one ? one.checkpoint.size : 0));
+  const sizes = observations.map((one) => ('checkpoint' in one ? survivingSize(trust, one.checkpoint) : 0));
   if (heads && !options.isArchive) sizes.push(heads.size);
   const archives = [...new Set([files, ...options.others.map((one) => one.files)])].filter(isArchiveFiles);
   const stored = await Promise.all(archives.map(({ store }) => readStoredCheckpoints(store, trust)));
-  found.stored = stored;
   sizes.push(...stored.map(({ checkpoints }) => checkpoints.at(-1)?.head.size ?? 0));
 
   /** Runs a check whose failure does not prevent the others. */
@@ -229,7 +225,7 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
         return gapCheck(found.manifest.lost);
       });
     const tree = await openTree({ files, hash, checkpoint: target });
-    const adopted = { hash, target, tree };
+    const adopted = { hash, target, tree, trust };
     for (const one of observations) checks.push(await compareCheckpoint(one, adopted));
     if (heads)
       await attempt('head', async () => {
@@ -237,7 +233,11 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
         found.uncompared = notCheckedBy(comparison);
         return checkStoredHead(comparison, target, options.isArchive ? 0 : heads.size);
       });
-    for (const one of stored) checks.push(...(await compareStoredCheckpoints(one, adopted, options.now())));
+    const compared = await Promise.all(
+      stored.map((one) => compareStoredCheckpoints(one, adopted, options.now())),
+    );
+    checks.push(...compared.flatMap((one) => one.checks));
+    found.skippedObjects = compared.flatMap((one) => one.notChecked);
     checks.push(...kept);
     return adopted;
   }
@@ -245,10 +245,10 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
   /** The stored replica must follow neither a fork nor a checkpoint that lacks its quorum. */
   const isBlocked = (): boolean =>
     checks.some(
-      ({ name, status, evidence }) =>
+      ({ name, status, code, evidence }) =>
         evidence ??
         ((['since', 'policy'].includes(name) && status !== 'verified') ||
-          (name === 'head' && status === 'failed')),
+          (name === 'head' && (status === 'failed' || code === 'key-revoked'))),
     );
 
   async function extend(trees: readonly Tree[]): Promise<CompareOptions | undefined> {
@@ -258,7 +258,8 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
     );
     if (trees.some(({ size }) => size > target.size)) return undefined;
     const tree = await openTree({ files, hash, checkpoint: target });
-    for (const { size, root } of trees) if (!equalBytes(await tree.rootAt(size), root)) return undefined;
+    for (const one of trees)
+      if ((await relateToTiles(trust, one, { target, tree })).kind !== 'extends') return undefined;
     const adopted = await adopt(target);
     if (isBlocked()) return undefined;
     Object.assign(replayed, adopted);
@@ -273,8 +274,13 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
   if (!isReplayed) await replayWith({ publicOnly: true }, replayed, found);
   if (!heads || isBlocked() || !found.walked?.isValid) return;
   await heads.advance(replayed).catch((error: unknown) => {
-    checks.push(errorCheck(hasCode(error, 'history-lost') ? 'recovery' : 'head', error));
+    checks.push(hasCode(error, 'history-lost') ? declaredLoss(error) : errorCheck('head', error));
   });
+}
+
+/** The trust file declares the loss, so it does not show that the log has misbehaved. */
+function declaredLoss(error: unknown): Check {
+  return { ...errorCheck('recovery', error), status: 'incomplete' };
 }
 
 /** `extend` replaces its `target` and `tree`. */
@@ -409,11 +415,11 @@ async function resume(
       message: 'No earlier audit is recorded, so this one starts at version 0.',
     };
   const known = openHead(trust, before.note, 'stored');
-  const cut = pastOf(trust, known);
-  if (cut && known.size > cut.size) {
+  const cut = cutOf(trust, known);
+  if (cut) {
     // Opening a replica compares it with the past roots, so a rewrite cannot pass as a loss.
     for (const publicOnly of [false, true]) await (await openReplayer({ ...context, publicOnly })).close();
-    found.checks.push(errorCheck('recovery', historyLost(known, cut)));
+    found.checks.push(declaredLoss(historyLost(known, cut)));
     const path = await setAsideSavedAudit(statePath, before);
     return {
       name,
@@ -423,14 +429,14 @@ async function resume(
   }
   found.before = before;
   const [date, entries] = [dateOf(before.time), count(known.size, 'entry')];
-  if (known.size > context.tree.size) {
-    const message = `Events are missing: on ${date} the log had ${entries}.`;
-    return { name, status: 'failed', code: 'head-rollback', message };
-  }
   const verb = known.size > before.size ? 'seen' : 'audited';
   const message = `The checkpoint extends the ${entries} ${verb} on ${date}.`;
   return (
-    (await findFork(name, `the audit of ${date}`, known, context)) ?? { name, status: 'verified', message }
+    (await checkExtended(name, `the audit of ${date}`, known, context)) ?? {
+      name,
+      status: 'verified',
+      message,
+    }
   );
 }
 
@@ -448,7 +454,7 @@ function verdictLimitsOf({ first, unfinished, uncompared = [] }: Findings): read
 /** What a reader must not conclude from the verdict. */
 function limitsOf(options: AuditOptions, found: Findings, skipped: readonly CheckName[]): readonly string[] {
   const { trust } = options;
-  const { walked, target, manifest, checks, stored = [] } = found;
+  const { walked, target, manifest, checks, skippedObjects = [] } = found;
   const limits = [...verdictLimitsOf(found)];
   if (skipped.length > 0) limits.push(`${skipped.join(', ')}, because an earlier check did not pass`);
   if (target && pastOf(trust, target))
@@ -463,7 +469,7 @@ function limitsOf(options: AuditOptions, found: Findings, skipped: readonly Chec
     limits.push(
       `the deletion of payloads that were erased since version ${manifest.purged}, which is pending`,
     );
-  limits.push(...stored.flatMap(({ notChecked }) => notChecked));
+  limits.push(...skippedObjects);
   const checked = checks.filter(({ name }) => name === 'state').length;
   if (manifest && manifest.snapshots.length > checked)
     limits.push(`the ${checked > 0 ? 'older ' : ''}state snapshots of the archive`);

@@ -6,17 +6,18 @@ import { describeCheckpoint } from '../../../src/replay/log-source.ts';
 import { continuedBatch } from '../../../src/replay/public-rules.ts';
 import { tileSource } from '../../../src/replay/tile-source.ts';
 import { openTree, type Tree } from '../../../src/replay/tile-reader.ts';
-import { equalBytes } from '../../../src/crypto/encoding.ts';
 import { type Hash } from '../../../src/crypto/hash.ts';
 import { nativeVerify } from '../../../src/crypto/ed25519-node.ts';
 import { type TrustRoot } from '../../../src/verify/trust.ts';
 import { QedError } from '../../../src/base/errors.ts';
 import { errorCheck, type Check, type CheckName } from './check-result.ts';
 import { count } from './format.ts';
-import { openHead, type Head } from '../../../src/verify/head.ts';
+import { openHead, type Head, historyLost } from '../../../src/verify/head.ts';
 import { CHECKPOINT, readNote } from '../../../src/archive/signed-notes.ts';
 import { unlessLost } from '../../../src/storage/sealed/gaps.ts';
-import { proveFork } from '../../../src/replay/stored-head.ts';
+import { relateToTiles } from '../../../src/replay/stored-head.ts';
+import { isRevoked, keyChangeError } from '../../../src/verify/relate.ts';
+import { NEW_STATE_HINT } from '../pass.ts';
 
 export interface ExternalSource {
   readonly files: Files;
@@ -38,6 +39,7 @@ export interface CompareOptions {
   readonly tree: Tree;
   readonly target: Head;
   readonly hash: Hash;
+  readonly trust: TrustRoot;
 }
 
 /** Call this before reading the audited checkpoint, so that growth cannot look like truncation. */
@@ -50,7 +52,7 @@ export async function observe(
     try {
       const note = await readNote(files);
       if (note === undefined) throw new QedError('unreachable', 'not found');
-      observations.push({ files, checkpoint: openHead(trust, note, 'saved', nativeVerify) });
+      observations.push({ files, checkpoint: openHead(trust, note, 'stored', nativeVerify) });
     } catch (error) {
       const check = errorCheck('compare', error, `${CHECKPOINT} of ${files.name}`);
       // The caller may have named the wrong log.
@@ -65,51 +67,61 @@ export async function compareCheckpoint(observation: Observation, options: Compa
   const { files, checkpoint: other } = observation;
   const { target, hash } = options;
   const from = files.name;
-  if (other.size <= target.size) {
+  const problem = await checkExtended('compare', from, other, options);
+  if (!problem) {
     const message = `${from} has the same history, with ${count(other.size, 'entry')}.`;
-    return (
-      (await findFork('compare', from, other, options)) ?? { name: 'compare', status: 'verified', message }
-    );
+    return { name: 'compare', status: 'verified', message };
   }
+  if (problem.code !== 'head-rollback') return problem;
   try {
     const tree = await openTree({ files, hash, checkpoint: other });
-    const fork = await findFork('compare', from, target, { ...options, tree, target: other });
+    const fork = await checkExtended('compare', from, target, { ...options, tree, target: other });
     if (fork) return fork;
   } catch (error) {
     // A store or sink serves no tiles. Its checkpoint alone shows that entries are missing.
     if (!(error instanceof QedError) || error.kind === 'bug') throw error;
   }
-  const message = `${from} shows a signed checkpoint of ${count(other.size, 'entry')}, but the audited copy has ${count(target.size, 'entry')}: it lags or was truncated.`;
-  return { name: 'compare', status: 'incomplete', code: 'head-rollback', message };
+  return problem;
 }
 
-/** A failed check if `older`, which is at most the tree, is not a prefix of whole batches. */
-export async function findFork(
+/** The check that does not pass, unless `kept` is a prefix of whole batches of the tree. */
+export async function checkExtended(
   name: CheckName,
   from: string,
-  older: Pick<Head, 'origin' | 'size' | 'root' | 'note'>,
+  kept: Pick<Head, 'origin' | 'size' | 'root' | 'note'>,
   options: CompareOptions,
 ): Promise<Check | undefined> {
-  const { tree } = options;
-  if (older.size === 0) return undefined;
-  const startRoot = await unlessLost(() => tree.rootAt(older.size));
-  if (!startRoot) {
-    const message = `The checkpoint of ${from} ends among lost versions, and cannot be compared.`;
-    return { name, status: 'incomplete', code: 'block-damaged', message };
+  const relation = await relateToTiles(options.trust, kept, options);
+  const difference = `The audited history differs from that of ${from}`;
+  switch (relation.kind) {
+    case 'extends':
+      return unlessLost(() => findInsideBatch(name, from, kept, options));
+    case 'forked': {
+      const message = `${difference}. The log has signed both.`;
+      return { name, status: 'failed', code: 'consistency-mismatch', message, evidence: relation.evidence };
+    }
+    case 'shorter': {
+      const message = `Events are missing: ${from} shows a signed checkpoint of ${count(kept.size, 'entry')}, but the audited copy has ${count(options.tree.size, 'entry')}: it lags or was truncated.`;
+      return { name, status: 'incomplete', code: 'head-rollback', message };
+    }
+    case 'cut':
+      return { ...errorCheck(name, historyLost(kept, relation.cut), from), status: 'incomplete' };
+    case 'unproven': {
+      const error = keyChangeError(relation, difference, name === 'since' ? NEW_STATE_HINT : undefined);
+      const message = `The checkpoint of ${from} ends among lost versions, and cannot be compared.`;
+      return error ? errorCheck(name, error) : { name, status: 'incomplete', code: 'block-damaged', message };
+    }
   }
-  if (equalBytes(startRoot, older.root)) return unlessLost(() => findInsideBatch(name, from, older, options));
-  const message = `The audited history differs from that of ${from}. The log has signed both.`;
-  const evidence = await proveFork(older, options);
-  return { name, status: 'failed', code: 'consistency-mismatch', message, evidence };
 }
 
 async function findInsideBatch(
   name: CheckName,
   from: string,
   older: Pick<Head, 'origin' | 'size' | 'root' | 'note'>,
-  { tree, target, hash }: CompareOptions,
+  { tree, target, hash, trust }: CompareOptions,
 ): Promise<Check | undefined> {
-  if (older.size === tree.size) return undefined;
+  // A thief can sign the true root of any size.
+  if (older.size === 0 || older.size === tree.size || isRevoked(trust, older)) return undefined;
   const source = { ...tileSource(tree, target.note), log: target.key, hash, inclusion: tree.inclusion };
   const evidence = await proveInsideBatch(older, source);
   if (!evidence) return undefined;

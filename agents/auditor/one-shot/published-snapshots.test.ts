@@ -8,6 +8,7 @@ import { nativeHash as hash } from '../../../src/crypto/hash-node.ts';
 import { rootAt } from '../../../src/trees/history/reader.ts';
 import { verifyEvidence } from '../../../src/verify/evidence/verify.ts';
 import { comparePublished } from './published-snapshots.ts';
+import { trustKey } from '../../../src/verify/trust.ts';
 
 const log = signedLog([payloadRequest(['a']), payloadRequest(['b'])]);
 const [first, second] = [0, 1].map(log.signedSnapshot);
@@ -19,7 +20,7 @@ async function compareWith(lists: object) {
   const store = { ...files, name: 'store', get: () => Promise.resolve({ bytes }) };
   return comparePublished(
     { files: store, isCompared: true, publishes: true },
-    { ...(await signedTreeOf(log)), hash, files },
+    { ...(await signedTreeOf(log)), hash, trust: trustKey(log.trust.log), files },
     { rootAt: (size) => rootAt(log.balloon.view, size), isInsideBatch: () => false },
   );
 }

@@ -9,10 +9,10 @@ import { checkSignedSnapshot } from '../../../src/protocol/proofs/verify.ts';
 import { contradict } from '../../../src/protocol/snapshot-conflicts.ts';
 import { type AuditReplica } from '../../../src/replay/audit-replica.ts';
 import { type Files } from '../../../src/storage/archive-files.ts';
-import { splitView } from '../../../src/verify/evidence/evidence.ts';
 import { errorCheck, type Check } from './check-result.ts';
-import { findFork, type CompareOptions, type ExternalSource } from './external-checkpoints.ts';
+import { checkExtended, type CompareOptions, type ExternalSource } from './external-checkpoints.ts';
 import { count } from './format.ts';
+import { forkEvidence } from '../../../src/verify/relate.ts';
 
 const PAGE = 256;
 const name = 'snapshots';
@@ -37,14 +37,14 @@ export async function comparePublished(
     if (size <= tree.size) {
       found.compared += 1;
       if (!equalBytes(rootAt(size), root) || isInsideBatch(size))
-        found.fork ??= await findFork(name, files.name, { origin, size, root, note }, options);
+        found.fork ??= await checkExtended(name, files.name, { origin, size, root, note }, options);
       return;
     }
     const known = ahead.get(version) ?? signed;
     ahead.set(version, known);
     if (!contradict(known, signed)) return;
     const message = `${files.name} has two histories for version ${version}. The log has signed both.`;
-    const evidence = splitView(log, known.checkpoint, note);
+    const evidence = forkEvidence(log, { size, note: known.checkpoint }, { size, note });
     found.fork ??= { name, status: 'failed', code: 'consistency-mismatch', message, evidence };
   }
 

@@ -20,7 +20,8 @@ const honest = memoryObjectStore(new Map([[name, encodeUtf8(log.signedSnapshot(0
 async function compare(store: ObjectStore, forged: Partial<Tree> = {}) {
   const { target, tree } = await signedTreeOf(log);
   const stored = await readStoredCheckpoints(store, trust);
-  return compareStoredCheckpoints(stored, { target, tree: { ...tree, ...forged }, hash }, 0);
+  return (await compareStoredCheckpoints(stored, { target, tree: { ...tree, ...forged }, hash, trust }, 0))
+    .checks;
 }
 
 it('verifies a checkpoint of the audited history', async () => {

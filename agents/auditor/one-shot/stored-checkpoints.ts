@@ -10,11 +10,12 @@ import { createConcurrencyLimiter } from '../../../src/base/concurrency-limit.ts
 import { QedError } from '../../../src/base/errors.ts';
 import { nativeVerify } from '../../../src/crypto/ed25519-node.ts';
 import { decodeUtf8 } from '../../../src/crypto/encoding.ts';
-import { openHead, pastOf, type Head } from '../../../src/verify/head.ts';
+import { openHead, type Head } from '../../../src/verify/head.ts';
 import { type TrustRoot } from '../../../src/verify/trust.ts';
 import { errorCheck, type Check } from './check-result.ts';
-import { findFork, type CompareOptions } from './external-checkpoints.ts';
+import { checkExtended, type CompareOptions } from './external-checkpoints.ts';
 import { count, dateOf } from './format.ts';
+import { cutOf } from '../../../src/verify/relate.ts';
 
 interface StoredCheckpoint extends ObjectVersion {
   readonly head: Head;
@@ -53,7 +54,7 @@ export async function readStoredCheckpoints(
     if (!stored) throw new QedError('not-found', `it is listed by ${store.name}, but missing`);
     const head = openStored(stored.bytes, trust);
     if (!head) unsigned.push(one.name);
-    else if (head.size > (pastOf(trust, head)?.size ?? Infinity)) lost.push(one.name);
+    else if (cutOf(trust, head)) lost.push(one.name);
     else checkpoints.push({ ...one, head, lockedUntil: stored.lockedUntil });
   }
 
@@ -68,51 +69,54 @@ export async function readStoredCheckpoints(
     );
   await limiter.end();
 
-  const limit = (names: string[], reason: string): string[] =>
-    names.length === 0
-      ? []
-      : [
-          `${names.sort()[0]}${names.length > 1 ? ` and ${names.length - 1} more` : ''} in ${store.name}, ${reason}`,
-        ];
   return {
     location: store.name,
     checkpoints: checkpoints.sort((a, b) => a.head.size - b.head.size),
     problems: unreadable ? [...problems, unreadable] : problems,
     notChecked: [
       // A locked version cannot be corrupted, and a locked stray object must not block all audits.
-      ...limit(unsigned, 'which no key in --trust has signed'),
-      ...limit(lost, 'which --trust declares lost in a recovery'),
+      ...summarize(unsigned, store.name, 'which no key in --trust has signed'),
+      ...summarize(lost, store.name, 'which --trust declares lost in a recovery'),
     ],
   };
 }
 
+function summarize(names: readonly string[], location: string, reason: string): string[] {
+  const more = names.length > 1 ? ` and ${names.length - 1} more` : '';
+  return names.length === 0 ? [] : [`${names.toSorted()[0]}${more} in ${location}, ${reason}`];
+}
+
 /** `time` decides which locks have expired. */
 export async function compareStoredCheckpoints(
-  { location, checkpoints, problems }: StoredCheckpoints,
+  { location, checkpoints, problems, notChecked }: StoredCheckpoints,
   options: CompareOptions,
   time: number,
-): Promise<readonly Check[]> {
-  const { size } = options.target;
+): Promise<{ readonly checks: readonly Check[]; readonly notChecked: readonly string[] }> {
+  const included: StoredCheckpoint[] = [];
+  /** The objects that a thief may have left. Nobody can delete them, so they block no audit. */
+  const revoked: string[] = [];
   let lost = 0;
+  let finding: Check | undefined;
   for (const one of checkpoints) {
-    const from = `${describe(one)} in ${location}`;
-    if (one.head.size > size) {
-      const largest = count(checkpoints.at(-1)!.head.size, 'entry');
-      const message = `${location} has a signed checkpoint of ${largest}, but the audited copy has ${count(size, 'entry')}: it lags or was truncated.`;
-      return [...problems, { name, status: 'incomplete', code: 'head-rollback', message }];
-    }
-    const fork = await findFork(name, from, one.head, options);
-    // A later one may still prove a fork.
-    if (fork?.status === 'incomplete') lost += 1;
-    else if (fork) return [...problems, fork];
+    const problem = await checkExtended(name, `${describe(one)} in ${location}`, one.head, options);
+    if (!problem) included.push(one);
+    else if (problem.code === 'key-revoked') revoked.push(one.name);
+    else if (problem.code === 'block-damaged') lost += 1;
+    else finding = problem;
+    // After any other problem, a later checkpoint may still prove a fork.
+    if (finding?.status === 'failed') break;
   }
   if (lost > 0) {
     const message = `${count(lost, 'checkpoint')} in ${location} cannot be compared with lost versions.`;
-    return [...problems, { name, status: 'incomplete', code: 'block-damaged', message }];
+    finding ??= { name, status: 'incomplete', code: 'block-damaged', message };
   }
-  if (problems.length > 0 || checkpoints.length === 0) return problems;
-  const message = `The audited history includes ${count(checkpoints.length, 'checkpoint')} stored in ${location}. ${describeLocks(checkpoints, time)}`;
-  return [{ name, status: 'verified', message }];
+  const checks = finding ? [...problems, finding] : [...problems];
+  if (checks.length === 0 && included.length > 0) {
+    const message = `The audited history includes ${count(included.length, 'checkpoint')} stored in ${location}. ${describeLocks(included, time)}`;
+    checks.push({ name, status: 'verified', message });
+  }
+  const reason = 'where a revoked key has signed another history';
+  return { checks, notChecked: [...notChecked, ...summarize(revoked, location, reason)] };
 }
 
 /** The dates come from the store. They expose a log that was written anew to an empty location. */

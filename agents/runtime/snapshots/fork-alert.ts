@@ -1,13 +1,15 @@
 // Builds the alert for two inconsistent snapshots: `tampering` if the evidence is conclusive,
 // otherwise `inconsistent`. All forks share one alert subject, because a forked log keeps signing.
-import { splitView, type Evidence } from '../../../src/verify/evidence/evidence.ts';
+import { type Evidence } from '../../../src/verify/evidence/evidence.ts';
 import { type Verifier } from '../../../src/crypto/vkey.ts';
 import { type AlertInput } from '../alerts/alerts.ts';
 import { type Contradiction } from './snapshot-index.ts';
+import { forkEvidence } from '../../../src/verify/relate.ts';
+import { headOf } from '../../../src/verify/snapshot-head.ts';
 
 /** The evidence can be checked with the two checkpoints and the vkey alone. */
 export function conflictAlert(log: Verifier, { known, other }: Contradiction): AlertInput {
-  return forkAlert(log, splitView(log, known.checkpoint, other.checkpoint), [known.snapshot.version]);
+  return forkAlert(log, forkEvidence(log, headOf(log, known), headOf(log, other)), [known.snapshot.version]);
 }
 
 export function forkAlert(log: Verifier, evidence: Evidence, versions: readonly number[]): AlertInput {

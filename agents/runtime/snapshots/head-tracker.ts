@@ -6,7 +6,6 @@ import { QedError } from '../../../src/base/errors.ts';
 import { Mutex } from '../../../src/base/mutex.ts';
 import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
 import { del, type Store } from '../../../src/storage/store.ts';
-import { inconsistent, splitView } from '../../../src/verify/evidence/evidence.ts';
 import { headOf, openSnapshot, type SnapshotHead } from '../../../src/verify/snapshot-head.ts';
 import {
   initialState,
@@ -26,10 +25,12 @@ import { type AlertInput } from '../alerts/alerts.ts';
 import { trackDrops } from '../alerts/conditions.ts';
 import { remoteError, type LogClient } from '../log/log-client.ts';
 import { type WatchContext } from '../log/watch-context.ts';
-import { fetchProof } from './fetch-proof.ts';
 import { forkAlert } from './fork-alert.ts';
 import { linkOrigins } from './link-origins.ts';
 import { headWrites, readHeads, type SavedHead } from './saved-heads.ts';
+import { proofSource } from './proof-source.ts';
+import { fetchPrefix } from '../../../src/verify/prefix-proof.ts';
+import { forkEvidence } from '../../../src/verify/relate.ts';
 
 interface Prover {
   readonly url: string;
@@ -206,19 +207,19 @@ export class HeadTracker {
     const next = step(this.state, input, this.options.primitives.hash);
     this.state = next.state;
     if (next.outcome === 'refused') this.drops.add(1);
-    if (next.outcome === 'forked') this.report(next.fork, next.fork.startRoot);
+    if (next.outcome === 'forked') this.report(next.fork);
     return next.outcome;
   }
 
   /** Without a proven `startRoot`, the evidence is inconclusive. */
-  private report({ older, newer, hashes }: Proof<SnapshotHead>, startRoot: Uint8Array | null): void {
+  private report({ older, newer, ...proof }: Proof<SnapshotHead>): void {
     const { log, raise } = this.options;
-    const notes = [older.signed.checkpoint, newer.signed.checkpoint] as const;
-    const evidence =
-      older.size === newer.size
-        ? splitView(log, ...notes)
-        : inconsistent(log, ...notes, { startRoot, hashes });
-    raise(forkAlert(log, evidence, [older.size - 1, newer.size - 1]));
+    raise(forkAlert(log, forkEvidence(log, older, newer, proof), [older.size - 1, newer.size - 1]));
+  }
+
+  private async fetchProof(client: Prover['client'], pair: Pair<SnapshotHead>): Promise<Proof<SnapshotHead>> {
+    const { hash } = this.options.primitives;
+    return { ...pair, ...(await fetchPrefix(hash, pair.older, pair.newer, proofSource(client, hash))) };
   }
 
   private async settle(head: SnapshotHead): Promise<Outcome | QedError> {
@@ -243,7 +244,7 @@ export class HeadTracker {
     const invalid = new Map<string, Proof<SnapshotHead>>();
     let error = new QedError('unreachable', 'cannot fetch a proof: no node of the log is known');
     for (const { url, client } of provers()) {
-      const proof = await fetchProof(this.options, client, pair).catch(remoteError);
+      const proof = await this.fetchProof(client, pair).catch(remoteError);
       if (proof instanceof QedError) {
         // An error response is more informative than a connection failure.
         if (error.kind === 'unavailable') error = proof;
@@ -259,7 +260,7 @@ export class HeadTracker {
     }
     const [first] = invalid.values();
     if (first === undefined) return error;
-    if (!(await this.findFork(pair))) this.report(first, null);
+    if (!(await this.findFork(pair))) this.report(first);
     return 'invalid';
   }
 
@@ -270,7 +271,7 @@ export class HeadTracker {
       for (const head of [older, newer]) {
         try {
           const covering = openSnapshot(trust, await client.covering(head.size - 1), 'live', primitives);
-          const proof = await fetchProof(this.options, client, pairOf(head, covering));
+          const proof = await this.fetchProof(client, pairOf(head, covering));
           if (this.apply({ kind: 'proof', ...proof }) === 'forked') return true;
         } catch (error) {
           remoteError(error);

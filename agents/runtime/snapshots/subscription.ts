@@ -2,7 +2,6 @@
 // every one of them to the head tracker.
 import { Histogram, type Registry } from 'prom-client';
 import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
-import { equalBytes } from '../../../src/crypto/encoding.ts';
 import { verifiedAt } from '../../../src/verify/tracker.ts';
 import { parseLine, type Received } from '../../../src/gossip/snapshots.ts';
 import { type Agent } from '../agent.ts';
@@ -17,7 +16,7 @@ import { BACKLOG_MS } from '../alerts/conditions.ts';
 import { startDeliveryWorker, type DeliveryWorker } from '../delivery/delivery-worker.ts';
 import { headOf, type SignedHead } from '../../../src/replay/log-source.ts';
 import { type HeadTracker } from './head-tracker.ts';
-import { splitView } from '../../../src/verify/evidence/evidence.ts';
+import { ONE_KEY, relate } from '../../../src/verify/relate.ts';
 
 export interface SubscriptionOptions extends FollowOptions {
   readonly agent: Agent;
@@ -134,8 +133,8 @@ export async function subscribeToLog({
   const observe = ({ size, root, note }: SignedHead): void => {
     if (size === 0) return;
     const known = verifiedAt(tracker.saved, size)?.signed ?? journaled(size - 1);
-    if (known && !equalBytes(known.snapshot.historyDigest, root))
-      agent.alert(forkAlert(log.verifier, splitView(log.verifier, known.checkpoint, note), [size - 1]));
+    const relation = known && relate(ONE_KEY, headOf(known), { size, root, note, key: log.verifier });
+    if (relation?.kind === 'forked') agent.alert(forkAlert(log.verifier, relation.evidence!, [size - 1]));
   };
   /** Not added to the journal, which holds only published snapshots. */
   function receiveHead(signed: SignedSnapshot): void {

@@ -10,11 +10,11 @@ import { ifValid, hasCode, QedError, reasonOf } from '../../base/errors.ts';
 import { nativeVerify } from '../../crypto/ed25519-node.ts';
 import { decodeUtf8, equalBytes } from '../../crypto/encoding.ts';
 import { nativeHash as hash } from '../../crypto/hash-node.ts';
-import { type CheckHistory } from '../../replay/stored-head.ts';
+import { type CheckHistory, relateToTiles } from '../../replay/stored-head.ts';
 import { openTree, type Tree } from '../../replay/tile-reader.ts';
 import { corruptFile, type Files } from '../../storage/archive-files.ts';
 import { openHead } from '../../verify/head.ts';
-import { keysOf, type TreeHead, type TrustRoot } from '../../verify/trust.ts';
+import { keysOf, type TrustRoot } from '../../verify/trust.ts';
 import { type CopyResult } from '../copy-verdict.ts';
 import { matchesRef, objectsOf, type ObjectRef } from '../manifest.ts';
 import { CHECKPOINTS, MANIFEST, parseCheckpointName, parseObjectName } from '../object-names.ts';
@@ -27,6 +27,7 @@ import { dueObjects, recordChecks, type Reread } from './reread.ts';
 import { checkKeepsEntries, verifyCopy } from './verify-copy.ts';
 import { unlessLost } from '../../storage/sealed/gaps.ts';
 import { snapshotAfterGaps } from './lost-config.ts';
+import { keyChangeError, relate, type Kept, type Relation } from '../../verify/relate.ts';
 
 export interface CopyOptions {
   readonly from: ObjectStore;
@@ -194,10 +195,12 @@ async function transferNewest(run: Run): Promise<SignedArchive> {
 async function checkExtends(run: Run, archive: SignedArchive): Promise<void> {
   const { from, to, trust, destination } = run;
   const old = destination.archive;
+  const target = openHead(trust, archive.checkpoint, 'stored', nativeVerify);
+  const kept = old && openHead(trust, old.checkpoint, 'stored', nativeVerify);
   // Sequences say nothing here, because a repair restarts them. A source that has purged less could
   // bring erased payloads back. A new key starts purging anew.
   const isOlder = old && (old.key === archive.key ? archive.purged < old.purged : old.key === trust.next);
-  if (old && (isOlder || archive.size < old.size))
+  if (kept && (isOlder || relate(trust, kept, target).kind === 'shorter'))
     throw new QedError(
       'head-rollback',
       `${from.name} (${archive.size} events, purged to ${archive.purged}) is older than ${to.name} (${old.size} events, purged to ${old.purged})`,
@@ -207,18 +210,32 @@ async function checkExtends(run: Run, archive: SignedArchive): Promise<void> {
   await checkKeepsEntries(destination, archive);
   snapshotAfterGaps(from, archive);
   const tree = await treeOf(archiveFiles(from), archive, trust);
-  const prefixes: TreeHead[] = trust.past.slice(0, 1).filter(({ size }) => size <= tree.size);
-  if (old) prefixes.push(openHead(trust, old.checkpoint, 'stored', nativeVerify));
-  for (const { size, root } of prefixes)
-    if (!equalBytes((await rootAt(run, tree, size)) ?? root, root))
-      throw new QedError(
-        'consistency-mismatch',
-        `${from.name} does not extend the trusted checkpoint of size ${size}`,
-        {
-          hint: 'Keep both archives, and run qed audit --compare. After a recovery with data loss, copy to a new location.',
-        },
-      );
-  await run.checkHistory?.({ target: openHead(trust, archive.checkpoint, 'stored', nativeVerify), tree });
+  // After a recovery, the source's checkpoint can be from before the cut.
+  const prefixes: Kept[] = trust.past.slice(0, 1).filter(({ size }) => size <= tree.size);
+  if (kept) prefixes.push(kept);
+  for (const prefix of prefixes) {
+    const relation = await relateToTiles(trust, prefix, { target, tree });
+    if (relation.kind === 'unproven' && relation.cause === 'proof') run.uncompared.add(prefix.size);
+    else if (relation.kind !== 'extends')
+      throw refusal(relation, `${from.name} does not extend the trusted checkpoint of size ${prefix.size}`);
+  }
+  await run.checkHistory?.({ target, tree });
+}
+
+function refusal(relation: Relation, difference: string): QedError {
+  const hint = 'Keep the existing copy, and copy to a new location.';
+  if (relation.kind === 'cut')
+    return new QedError(
+      'result-incomplete',
+      `${difference}, which a recovery has cut to ${relation.cut.size}`,
+      { hint },
+    );
+  return (
+    keyChangeError(relation, difference, hint) ??
+    new QedError('consistency-mismatch', difference, {
+      hint: 'Keep both archives, and run qed audit --compare.',
+    })
+  );
 }
 
 async function rootAt({ uncompared }: Run, tree: Tree, size: number): Promise<Uint8Array | undefined> {

@@ -54,14 +54,14 @@ const codeAt = ({ watch }: Fixture): string | undefined => watch.status().error?
 it('classifies checkpoints as contained, ahead or conflicting', async () => {
   const held = treeOf(5);
   const rows = [
-    [0, new Uint8Array(32), 'ours'],
-    [1, rootAt(1), 'ours'],
-    [5, rootAt(5), 'ours'],
-    [5, rootAt(4), 'other'],
-    [1, rootAt(2), 'other'],
-    [6, rootAt(6), 'ahead'],
-    [3, undefined, 'ours'],
-    [9, undefined, 'ahead'],
+    [0, new Uint8Array(32), 'extends'],
+    [1, rootAt(1), 'extends'],
+    [5, rootAt(5), 'extends'],
+    [5, rootAt(4), 'forked'],
+    [1, rootAt(2), 'forked'],
+    [6, rootAt(6), 'shorter'],
+    [3, undefined, 'extends'],
+    [9, undefined, 'shorter'],
   ] as const;
   for (const [size, root, relation] of rows)
     expect([size, await relationOf({ size, root }, held)]).toEqual([size, relation]);

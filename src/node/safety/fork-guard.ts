@@ -9,12 +9,12 @@ import { setMaxListeners } from 'node:events';
 import { sleep } from '../../base/sleep.ts';
 import { openCheckpoint } from '../../crypto/checkpoint.ts';
 import { nativeVerify } from '../../crypto/ed25519-node.ts';
-import { equalBytes } from '../../crypto/encoding.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
 import { withTimeout, waitAtMost } from '../../base/clock.ts';
 import { QedError } from '../../base/errors.ts';
 import { type HealthWatch } from '../health.ts';
 import { type Logger } from '../../base/logger.ts';
+import { ONE_KEY, relateToTree, type Relation } from '../../verify/relate.ts';
 
 /** A reportedly signed tree size, with its root if available. */
 export interface TreeHead {
@@ -28,11 +28,10 @@ export interface LocalTree {
   readonly rootAt: (size: number) => Promise<Uint8Array>;
 }
 
-export type Relation = 'ours' | 'ahead' | 'other';
-
-export async function relationOf({ size, root }: TreeHead, held: LocalTree): Promise<Relation> {
-  if (size > held.size) return 'ahead';
-  return size === 0 || !root || equalBytes(root, await held.rootAt(size)) ? 'ours' : 'other';
+/** A report without a root, such as the size that a witness has, can only be ahead of the tree. */
+export async function relationOf({ size, root }: TreeHead, held: LocalTree): Promise<Relation['kind']> {
+  if (!root) return size > held.size ? 'shorter' : 'extends';
+  return (await relateToTree(ONE_KEY, { size, root }, { size: held.size }, held)).kind;
 }
 
 /** An external source that may have a newer checkpoint. */
@@ -100,8 +99,8 @@ export function createForkGuard({ log, held, linearize, watch, logger }: ForkGua
   }
 
   /** Catches up before reporting a conflict, because the node may only be lagging. */
-  async function classify(head: TreeHead): Promise<Relation> {
-    if ((await relationOf(head, held())) === 'ours') return 'ours';
+  async function classify(head: TreeHead): Promise<Relation['kind']> {
+    if ((await relationOf(head, held())) === 'extends') return 'extends';
     await withTimeout(REQUEST_TIMEOUT_MS, stop.signal, linearize);
     return relationOf(head, held());
   }
@@ -121,13 +120,13 @@ export function createForkGuard({ log, held, linearize, watch, logger }: ForkGua
     checkCheckpoint: async (checkpoint: string, from: string): Promise<boolean> => {
       const head = openCheckpoint(checkpoint, log, nativeVerify);
       const relation = await classify(head);
-      if (isFound || relation === 'ours') return relation === 'ours';
+      if (isFound || relation === 'extends') return relation === 'extends';
       logger.error({ checkpoint }, `${from} has a signed checkpoint that is not in this node's history`);
-      note(relation === 'ahead' ? head.size : 'other', from);
+      note(relation === 'shorter' ? head.size : 'other', from);
       return false;
     },
     checkReport: async (seen: number | 'other', from: string) => {
-      const isOurs = seen !== 'other' && (await classify({ size: seen, root: undefined })) === 'ours';
+      const isOurs = seen !== 'other' && (await classify({ size: seen, root: undefined })) === 'extends';
       if (!isOurs) note(seen, from);
     },
     querySources: async (sources: readonly CheckpointSource[]) => {

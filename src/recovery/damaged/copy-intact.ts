@@ -243,8 +243,8 @@ async function continueFromWal(state: StateMachine, { database, wal, heads }: Re
   if (applied === undefined && later.length === 0) return false;
   await applyTail(state, wal, applied ?? wal.start);
   const relations = await Promise.all(later.map((head) => relationOf(head, treeOf(state))));
-  if (relations.includes('other')) return undefined;
-  if (applied !== undefined || relations.includes('ours')) return wal.end >= (database?.position ?? 0);
+  if (relations.includes('forked')) return undefined;
+  if (applied !== undefined || relations.includes('extends')) return wal.end >= (database?.position ?? 0);
   return state.balloon.size === size ? false : undefined;
 }
 
@@ -263,7 +263,7 @@ async function describeVerification(state: StateMachine, heads: readonly KnownHe
       head?.root &&
       !isUnsigned &&
       head.size > best.size &&
-      (await relationOf(head, treeOf(state))) === 'ours'
+      (await relationOf(head, treeOf(state))) === 'extends'
     )
       best = { source, size: head.size };
   const rest = state.balloon.size - best.size;

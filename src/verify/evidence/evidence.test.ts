@@ -23,20 +23,17 @@ import { encodeBase64, encodeHex } from '../../crypto/encoding.ts';
 import { addSignatures } from '../../crypto/note.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
 import { consistencyProof, entryAt, inclusionProof, rootAt } from '../../trees/history/reader.ts';
-import {
-  contradiction,
-  falseTime,
-  inconsistent,
-  refusedProof,
-  splitView,
-  type Evidence,
-} from './evidence.ts';
+import { falseTime, inconsistent, refusedProof, splitView, type Evidence } from './evidence.ts';
 import { verifyEvidence, type CheckedEvidence } from './verify.ts';
 import { parseMembership, parseSignedSnapshot, type SignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { ENTRY_BYTES } from '../../trees/history/entry.ts';
 import { formatTree } from '../../protocol/proofs/multiproof.ts';
 import { keyBit } from '../../trees/hyper/verify.ts';
 import { type PrunedTree } from '../../trees/hyper/multiproof.ts';
+import { forkEvidence } from '../relate.ts';
+import { fetchPrefix } from '../prefix-proof.ts';
+import { pairOf } from '../tracker.ts';
+import { headOf } from '../snapshot-head.ts';
 
 const names = (text: string): Uint8Array[] => text.split(' ').map(digestOf);
 const honest = signedLog([names('a b'), names('c'), names('d a e'), names('f')]);
@@ -106,25 +103,30 @@ describe('two checkpoints of different sizes', () => {
     },
   );
 
-  it('are conclusive with a consistency proof from the log itself', () => {
+  /** The evidence that a client has after this response to each request for a proof. */
+  async function evidenceAfter(pair: readonly [SignedSnapshot, SignedSnapshot], response: unknown) {
+    const { older, newer } = pairOf(headOf(log, pair[0]), headOf(log, pair[1]));
+    const source = { incremental: () => Promise.resolve(response) };
+    return forkEvidence(log, older, newer, await fetchPrefix(nativeHash, older, newer, source));
+  }
+
+  it('are conclusive with a consistency proof from the log itself', async () => {
     const pair = [signed(rewritten, 5), signed(honest, 2)] as const;
-    const evidence = contradiction(log, pair, rewritten.incremental(2, 5), nativeHash);
+    const evidence = await evidenceAfter(pair, rewritten.incremental(2, 5));
     expect(check(evidence)).toMatchObject({ kind: 'inconsistent', conclusive: true });
   });
 
-  it('are inconclusive with an invalid or missing proof', () => {
+  it('are inconclusive with an invalid or missing proof', async () => {
     const pair = [signed(honest, 2), signed(rewritten, 5)] as const;
     for (const response of [honest.incremental(2, 5), { start: 2 }, null, 'x']) {
-      expect(check(contradiction(log, pair, response, nativeHash))).toMatchObject({ conclusive: false });
+      expect(check(await evidenceAfter(pair, response))).toMatchObject({ conclusive: false });
     }
     // If the older size is a power of two, the proof does not contain the older root.
     const perfect = [signed(honest, 1), signed(rewritten, 5)] as const;
-    expect(check(contradiction(log, perfect, rewritten.incremental(1, 5), nativeHash)).conclusive).toBe(
-      false,
-    );
+    expect(check(await evidenceAfter(perfect, rewritten.incremental(1, 5))).conclusive).toBe(false);
   });
 
-  it('are conclusive without a proof when the older size is a power of two', () => {
+  it('are conclusive without a proof when the older size is a power of two', async () => {
     const random = seededRandom(12);
     const events = (count: number) => Array.from({ length: count }, () => random.bytes(32));
     for (const size of [1, 2, 8]) {
@@ -133,18 +135,18 @@ describe('two checkpoints of different sizes', () => {
         const last = size + more - 1;
         const [fork, grown] = [other, first].map((start) => signedLog([start, events(more)]));
         const head = signed(signedLog([first]), size - 1);
-        const evidence = contradiction(log, [head, signed(fork!, last)], null, nativeHash);
+        const evidence = await evidenceAfter([head, signed(fork!, last)], null);
         expect(check(evidence)).toMatchObject({ kind: 'inconsistent', conclusive: true });
         // An honest log whose response was lost or corrupted in transit.
-        const honest = contradiction(log, [signed(grown!, last), head], null, nativeHash);
+        const honest = await evidenceAfter([signed(grown!, last), head], null);
         expect(honest).toMatchObject({ kind: 'inconsistent', startRoot: null });
       }
     }
   });
 
-  it('are a split view when their sizes are equal after all', () => {
+  it('are a split view when their sizes are equal after all', async () => {
     const pair = [signed(honest, 5), signed(rewritten, 5)] as const;
-    expect(check(contradiction(log, pair, null, nativeHash)).kind).toBe('split-view');
+    expect(check(await evidenceAfter(pair, null)).kind).toBe('split-view');
   });
 
   it('never incriminate an honest log', () => {

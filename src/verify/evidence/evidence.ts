@@ -25,21 +25,16 @@
 // Evidence is conclusive if it proves that the key signed conflicting statements, or trees that
 // violate docs/reference/spec.md. `refused-proof` is not, because it requires
 // trusting the reporter. `inconsistent` is conclusive only with a `startRoot`, which proves that
-// the newer tree extends a root other than the signed older one (see `contradiction`). Without it,
+// the newer tree extends a root other than the signed older one (see ../relate.ts). Without it,
 // the document shows only that one particular proof fails.
 //
 // This file defines and builds evidence, parse.ts parses it and verify.ts verifies it. All are
 // browser-safe.
-import { encodeBase64, encodeHex, equalBytes } from '../../crypto/encoding.ts';
-import { type Hash } from '../../crypto/hash.ts';
+import { encodeBase64, encodeHex } from '../../crypto/encoding.ts';
 import { formatVkey, type Verifier } from '../../crypto/vkey.ts';
-import { type ErrorCode, ifValid } from '../../base/errors.ts';
+import { type ErrorCode } from '../../base/errors.ts';
 import { type History } from '../../trees/history/append.ts';
-import { growthFromHalf, startRootOf } from '../../trees/history/verify.ts';
-import { encodeEntry } from '../../trees/history/entry.ts';
-import { leafHash } from '../../trees/history/merkle.ts';
 import { tilePeaks } from '../../trees/history/tile.ts';
-import { parseIncremental, type SignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { formatTree } from '../../protocol/proofs/multiproof.ts';
 import { type PrunedTree } from '../../trees/hyper/multiproof.ts';
 
@@ -111,52 +106,6 @@ export function inconsistent(
 ) {
   const fields = { startRoot: startRoot && encodeHex(startRoot), hashes: hashes.map(encodeHex) };
   return { ...header(log, 'inconsistent'), notes: [older, newer] as const, ...fields };
-}
-
-/**
- * Builds the strongest evidence from two verified but inconsistent snapshots. `incremental` is the
- * log's JSON proof between them. The evidence is conclusive if that proof links the newer root to a
- * different older root.
- *
- * If the older size is a power of two, the incremental proof omits the older root. The newer
- * snapshot's audit proof then contains it, provided the log has at most doubled.
- */
-export function contradiction(
-  log: Verifier,
-  [one, other]: readonly [SignedSnapshot, SignedSnapshot],
-  incremental: unknown,
-  hash: Hash,
-): Evidence {
-  const [older, newer] = one.snapshot.version <= other.snapshot.version ? [one, other] : [other, one];
-  const [startSize, endSize] = [older.snapshot.version + 1, newer.snapshot.version + 1];
-  if (startSize === endSize) return splitView(log, older.checkpoint, newer.checkpoint);
-  const hashes = ifValid(() => parseIncremental(incremental).hashes) ?? [];
-  const growth = provenPrefix(hash, startSize, newer, hashes);
-  // Without a different start root, this proof is merely invalid. A valid one may exist.
-  const isFork = growth && !equalBytes(growth.startRoot, older.snapshot.historyDigest);
-  return inconsistent(log, older.checkpoint, newer.checkpoint, isFork ? growth : { startRoot: null, hashes });
-}
-
-/** A consistency proof that verifies from `startRoot`. */
-export interface Growth extends PrefixProof {
-  readonly startRoot: Uint8Array;
-}
-
-/**
- * The root of the first `size` entries of a verified snapshot, if `hashes` or the snapshot's own
- * audit proof show it.
- */
-export function provenPrefix(
-  hash: Hash,
-  size: number,
-  { snapshot, audit }: SignedSnapshot,
-  hashes: readonly Uint8Array[],
-): Growth | undefined {
-  const [endSize, root] = [snapshot.version + 1, snapshot.historyDigest];
-  if (size === endSize) return { startRoot: root, hashes: [] };
-  const startRoot = startRootOf(hash, size, endSize, root, hashes);
-  if (startRoot) return { startRoot, hashes };
-  return growthFromHalf(hash, size, endSize, leafHash(hash, encodeEntry(snapshot)), audit);
 }
 
 export interface FalseBatchInput {

@@ -168,6 +168,14 @@ export function headSource(session: VerifierSession, until: number, known?: unkn
       fieldOf(known, 'start') === start && fieldOf(known, 'end') === end
         ? Promise.resolve(known)
         : fetchIncremental(session, start, end, until),
+    async perfectRoot(size) {
+      // Every other size has its root in a proof.
+      if (size > 1) return undefined;
+      const { snapshot, audit } = parseSignedSnapshot(
+        await session.caller.callJson(get('/snapshots/0'), until),
+      );
+      return audit.at(-1) ?? snapshot.historyDigest;
+    },
     latest: () => session.caller.callJson(get('/snapshots/latest'), until),
   };
 }

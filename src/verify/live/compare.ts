@@ -6,21 +6,18 @@
 // was rewritten extends all that it has signed since.
 import { hasCode, ifValid, QedError, reasonOf, type ErrorCode } from '../../base/errors.ts';
 import { checkFromError } from '../../base/verdict.ts';
-import { equalBytes } from '../../crypto/encoding.ts';
 import { formatVkey } from '../../crypto/vkey.ts';
 import { parseSignedSnapshot } from '../../protocol/proofs/proof.ts';
-import { checkCosignatures, incrementalHashes } from '../../protocol/proofs/verify.ts';
-import { checkConsistency, growthFromNext } from '../../trees/history/verify.ts';
-import { splitPoint } from '../../trees/history/position.ts';
+import { checkCosignatures } from '../../protocol/proofs/verify.ts';
 import { needsQuorum, passed, QUORUM_CHECK, type Check } from '../checks.ts';
-import { inconsistent, provenPrefix, splitView, type Evidence, type Growth } from '../evidence/evidence.ts';
-import { continuity, historyLost, openHead, pastOf, type Head } from '../head.ts';
+import { type Evidence } from '../evidence/evidence.ts';
+import { historyLost, openHead, type Head, checkNotReplaced } from '../head.ts';
 import { openSnapshot, type OpenedSnapshot } from '../snapshot-head.ts';
 import { isSameTree } from '../tracker.ts';
-import { type TreeHead, type TrustRoot } from '../trust.ts';
-import { acceptSnapshot, fetchIncremental } from './accept-snapshot.ts';
-import { get } from './caller.ts';
+import { type TreeHead, type TrustRoot, type PastKey } from '../trust.ts';
+import { acceptSnapshot, headSource } from './accept-snapshot.ts';
 import { deadline, type VerifierSession } from './session.ts';
+import { relate, relateByProof, type Relation } from '../relate.ts';
 
 const REQUESTS_AT_ONCE = 8;
 /** After this many proofs that are missing or invalid, the log is not asked for more. */
@@ -107,7 +104,7 @@ export class Comparison {
     const known = this.#recent.get(id);
     if (head.size >= (this.#largest?.size ?? 0)) this.#largest = head;
     if (isSameTree(head, known)) return;
-    if (known) this.#report(this.#convict(head, known, { startRoot: known.root, hashes: [] }));
+    if (known) this.#report(this.#judge(relate(this.#trust, head, known), head, known)!);
     this.#recent.set(id, head);
     if (this.#recent.size > RECENT_MAX) this.#recent.delete(this.#recent.keys().next().value!);
     this.#count += 1;
@@ -130,82 +127,26 @@ export class Comparison {
 
   /** Fetches the latest snapshot, which must extend the one before, or the trust file's cut. */
   async #advance(): Promise<Check | undefined> {
-    const [before, live] = [this.#live, await this.#fetchSnapshot('latest')];
-    this.#live = live;
-    if (before) return this.#compare(before, live);
-    const [cut] = continuity(this.#trust, undefined, live).prefixes;
-    if (!cut) return undefined;
-    if (cut.size > live.size) return shorter(live.size, `the trust file has ${cut.size}`);
-    if (!(await this.#otherPrefix(cut, live))) return undefined;
-    if (cut.code === 'trust-outdated') return standbyDiffers(live, cut);
-    return failed(`the log does not begin with the ${cut.size} events that the trust file names`);
+    const before = this.#live ?? this.#trust.past[0];
+    const json = await headSource(this.#session, deadline(this.#session)).latest();
+    this.#live = openSnapshot(this.#trust, parseSignedSnapshot(json), 'live', this.#session.primitives);
+    return before && this.#compare(before, this.#live);
   }
 
-  /** Returns the problem, unless `live` extends `head`. */
-  async #compare(head: Head, live: OpenedSnapshot): Promise<Check | undefined> {
-    const { prefixes, lostAfter } = continuity(this.#trust, head, live);
-    if (lostAfter) {
-      const { message, code } = historyLost(head, lostAfter);
-      return incomplete(`according to the trust file, ${message}. Keep the file`, code);
-    }
-    if (head.size === 0) return undefined;
-    if (head.size > live.size) return shorter(live.size, `has signed ${head.size} before`);
-    const other = await this.#otherPrefix(head, live);
-    if (!other) return undefined;
-    if (prefixes.at(-1)!.code === 'trust-outdated') return standbyDiffers(live, head);
-    return this.#convict(head, other.newer, other);
+  /** Returns the problem, unless `live` extends `kept`. */
+  async #compare(kept: Head | PastKey, live: OpenedSnapshot): Promise<Check | undefined> {
+    if ('note' in kept) checkNotReplaced(this.#trust, kept, live);
+    const source = headSource(this.#session, deadline(this.#session));
+    return this.#judge(
+      await relateByProof(this.#trust, kept, live, source, this.#session.primitives.hash),
+      kept,
+      live,
+    );
   }
 
-  /**
-   * Undefined if `live` extends the tree. Otherwise the proof that the log has signed a history
-   * with another root at that size. Throws if the log proves neither.
-   */
-  async #otherPrefix({ size, root }: TreeHead, live: OpenedSnapshot) {
-    const { hash } = this.#session.primitives;
-    const hashes = await this.#fetchProof(size, live);
-    if (checkConsistency(hash, size, root, live.size, live.root, hashes)) return undefined;
-    let [newer, growth] = [live, provenPrefix(hash, size, live.signed, hashes)];
-    // The proof for a size of 2^k omits the root, but the proof for the next size has it. The root
-    // of size 1 is in no such proof.
-    if (!growth && size === 1) {
-      newer = await this.#fetchSnapshot(0);
-      growth = provenPrefix(hash, size, newer.signed, []);
-    } else if (!growth && splitPoint(size + 1) === size)
-      growth = growthFromNext(hash, size, live.size, live.root, await this.#fetchProof(size + 1, live));
-    if (growth && !equalBytes(growth.startRoot, root)) return { ...growth, newer };
-    throw new QedError('consistency-mismatch', `its proof from size ${size} to ${live.size} is invalid`);
-  }
-
-  /** Judges a proof that `newer` begins with another tree than `head`, and keeps it as evidence. */
-  #convict(head: Head, newer: Head, growth: Growth): Check {
-    const other = `another history of its first ${head.size} events`;
-    if (pastOf(this.#trust, head)?.isRevoked)
-      return incomplete(
-        `the log has ${other}, but a thief may have signed the file with the revoked key of ${head.origin}`,
-        'key-revoked',
-      );
-    if (head.origin !== newer.origin)
-      return failed(
-        `the log has signed ${other}, with a later key. Evidence needs one key, so keep the file and the trust file`,
-      );
-    this.#evidence ??=
-      head.size === newer.size
-        ? splitView(head.key, head.note, newer.note)
-        : inconsistent(head.key, head.note, newer.note, growth);
-    return failed(`the log has signed ${other}`);
-  }
-
-  async #fetchSnapshot(version: number | 'latest'): Promise<OpenedSnapshot> {
-    const { caller, primitives } = this.#session;
-    const json = await caller.callJson(get(`/snapshots/${version}`), deadline(this.#session));
-    return openSnapshot(this.#trust, parseSignedSnapshot(json), 'live', primitives);
-  }
-
-  async #fetchProof(size: number, live: TreeHead): Promise<readonly Uint8Array[]> {
-    const [start, end] = [size - 1, live.size - 1];
-    if (start === end) return [];
-    const json = await fetchIncremental(this.#session, start, end, deadline(this.#session));
-    return incrementalHashes(json, start, end);
+  #judge(relation: Relation, kept: Head | PastKey, live: Head): Check | undefined {
+    if (relation.kind === 'forked') this.#evidence ??= relation.evidence;
+    return problemOf(relation, kept, live);
   }
 
   async #attempt(work: () => Promise<Check | undefined>): Promise<void> {
@@ -227,6 +168,41 @@ export class Comparison {
   }
 }
 
+/** Words a relation. Throws for an invalid proof, which counts like a refused one. */
+function problemOf(relation: Relation, kept: Head | PastKey, live: Head): Check | undefined {
+  const { size } = kept;
+  const isSigned = 'note' in kept;
+  switch (relation.kind) {
+    case 'extends':
+      return undefined;
+    case 'forked': {
+      if (!isSigned)
+        return failed(`the log does not begin with the ${size} events that the trust file names`);
+      const finding = `the log has signed another history of its first ${size} events`;
+      return failed(
+        relation.evidence
+          ? finding
+          : `${finding}, with a later key. Evidence needs one key, so keep the file and the trust file`,
+      );
+    }
+    case 'shorter':
+      return shorter(live.size, isSigned ? `has signed ${size} before` : `the trust file has ${size}`);
+    case 'cut': {
+      const { message, code } = historyLost({ ...kept, origin: relation.cut.verifier.name }, relation.cut);
+      return incomplete(`according to the trust file, ${message}. Keep the file`, code);
+    }
+    case 'unproven':
+      if (relation.cause === 'proof')
+        throw new QedError('consistency-mismatch', `its proof from size ${size} to ${live.size} is invalid`);
+      return relation.cause === 'standby'
+        ? standbyDiffers(live, kept)
+        : incomplete(
+            `the log does not confirm the checkpoint of size ${size}, which a thief may have signed with the revoked key`,
+            'key-revoked',
+          );
+  }
+}
+
 function incomplete(message: string, code?: ErrorCode): Check {
   return { name: 'comparison', status: 'incomplete', message, ...(code && { code }) };
 }
@@ -245,7 +221,7 @@ function shorter(size: number, expected: string): Check {
 /** The trust file does not say where a standby key took over, so a recovery may explain this. */
 function standbyDiffers({ origin }: Head, { size }: TreeHead): Check {
   return incomplete(
-    `the standby origin ${origin} has other events in its first ${size}. A recovery may have lost some. Keep the file, and get the new trust file from the operator`,
+    `the standby origin ${origin} does not extend the checkpoint of size ${size}. A recovery may have lost events. Keep the file, and get the new trust file from the operator`,
     'trust-outdated',
   );
 }

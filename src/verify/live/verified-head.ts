@@ -14,21 +14,17 @@ import {
   type SignedSnapshotJson,
   type Snapshot,
 } from '../../protocol/proofs/proof.ts';
-import {
-  checkSnapshot,
-  incrementalHashes,
-  notExtended,
-  type Primitives,
-} from '../../protocol/proofs/verify.ts';
+import { checkSnapshot, notExtended, type Primitives } from '../../protocol/proofs/verify.ts';
 import { equalBytes } from '../../crypto/encoding.ts';
 import { QedError } from '../../base/errors.ts';
-import { contradiction, type Evidence } from '../evidence/evidence.ts';
-import { checkConsistency } from '../../trees/history/verify.ts';
-import { continuity, historyLost, pastOf, type RequiredPrefix } from '../head.ts';
+import { type Evidence } from '../evidence/evidence.ts';
+import { historyLost, pastOf, checkNotReplaced } from '../head.ts';
 import { openSnapshot, type OpenedSnapshot } from '../snapshot-head.ts';
 import { type PastKey, type TrustRoot } from '../trust.ts';
 import { initialState, isSameTree, pairOf, step, verifiedAt, type HeadState } from '../tracker.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
+import { fetchPrefix, type ProofSource } from '../prefix-proof.ts';
+import { forkEvidence, keyChangeError, relateByProof, survivingSize, type Kept } from '../relate.ts';
 
 /** Persists the head. `load` returns the last saved JSON value, or undefined. */
 export interface HeadStore {
@@ -79,8 +75,7 @@ export interface HeadOptions {
 }
 
 /** Fetches unverified JSON from the log. */
-export interface HeadSource {
-  readonly incremental: (start: number, end: number) => Promise<unknown>;
+export interface HeadSource extends ProofSource {
   readonly latest: () => Promise<unknown>;
 }
 
@@ -122,6 +117,9 @@ interface Saved {
 
 /** Cache size for verified snapshots, which need no further consistency proof. */
 const ACCEPTED_MAX = 1_024;
+
+export const FORGET_HINT =
+  'Do not trust the events that you read with that key. Keep a copy of the stored head, then delete it or pass --forget.';
 
 export function createVerifiedHead({ trust, primitives, store, onEvidence }: HeadOptions): VerifiedHead {
   let state = initialState<OpenedSnapshot>(ACCEPTED_MAX);
@@ -190,15 +188,32 @@ export function createVerifiedHead({ trust, primitives, store, onEvidence }: Hea
     live: OpenedSnapshot,
     source: HeadSource,
   ): Promise<HistoryLostError | undefined> {
-    const { prefixes, lostAfter } = continuity(trust, before, live);
-    // The tracker compares heads of one origin, which also yields evidence.
+    if (before) checkNotReplaced(trust, before, live);
+    // The tracker compares heads of one origin.
     const tracked = before?.origin === live.origin ? before : undefined;
-    for (const prefix of prefixes)
-      if (!isSameTree(prefix, tracked)) await provePrefix(prefix, live, source, primitives);
-    if (!before || !lostAfter) return undefined;
-    const loss = new HistoryLostError(before, lostAfter);
+    const [past] = trust.past;
+    if (past && !isSameTree(past, tracked))
+      await requireExtended({ ...past, origin: tracked?.origin }, live, source);
+    const cut = before && !tracked && (await requireExtended(before, live, source));
+    if (!cut) return undefined;
+    const loss = new HistoryLostError(before, cut);
     await store?.setAside?.(loss.lost);
     return loss;
+  }
+
+  /** Throws unless `live` extends the tree, or a recovery has cut it. Returns that cut. */
+  async function requireExtended(
+    kept: Kept,
+    live: OpenedSnapshot,
+    source: HeadSource,
+  ): Promise<PastKey | undefined> {
+    const relation = await relateByProof(trust, kept, live, source, primitives.hash);
+    if (relation.kind === 'extends') return undefined;
+    if (relation.kind === 'cut') return relation.cut;
+    const version = kept.size - 1;
+    if (relation.kind === 'shorter') throw rolledBack(`version ${live.size - 1} as its latest`, version);
+    const difference = `${live.origin} does not extend version ${version} of the earlier key`;
+    throw keyChangeError(relation, difference, FORGET_HINT) ?? notExtended(version, live.size - 1);
   }
 
   function needsLink({ origin }: OpenedSnapshot): boolean {
@@ -220,25 +235,12 @@ export function createVerifiedHead({ trust, primitives, store, onEvidence }: Hea
     if (offered.outcome === 'consistent') return offered.state;
     const known = verifiedAt(before, head.size) ?? before.verified!;
     const { older, newer } = pairOf(known, head);
-    const [start, end] = [older.size - 1, newer.size - 1];
-    let incremental: unknown = null;
-    try {
-      if (offered.outcome === 'forked') throw twoHistories(end);
-      incremental = await source.incremental(start, end);
-      const proof = {
-        older,
-        newer,
-        startRoot: older.root,
-        hashes: incrementalHashes(incremental, start, end),
-      };
-      const next = step(offered.state, { kind: 'proof', ...proof }, primitives.hash);
-      if (next.outcome !== 'consistent') throw notExtended(start, end);
-      return next.state;
-    } catch (error) {
-      if (error instanceof QedError && error.kind === 'verification')
-        onEvidence?.(contradiction(head.key, [known.signed, head.signed], incremental, primitives.hash));
-      throw error;
-    }
+    const proof = await fetchPrefix(primitives.hash, older, newer, source);
+    const next = step(offered.state, { kind: 'proof', older, newer, ...proof }, primitives.hash);
+    if (next.outcome === 'consistent') return next.state;
+    onEvidence?.(forkEvidence(head.key, older, newer, proof));
+    if (older.size === newer.size) throw twoHistories(newer.size - 1);
+    throw proof.malformed ?? notExtended(older.size - 1, newer.size - 1);
   }
 
   async function checkAndAdvance(
@@ -263,7 +265,7 @@ export function createVerifiedHead({ trust, primitives, store, onEvidence }: Hea
     async version() {
       await open();
       const { verified } = state;
-      return verified ? Math.min(verified.size, pastOf(trust, verified)?.size ?? Infinity) - 1 : -1;
+      return verified ? survivingSize(trust, verified) - 1 : -1;
     },
     async key() {
       await open();
@@ -289,22 +291,6 @@ export function createVerifiedHead({ trust, primitives, store, onEvidence }: Hea
       return head;
     },
   };
-}
-
-async function provePrefix(
-  { size, root, code }: RequiredPrefix,
-  live: OpenedSnapshot,
-  source: HeadSource,
-  { hash }: Primitives,
-): Promise<void> {
-  const [start, end] = [size - 1, live.size - 1];
-  const hashes = start < end ? incrementalHashes(await source.incremental(start, end), start, end) : [];
-  if (start <= end && checkConsistency(hash, size, root, live.size, live.root, hashes)) return;
-  if (code === 'trust-outdated')
-    throw new QedError(code, `the standby origin ${live.origin} does not extend version ${start}`, {
-      hint: 'A recovery may have lost events. Get the new trust file from the operator.',
-    });
-  throw start > end ? rolledBack(`version ${end} as its latest`, start) : notExtended(start, end);
 }
 
 function twoHistories(version: number): QedError {
