@@ -163,7 +163,7 @@ function originOf({ store }: AuditReplica): string {
   return decodeUtf8(store.get(ORIGIN) ?? new Uint8Array(0)) ?? '';
 }
 
-/** False if a recovery has cut the replica. Throws for a rewrite below the cut, which only it shows. */
+/** False if a recovery has cut the replica. Throws for a rewrite below the cut. */
 function survives(trust: TrustRoot, replica: AuditReplica): boolean {
   if (replica.size === 0) return true;
   const origin = originOf(replica);

@@ -6,12 +6,13 @@ import { type Transport } from '../../src/client/transport/transport.ts';
 import { decodeHex, decodeJson, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { createCosigner, createLogSigner } from '../../src/crypto/signer.ts';
 import { RECENT_MAX } from '../../src/verify/live/compare.ts';
-import { continueTrust } from '../../src/verify/trust.ts';
+import { continueTrust, parseTrust } from '../../src/verify/trust.ts';
 import { runQed } from '../../testutils/fixtures/run-client.ts';
 import { savedText } from '../../testutils/fixtures/saved-proof.ts';
 import { keyOfSeed, signedLog, type SignedLog } from '../../testutils/fixtures/signed-log.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { digestOf } from '../../testutils/reference/balloon.ts';
+import { replaceHeads } from './heads-file.ts';
 
 const URL = 'http://127.0.0.1:1';
 const NEW_KEY = { origin: 'example.org/log2', seed: 2 };
@@ -64,6 +65,10 @@ interface Options {
   readonly trust?: string;
   readonly tamper?: Tamper;
   readonly flags?: readonly string[];
+  /** Further files, named more0, more1 and so on. */
+  readonly more?: readonly string[];
+  /** The log whose latest snapshot is the stored head, and its trust file. */
+  readonly seen?: { readonly log: SignedLog; readonly trust?: string };
 }
 
 /** Runs the command. `proven` is what qed verify then says of its evidence, offline. */
@@ -84,7 +89,19 @@ function compare(file: string | Uint8Array, log: SignedLog | (() => SignedLog), 
         }),
     };
     const flags = ['--compare', URL, '--no-discover', '--evidence', evidence!, ...(options.flags ?? [])];
-    const { exitCode, out, err } = await runQed(['verify', path!, '--trust', trust!, ...flags], { network });
+    if (options.seen) {
+      const { log: seen, trust: text = seen.signer.vkey } = options.seen;
+      const heads = join(directory, 'heads');
+      replaceHeads(heads, parseTrust(text), seen.signedSnapshot(seen.balloon.size - 1), []);
+      flags.push('--heads', heads);
+    }
+    const more = (options.more ?? []).map((text, at) => {
+      writeFileSync(join(directory, `more${at}`), text);
+      return join(directory, `more${at}`);
+    });
+    const { exitCode, out, err } = await runQed(['verify', path!, ...more, '--trust', trust!, ...flags], {
+      network,
+    });
     const checked = existsSync(evidence!) && (await runQed(['verify', evidence!, '--trust', trust!]));
     const proven = checked && checked.exitCode === 0 && /^PROVEN/m.test(checked.out);
     return { exitCode, out, err: err.replace(/\s+/g, ' '), requests, evidence: checked && { proven } };
@@ -171,7 +188,49 @@ describe.each([
       );
     });
 
+    it('is confirmed by the log although its key is revoked, but only with a proof', async () => {
+      const revoked = { trust: trustOf(true) };
+      expect(await compare(keep(honest, 8), recovered, revoked)).toMatchObject(OK);
+      const tamper: Tamper = (json, start) => (start === 7 ? undefined : json);
+      expect(await compare(keep(honest, 8), recovered, { ...revoked, tamper })).toMatchObject(
+        incomplete('gave no proof'),
+      );
+    });
+
+    it('needs a quorum for the log if its key is revoked', async () => {
+      const witness = createCosigner('example.org/witness', keyOfSeed(3));
+      const cosigned = (log: SignedLog): SignedLog => ({
+        ...log,
+        signedSnapshot(version) {
+          const json = log.signedSnapshot(version);
+          const tree = {
+            origin: log.trust.log.name,
+            size: version + 1,
+            root: log.snapshots[version]!.historyDigest,
+          };
+          return { ...json, checkpoint: json.checkpoint + witness.cosign(tree, 1) };
+        },
+      });
+      const options = { trust: trustOf(true).replace('quorum none', `witness w ${witness.vkey}\nquorum w`) };
+      const file = keep(cosigned(honest), 8);
+      expect(await compare(file, cosigned(recovered), options)).toMatchObject(OK);
+      expect(await compare(file, recovered, options)).toMatchObject(incomplete('Could not check quorum'));
+    });
+
+    it('passes although the stored head was lost, but not if that has a newer key', async () => {
+      expect(await compare(keep(honest, 8), recovered, { trust, seen: { log: honest } })).toMatchObject({
+        ...OK,
+        err: containing('not checked: consistency with the stored head'),
+      });
+      expect(await compare(keep(honest, 8), honest, { seen: { log: recovered, trust } })).toMatchObject(
+        incomplete('newest trust file'),
+      );
+    });
+
     it('does not accuse the log of what a thief has signed', async () => {
+      expect(await compare(keep(rewritten, 10), recovered, { trust: trustOf(true) })).toMatchObject(
+        incomplete('revoked'),
+      );
       expect(await compare(keep(rewritten, 8), recovered, { trust: trustOf(true) })).toMatchObject(
         incomplete('revoked'),
       );
@@ -183,6 +242,98 @@ describe.each([
       expect(await compare(keep(honest, 12), recovered, standby)).toMatchObject(incomplete('standby origin'));
       expect(await compare(keep(recovered, 8), honest, standby)).toMatchObject(incomplete('has replaced'));
     });
+  });
+});
+
+it('does not call the signature of a revoked key verified, unless the log confirms the file', async () => {
+  const recovered = logOf(20, 10, NEW_KEY);
+  const cut = { size: 10, root: honest.snapshots[9]!.historyDigest };
+  const trust = continueTrust(honest.signer.vkey, recovered.trust.log, cut, true);
+  expect(await compare(proofOf(rewritten, 8), recovered, { trust })).toMatchObject(
+    incomplete('Could not check signature'),
+  );
+});
+
+describe('a log that replays its old history', () => {
+  const march = proofOf(honest, 9);
+  const later = logOf(20, 4);
+
+  it('gives away the size and the date of that history', async () => {
+    const time = '2023-11-14T22:13:32.000Z';
+    for (const more of [[], [noteOf(honest, 5)]]) {
+      expect((await compare(march, logOf(12), { more })).out).toContain(
+        `the log of 12 events, as of ${time}`,
+      );
+      const { out } = await compare(march, logOf(12), { more, flags: ['--json'] });
+      expect(JSON.parse(out)).toMatchObject({ snapshot: { size: 12, time } });
+    }
+  });
+
+  it.each<[string, Options, string]>([
+    ['the stored head', { seen: { log: later } }, 'what you verified before'],
+    ['a later file', { more: [proofOf(later, 20)] }, 'the file'],
+  ])('must also extend %s', async (_name, options, subject) => {
+    expect(await compare(march, logOf(12), options)).toMatchObject(
+      incomplete(`not proven that the log extends ${subject}`),
+    );
+    expect(await compare(march, honest, options)).toMatchObject({
+      ...PROVEN,
+      err: containing(`the log contradicts ${subject}`),
+    });
+    const tamper: Tamper = (json, start) => (start === 19 ? undefined : json);
+    expect(await compare(march, honest, { ...options, tamper })).toMatchObject(incomplete('gave no proof'));
+  });
+
+  it('cannot show each file its own history', async () => {
+    const logs = [logOf(9)];
+    const more = [proofOf(later, 20)];
+    expect(await compare(march, () => logs.pop() ?? later, { more })).toMatchObject({
+      ...PROVEN,
+      out: containing('the log of 9 events'),
+    });
+  });
+
+  it('is not asked if the file contradicts the stored head', async () => {
+    expect(await compare(march, honest, { seen: { log: logOf(9, 4) } })).toMatchObject({
+      ...PROVEN,
+      requests: [],
+    });
+  });
+});
+
+describe('several files', () => {
+  const first = proofOf(honest, 3);
+
+  it('share one snapshot with the stored head', async () => {
+    const more = [noteOf(honest, 9), feedOf(noteOf(honest, 30))];
+    expect(await compare(first, honest, { more, seen: { log: logOf(35) } })).toMatchObject({
+      ...OK,
+      err: containing('the log extends all 3 files'),
+      requests: ['/snapshots/latest', ...sizes(4).map(() => '/proofs/incremental')],
+    });
+  });
+
+  it('each have a verdict, so that an unusable one hides no rewrite', async () => {
+    const more = [first.slice(0, -9), '', noteOf(logOf(1, 1, NEW_KEY), 1), noteOf(honest, 9)];
+    const result = await compare(first, rewritten, { more, flags: ['--json'] });
+    const { files } = JSON.parse(result.out) as { files: { verdict: CheckResult }[] };
+    expect(result).toMatchObject(PROVEN);
+    expect(files.map(({ verdict }) => verdict.status)).toEqual([
+      'partial',
+      'failed',
+      'incomplete',
+      'incomplete',
+      'failed',
+    ]);
+    expect(await compare(first, honest, { more: [''] })).toMatchObject(incomplete('could not be verified'));
+  });
+
+  it('have no common report', async () => {
+    for (const flags of [['--report', 'report.html'], ['--show-events']])
+      expect(await compare(first, honest, { more: [first], flags })).toMatchObject({
+        exitCode: 64,
+        requests: [],
+      });
   });
 });
 

@@ -5,25 +5,27 @@ import { shellQuote } from '../../src/crypto/private-key.ts';
 import { HOLDS_NOT_CHECKED, OPTIONAL_CHECKS } from '../../src/verify/checks.ts';
 import { BY_INDEX, INDEX_NOT_CHECKED } from '../../src/verify/index-reliance.ts';
 import { COMPLETENESS_HINT, describeAuthentic, type SavedMatches } from '../../src/verify/queries/matches.ts';
-import { type CheckedFile, type FileContent } from '../../src/verify/saved/file.ts';
+import { type FileContent } from '../../src/verify/saved/file.ts';
 import { wrap } from '../cli/text-width.ts';
 import { counted, visible } from './print-events.ts';
 import { COMPLETE_EXPORT, notCheckedCaveats } from './print.ts';
+import { type ComparedFile } from '../../src/client/compare-file.ts';
 
 /** True of every file, or already said by the headline. */
 const USUAL_LIMITS = [...Object.values<string>(OPTIONAL_CHECKS), INDEX_NOT_CHECKED, HOLDS_NOT_CHECKED];
 
-export function briefOf({ content, verdict }: CheckedFile): Required<Brief> {
+export function briefOf({ content, verdict, concernsStoredHead }: ComparedFile): Required<Brief> {
+  const subject = concernsStoredHead === true ? 'what you verified before' : 'the file';
   const compared = verdict.checks.findLast(({ name }) => name === 'comparison')?.status;
   const isRewritten = verdict.checks.some(({ name, status }) => name === 'comparison' && status === 'failed');
-  if (isRewritten) return { headline: 'the log contradicts the file', caveats: [] };
+  if (isRewritten) return { headline: `the log contradicts ${subject}`, caveats: [] };
   if (verdict.checks.some(({ name, code }) => name === 'signature' && code === 'history-lost'))
     return { headline: 'the old key signed this file, but the log has declared a loss', caveats: [] };
   if (!hasPassed(verdict.status))
     return {
       headline:
         compared === 'incomplete'
-          ? 'it is not proven that the log extends the file'
+          ? `it is not proven that the log extends ${subject}`
           : 'the file does not prove all that was asked',
       caveats:
         content.kind === 'matches'

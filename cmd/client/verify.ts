@@ -16,7 +16,7 @@ import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { fieldTerm } from '../../src/search/print.ts';
 import { describeUncovered, type SavedLabel } from '../../src/verify/queries/label.ts';
 import { TOO_LARGE } from '../../src/web/verifier/verify-file.ts';
-import { type CheckedFile, type FileContent } from '../../src/verify/saved/file.ts';
+import { type FileContent } from '../../src/verify/saved/file.ts';
 import { type TrustRoot } from '../../src/verify/trust.ts';
 import { declaredVkey } from '../../src/verify/saved/format.ts';
 import { describeEvidence, EVIDENCE_PATH, writeEvidence } from '../audit/evidence-file.ts';
@@ -33,6 +33,7 @@ import {
   readConnection,
   readScope,
   type ConnectionFlags,
+  headsPath,
 } from './connect.ts';
 import { compareWithHead } from './compare-head.ts';
 import { readTrust } from '../cli/trust-flag.ts';
@@ -46,6 +47,10 @@ import { printFields, reportVerdict, verboseOption, type VerdictFlags } from './
 import { queryOptions, readEventDigest, readVersion } from './event-flags.ts';
 import { describeQuery, hasTenant } from '../../src/verify/queries/label-run.ts';
 import { briefOf, completenessAdvice } from './verify-summary.ts';
+import { ComparedLog } from '../../src/verify/live/compare.ts';
+import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
+import { listHeads } from './heads-file.ts';
+import { compareAllWithLog, comparisonJson, snapshotFields } from './verify-with-log.ts';
 
 // Omit the flags that would suggest checks that do not apply to a file.
 const { verify: _verify, forget: _forget, 'max-age': _maxAge, ...refreshOptions } = connectionOptions;
@@ -57,10 +62,14 @@ const options = {
     describe:
       'A saved proof, an export, a tlog-proof or evidence; with --compare, also a checkpoint or the output of a feed',
   },
-  more: { type: 'string', array: true, describe: 'Further exports, whose events are compared' },
+  more: {
+    type: 'string',
+    array: true,
+    describe: 'Further exports, whose events are compared; with --compare, further files',
+  },
   compare: {
     type: 'string',
-    describe: 'URL of the log, which must still extend the file',
+    describe: 'URL of the log, which must still extend each file and the stored head',
   },
   evidence: {
     type: 'string',
@@ -151,7 +160,10 @@ export const verify: Command<typeof options> = {
       throw usage('--trust is given more than once', {
         hint: 'Only a comparison of exports with each other takes several keys.',
       });
-    if (paths.length > 1) throw usage('--compare takes one file');
+    if (paths.length > 1 && (flags.report !== undefined || flags['show-events']))
+      throw usage('with --compare, --report and --show-events take one file', {
+        hint: 'Omit them, or verify each file by itself.',
+      });
     if (flags.compare !== undefined && flags.refresh)
       throw usage('--compare cannot be combined with --refresh, which rewrites the file');
     const isNamed = [flags.event, flags.file, flags['event-digest']].some((flag) => flag !== undefined);
@@ -167,18 +179,19 @@ export const verify: Command<typeof options> = {
     };
     const claimed = flags.trust === undefined ? await readDeclaredVkey(flags.proof) : undefined;
     const { trust, heads } = offlineTrust(flags, context, claimed);
+    const log = flags.compare === undefined ? undefined : logAt(flags.compare, flags, trust, context);
+    const checkFile = (proof: string) => check({ ...flags, proof }, request, { trust, heads, log }, context);
+    if (log && paths.length > 1) return compareAllWithLog({ paths, log, compare: checkFile }, flags, context);
     const { report: path, proof } = flags;
     const report = path === undefined ? undefined : openReport(path, { proof, trust, request }, context);
-    const checked = await check(flags, request, { trust, heads }, context).catch(async (error: unknown) => {
+    const checked = await checkFile(proof).catch(async (error: unknown) => {
       await report?.reject(error);
       throw error;
     });
     context.exit(VERDICT_EXIT_CODES[checked.verdict.status]);
     const saved =
       checked.evidence && (await writeEvidence(flags.evidence ?? EVIDENCE_PATH, checked.evidence, context));
-    const { checkpoint = null } = checked;
-    const compared =
-      flags.compare === undefined ? {} : { checkpoint, evidence: saved === undefined ? [] : [saved] };
+    const compared = log && (flags.json ? comparisonJson(log, saved) : snapshotFields(log));
     print(checked, { ...flags, isNamed, compared }, context);
     if (saved !== undefined && !flags.json) context.err(describeEvidence(saved, flags.trust!));
     await report?.write(checked);
@@ -214,28 +227,22 @@ function readCompareOptions(
 async function check(
   flags: Flags,
   request: FileRequest,
-  { trust, heads }: ReturnType<typeof offlineTrust>,
+  { trust, heads, log }: ReturnType<typeof offlineTrust> & { readonly log: ComparedLog | undefined },
   context: ProcessContext,
 ): Promise<ComparedFile> {
-  const { proof, compare: url } = flags;
+  const { proof } = flags;
   const read = (): Promise<ComparedFile> =>
-    url === undefined
-      ? verifyFile(readParts(proof), request, trust, PRIMITIVES)
-      : compareFile(
-          sessionAt(url, flags, trust, context),
-          readParts(proof),
-          request,
-          trust,
-          flags.tenant === undefined,
-        );
+    log
+      ? compareFile(log, readParts(proof), request, flags.tenant === undefined)
+      : verifyFile(readParts(proof), request, trust, PRIMITIVES);
   const checked = await read().catch(async (error: unknown) => {
     if (!flags.refresh || !hasCode(error, 'key-revoked', 'cosignatures-missing')) throw error;
     await refresh(proof, request, { ...flags, ...VERIFYING }, context);
     return read();
   });
   const { content, verified, verdict } = checked;
-  // A contradiction with the stored head would throw, and so lose the evidence.
-  const stored = content.kind === 'evidence' || checked.evidence ? undefined : await heads.load();
+  // A comparison with the log includes the stored head.
+  const stored = content.kind === 'evidence' || log ? undefined : await heads.load();
   const notChecked = [...verdict.notChecked, ...compareWithHead(checked.heads, stored, trust)];
   // Unlike `membership`, a file covers only one of the two forms of a tenant's digest.
   const isTenantDigest = flags['event-digest'] !== undefined && request.tenant !== undefined;
@@ -246,10 +253,17 @@ async function check(
   return { ...checked, verdict: { ...verdict, notChecked } };
 }
 
-/** The session has no stored head: the file takes its place. */
-function sessionAt(url: string, flags: Flags, trust: TrustRoot, context: ProcessContext) {
+/** Reads the stored heads before the log, so that growth cannot look like a rollback. */
+function logAt(url: string, flags: Flags, trust: TrustRoot, context: ProcessContext): ComparedLog {
   const endpoint = [...readUrls([url], '--compare')];
-  return openSession({ ...readConnection({ ...flags, ...VERIFYING, endpoint }, context), trust });
+  const session = openSession({ ...readConnection({ ...flags, ...VERIFYING, endpoint }, context), trust });
+  // `offlineTrust` has dealt with the heads of this origin under other keys.
+  const stored = listHeads(headsPath(flags, context), trust, true);
+  return new ComparedLog(
+    session,
+    trust,
+    stored.map(({ head }) => parseSignedSnapshot(head).checkpoint),
+  );
 }
 
 async function refresh(path: string, request: FileRequest, flags: ConnectionFlags, context: ProcessContext) {
@@ -277,11 +291,11 @@ interface PrintOptions extends VerdictFlags {
   readonly 'show-events': boolean;
   /** If the caller named no event, only its digest tells which one the file is about. */
   readonly isNamed: boolean;
-  /** The JSON fields of --compare. */
-  readonly compared: object;
+  /** The further fields of --compare. */
+  readonly compared: object | undefined;
 }
 
-function print(checked: CheckedFile, flags: PrintOptions, context: ProcessContext): void {
+function print(checked: ComparedFile, flags: PrintOptions, context: ProcessContext): void {
   const { content, verified, verdict } = checked;
   const isUsable = hasPassed(verdict.status);
   // The content of a file that does not cover the request could be mistaken for the result.
@@ -312,7 +326,10 @@ function print(checked: CheckedFile, flags: PrintOptions, context: ProcessContex
     const { KeyDigest: _, ...brief } = fields;
     const claim = isUsable &&
       content.kind === 'matches' && { Query: `${content.query || 'all events'} (according to the file)` };
-    printFields({ ...(flags.isNamed && !flags.verbose ? brief : fields), ...claim }, context);
+    printFields(
+      { ...(flags.isNamed && !flags.verbose ? brief : fields), ...claim, ...flags.compared },
+      context,
+    );
   }
   // Event time depends on the label rules, which no file proves.
   const time =

@@ -194,10 +194,16 @@ func (h *head) checkContinuity(signed SignedSnapshot, since int64, prefix *versi
 	if known, isKnown := h.verified[signed.Snapshot.Version]; isKnown {
 		return h.checkConsistency(known, signed, prefix, fetch)
 	}
-	if h.version() >= 0 {
-		return h.checkConsistency(*h.newest.Load(), signed, prefix, fetch)
+	if h.version() < 0 {
+		return nil
 	}
-	return nil
+	newest := h.newest.Load()
+	err := h.checkConsistency(*newest, signed, prefix, fetch)
+	if past := h.trust.pastOf(h.trust.keyOf(newest.Checkpoint)); past != nil && past.isRevoked && CodeOf(err) == "consistency-mismatch" {
+		return withHint(fail("key-revoked", "the log does not extend the head, which a thief may have signed with the revoked key of %s", past.key.name),
+			"Do not trust the events that you read with that key. Keep a copy of the head, then delete it.")
+	}
+	return err
 }
 
 func rolledBack(received string, since int64, arguments ...any) error {

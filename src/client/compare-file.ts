@@ -1,31 +1,30 @@
 // Verifies a file that someone has kept, and compares its checkpoints with the log.
 import { usage } from '../base/errors.ts';
 import { type Evidence } from '../verify/evidence/evidence.ts';
-import { Comparison } from '../verify/live/compare.ts';
+import { Comparison, type ComparedLog } from '../verify/live/compare.ts';
 import { CheckpointReader, hasOnlyCheckpoints } from '../verify/saved/checkpoints.ts';
 import { concludeFile, openFile, type CheckedFile, type FileContext } from '../verify/saved/file.ts';
 import { splitLines, type ProofFile } from '../verify/saved/format.ts';
-import { type TrustRoot } from '../verify/trust.ts';
-import { type Session } from './session.ts';
 import { readRequest, type FileRequest } from './verify-file.ts';
+import { isRevoked } from '../verify/relate.ts';
+import { signatureCheck, type Check } from '../verify/checks.ts';
 
 export interface ComparedFile extends CheckedFile {
-  /** The log's latest checkpoint, if it sent a valid one. */
-  readonly checkpoint?: string | undefined;
+  /** True if it is the stored head, and not the file, that the log is not shown to extend. */
+  readonly concernsStoredHead?: boolean | undefined;
   /** The proof that the log has signed another history. */
   readonly evidence?: Evidence | undefined;
 }
 
-/** The session must have no stored head. Throws if the file is a proof that does not verify. */
+/** Throws if the file is a proof that does not verify. */
 export async function compareFile(
-  session: Session,
+  log: ComparedLog,
   file: ProofFile,
   request: FileRequest,
-  trust: TrustRoot,
   isTenantImplied: boolean,
 ): Promise<ComparedFile> {
+  const { trust, session } = log;
   const context = { ...readRequest(request), trust, primitives: session.primitives, isTenantImplied };
-  const comparison = new Comparison(session, trust);
   const rest = splitLines(file);
   const start = await rest.next();
   const first = start.done === true ? '' : start.value;
@@ -35,34 +34,62 @@ export async function compareFile(
   }
   const compare = hasOnlyCheckpoints(first) ? compareCheckpoints : compareProof;
   try {
-    return await compare(lines(), comparison, context);
+    const { verdict, ...compared } = await compare(lines(), log, context);
+    const skipped = log.skipsStoredHead
+      ? ['consistency with the stored head, which a recovery has disowned']
+      : [];
+    return { ...compared, verdict: { ...verdict, notChecked: [...verdict.notChecked, ...skipped] } };
   } finally {
     await rest.return();
   }
 }
 
-async function compareProof(lines: AsyncIterable<string>, comparison: Comparison, context: FileContext) {
+async function compareProof(lines: AsyncIterable<string>, log: ComparedLog, context: FileContext) {
   const reader = openFile(context);
   for await (const line of lines) reader.push(line);
   const opened = reader.end();
   if (!opened.history) throw usage('evidence needs no comparison with the log', { hint: 'Omit --compare.' });
+  const { heads, largest } = opened.history;
+  const needsLog = isRevoked(log.trust, largest) && !opened.history.declaredLoss();
   // Concluding throws unless the file is authentic.
-  const { heads } = concludeFile(opened, context);
-  const { checkpoint, evidence, comparison: check } = await comparison.run(heads.map(({ note }) => note));
-  return { ...concludeFile({ ...opened, checks: [...opened.checks, check] }, context), checkpoint, evidence };
+  if (!needsLog) concludeFile(opened, context);
+  const comparison = new Comparison(log);
+  const {
+    evidence,
+    concernsStoredHead,
+    comparison: check,
+  } = await comparison.run(heads.map(({ note }) => note));
+  const checks = [...opened.checks, check];
+  const compared = needsLog
+    ? {
+        ...opened,
+        history: undefined,
+        checks: [...(await authenticateByLog(check, comparison, log)), ...checks],
+      }
+    : { ...opened, checks };
+  return { ...concludeFile(compared, context), heads, evidence, concernsStoredHead };
 }
 
-async function compareCheckpoints(
-  lines: AsyncIterable<string>,
+/** A revoked key proves nothing, but a snapshot that extends the file authenticates it. */
+async function authenticateByLog(
+  { status }: Check,
   comparison: Comparison,
-  context: FileContext,
-) {
+  { snapshot }: ComparedLog,
+): Promise<readonly Check[]> {
+  if (status === 'verified' && snapshot)
+    return [signatureCheck(snapshot.key, snapshot.size), ...(await comparison.checkQuorum())];
+  const message = "the file's key is revoked, and the log has not confirmed the file";
+  return [{ name: 'signature', status: 'incomplete', code: 'key-revoked', message }];
+}
+
+async function compareCheckpoints(lines: AsyncIterable<string>, log: ComparedLog, context: FileContext) {
   const reader = new CheckpointReader();
+  const comparison = new Comparison(log);
   const result = await comparison.run(reader.notesOf(lines));
-  const { count, largest, signature, checkpoint, evidence } = result;
+  const { count, largest, signature, evidence, concernsStoredHead } = result;
   const quorum = result.comparison.status === 'verified' ? await comparison.checkQuorum() : [];
   const checks = [...(signature ? [signature] : []), ...quorum, result.comparison];
   const statement = reader.statement({ kind: 'checkpoints', count, size: largest?.size ?? 0 }, checks);
   const checked = concludeFile({ ...statement, history: undefined }, context);
-  return { ...checked, heads: largest ? [largest] : [], checkpoint, evidence };
+  return { ...checked, heads: largest ? [largest] : [], evidence, concernsStoredHead };
 }

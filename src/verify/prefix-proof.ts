@@ -30,7 +30,7 @@ export interface FetchedPrefix extends PrefixProof {
   readonly malformed?: QedError;
 }
 
-/** The root that `hashes` prove for the head at the size of `claimed`: that one, another or none. */
+/** The root that `hashes` prove for the head at the claimed size: the same, another or none. */
 export function provePrefix(
   hash: Hash,
   claimed: TreeHead,

@@ -28,7 +28,7 @@ import { tileBytes, type TileName } from '../../src/trees/history/tlog-tiles.ts'
 import { verifyEvidence } from '../../src/verify/evidence/verify.ts';
 import { latest } from '../../src/verify/live/accept-snapshot.ts';
 import { type LogCaller } from '../../src/verify/live/caller.ts';
-import { Comparison } from '../../src/verify/live/compare.ts';
+import { Comparison, ComparedLog } from '../../src/verify/live/compare.ts';
 import { openVerifier, type VerifierOptions } from '../../src/verify/live/open-verifier.ts';
 import { openSnapshot } from '../../src/verify/snapshot-head.ts';
 import { trustKey, type TrustRoot } from '../../src/verify/trust.ts';
@@ -126,10 +126,19 @@ export function client(one: Case): Promise<string> {
 }
 
 export async function verifyCompare(one: Case): Promise<string> {
-  const { comparison, evidence } = await new Comparison(sessionOf(one), one.trust).run([
+  const { comparison, evidence } = await new Comparison(new ComparedLog(sessionOf(one), one.trust, [])).run([
     headOf(one.kept).note,
   ]);
   return answerOf({ ...comparison, evidence });
+}
+
+/** The file is from the log as it is now, so only the stored head can differ. */
+export async function verifyCompareStoredHead(one: Case): Promise<string> {
+  const log = new ComparedLog(sessionOf(one), one.trust, [headOf(one.kept).note]);
+  const { comparison, evidence } = await new Comparison(log).run([headOf(one.shown).note]);
+  return log.skipsStoredHead && comparison.status === 'verified'
+    ? 'not checked'
+    : answerOf({ ...comparison, evidence });
 }
 
 /** Offline, only a file of the stored head's size can be compared. */

@@ -25,7 +25,7 @@ const HAS_THE_TREE: Exceptions = { 'invalid proof': null };
 const HAS_ONE_KEY: Exceptions = Object.fromEntries(
   situations.filter((name) => /^(recovered|revoked)/.test(name)).map((name) => [name, null]),
 );
-/** A replica is unsigned. The checkpoint that is saved beside it gives the evidence and the loss. */
+/** A replica is unsigned. The checkpoint saved beside it gives the evidence and the loss. */
 const HAS_A_REPLICA: Exceptions = {
   ...HAS_THE_TREE,
   shorter: 'incomplete version-unknown',
@@ -38,6 +38,7 @@ const whenCut = (answer: string | null): Exceptions => ({
 
 const EXCEPTIONS: Readonly<Record<Caller, Exceptions>> = {
   verifyCompare: {},
+  verifyCompareStoredHead: { ...whenCut('not checked'), 'revoked, forged before the cut': 'not checked' },
   auditCompare: HAS_THE_TREE,
   // The loss is reported later, when the stored head is replaced.
   auditStoredHead: { ...HAS_THE_TREE, ...whenCut('not checked') },

@@ -128,6 +128,8 @@ function liveCases() {
     liveCase('rule 2: both trees at the cut', null, [SECOND, 5], [LOG, 5]),
     liveCase('rule 2: an empty past tree', null, null, [LOG, 7], EMPTY_CUT),
     liveCase('rule 2: a forked head', MISMATCH, [FIRST, 2, EARLY_FORK], [LOG, 7]),
+    liveCase('rule 2: a forged head of a revoked key', 'key-revoked', [SECOND, 4, EARLY_FORK], [LOG, 7]),
+    liveCase('rule 2: a revoked head and no past root', MISMATCH, [SECOND, 5], [LOG, 7, EARLY_FORK]),
     liveCase('rule 2: no past root', MISMATCH, null, [LOG, 7, EARLY_FORK]),
     liveCase('rule 2: the head, but no past root', MISMATCH, [LOG, 6, EARLY_FORK], [LOG, 7, EARLY_FORK]),
     liveCase('rule 2: another root at the cut', MISMATCH, null, [LOG, 5, EARLY_FORK]),

@@ -89,7 +89,7 @@ describe('an audit', () => {
       const get: Files['get'] = (path, ...rest) =>
         path.startsWith('private/') ? Promise.resolve(undefined) : files.get(path, ...rest);
       expect((await auditFiles({ ...files, get }, { statePath })).status).toBe('incomplete');
-      expect((await auditLog(before, { statePath })).status).toBe('failed');
+      expect(complaints(await auditLog(before, { statePath }))[0]).toContain('head-rollback');
       expect(isConvicted(await auditLog(signedLog([first!, other!]), { statePath }))).toBe(true);
       expect(await auditLog(seen, { statePath })).toMatchObject({ status: 'verified', since: { size: 2 } });
     }));
@@ -127,7 +127,7 @@ describe('an audit', () => {
       withTempDir(async (statePath) => {
         const audited = await auditFiles(serving(before, after), { statePath });
         expect(audited).toMatchObject({ status: 'verified', size: 4, note: after, payloads: { erased: 1 } });
-        expect((await auditLog(signedLog(held), { statePath })).status).toBe('failed');
+        expect(complaints(await auditLog(signedLog(held), { statePath }))[0]).toContain('head-rollback');
       }));
 
     it('is incomplete if the later checkpoint is withdrawn', async () => {

@@ -3,8 +3,9 @@
 //
 // Responses are unsigned, so only a valid proof of another root fails a comparison. Whatever else
 // the log sends or withholds makes it incomplete. Each checkpoint needs its own proof: a log that
-// was rewritten extends all that it has signed since.
-import { hasCode, ifValid, QedError, reasonOf, type ErrorCode } from '../../base/errors.ts';
+// was rewritten extends all that it has signed since. All files and the stored head meet one
+// snapshot, or else a log could show each of them the history that it expects.
+import { ifValid, QedError, reasonOf, type ErrorCode } from '../../base/errors.ts';
 import { checkFromError } from '../../base/verdict.ts';
 import { formatVkey } from '../../crypto/vkey.ts';
 import { parseSignedSnapshot } from '../../protocol/proofs/proof.ts';
@@ -17,7 +18,7 @@ import { isSameTree } from '../tracker.ts';
 import { type TreeHead, type TrustRoot, type PastKey } from '../trust.ts';
 import { acceptSnapshot, headSource } from './accept-snapshot.ts';
 import { deadline, type VerifierSession } from './session.ts';
-import { relate, relateByProof, type Relation } from '../relate.ts';
+import { relate, relateByProof, type Relation, isRevoked, survivingSize } from '../relate.ts';
 
 const REQUESTS_AT_ONCE = 8;
 /** After this many proofs that are missing or invalid, the log is not asked for more. */
@@ -27,26 +28,114 @@ export const RECENT_MAX = 4_096;
 
 const ADVICE = 'Keep the file, compare it again later, and ask the operator';
 
+/** A check that did not pass. */
+interface Problem extends Check {
+  readonly evidence?: Evidence | undefined;
+  readonly concernsStoredHead?: boolean;
+}
+
+/** The state of the log that all files of one command are compared with. */
+export class ComparedLog {
+  readonly session: VerifierSession;
+  readonly trust: TrustRoot;
+  readonly storedHeads: readonly Head[];
+  #snapshot: OpenedSnapshot | undefined;
+  #problem: Problem | undefined;
+  #skipsStoredHead = false;
+  /** False once the log has had the chance to catch up with a file, and has not. */
+  #mayGrow = true;
+
+  /**
+   * `storedNotes` are the checkpoints of the stored heads. The session itself must have none,
+   * because it would then reject a rewritten log before any file is compared.
+   */
+  constructor(session: VerifierSession, trust: TrustRoot, storedNotes: readonly string[]) {
+    this.session = session;
+    this.trust = trust;
+    this.storedHeads = storedNotes.flatMap((note) => {
+      try {
+        return openHead(trust, note, 'stored', session.primitives.verify);
+      } catch (error) {
+        const advice = 'Use the newest trust file of this log';
+        this.#report(ofStoredHead(incomplete(`${reasonOf(error)}. ${advice}`, 'trust-outdated')));
+        return [];
+      }
+    });
+  }
+
+  /** The log's latest snapshot. Only one that is proven to extend it can replace it. */
+  get snapshot(): OpenedSnapshot | undefined {
+    return this.#snapshot;
+  }
+
+  /** Why the snapshot is missing, or is not known to extend the stored head and the `past` root. */
+  get problem(): Problem | undefined {
+    return this.#problem;
+  }
+
+  /** True if the trust file disowns the stored head, which then says nothing about the log. */
+  get skipsStoredHead(): boolean {
+    return this.#skipsStoredHead;
+  }
+
+  /** Fetches the snapshot, and again for a larger size: a feed's file can grow meanwhile. */
+  async reach(size: number): Promise<void> {
+    if (!this.#mayGrow || size <= (this.#snapshot?.size ?? -1)) return;
+    this.#report(await this.#advance().catch(unproven));
+    this.#mayGrow = size <= (this.#snapshot?.size ?? -1);
+  }
+
+  /** Returns the problem, unless `live` extends `kept`. Rejects if the log proves nothing. */
+  async compare(kept: Head | PastKey, live: OpenedSnapshot): Promise<Problem | undefined> {
+    const { session, trust } = this;
+    if ('note' in kept) checkNotReplaced(trust, kept, live);
+    const source = headSource(session, deadline(session));
+    return problemOf(await relateByProof(trust, kept, live, source, session.primitives.hash), kept, live);
+  }
+
+  async #advance(): Promise<Problem | undefined> {
+    const { session, trust } = this;
+    const json = await headSource(session, deadline(session)).latest();
+    const live = openSnapshot(trust, parseSignedSnapshot(json), 'live', session.primitives);
+    const change = this.#snapshot && (await this.compare(this.#snapshot, live));
+    if (change) return change;
+    const isFirst = !this.#snapshot;
+    this.#snapshot = live;
+    if (!isFirst) return undefined;
+    for (const head of this.storedHeads) await this.#compareStored(head, live);
+    return trust.past[0] && this.compare(trust.past[0], live);
+  }
+
+  async #compareStored(head: Head, live: OpenedSnapshot): Promise<void> {
+    try {
+      const problem = await this.compare(head, live);
+      // These codes come from the relation. In a refusal, the log could send any code.
+      if (problem?.code === 'history-lost' || problem?.code === 'key-revoked') this.#skipsStoredHead = true;
+      else this.#report(problem && ofStoredHead(problem));
+    } catch (error) {
+      this.#report(ofStoredHead(unproven(error)));
+    }
+  }
+
+  #report(problem: Problem | undefined): void {
+    this.#problem = worse(this.#problem, problem);
+  }
+}
+
+/** The comparison of one file. */
 export class Comparison {
-  readonly #session: VerifierSession;
-  readonly #trust: TrustRoot;
+  readonly #log: ComparedLog;
   /** The newest distinct checkpoints, by origin and size. */
   readonly #recent = new Map<string, Head>();
   #queue: Head[] = [];
   #count = 0;
   #largest: Head | undefined;
-  #live: OpenedSnapshot | undefined;
-  /** False once the log has had the chance to catch up with the file, and has not. */
-  #mayGrow = true;
   #refusals = 0;
-  #evidence: Evidence | undefined;
-  /** The worst result so far of the file's signatures, and of the comparison. */
-  readonly #problems = new Map<Check['name'], Check>();
+  #signatureProblem: Problem | undefined;
+  #problem: Problem | undefined;
 
-  /** The session must have no stored head, which would reject a rewritten log without evidence. */
-  constructor(session: VerifierSession, trust: TrustRoot) {
-    this.#session = session;
-    this.#trust = trust;
+  constructor(log: ComparedLog) {
+    this.#log = log;
   }
 
   /** Compares all notes, in any order. Stops at the first evidence. */
@@ -54,36 +143,49 @@ export class Comparison {
     for await (const note of notes) {
       this.#add(note);
       if (this.#queue.length >= REQUESTS_AT_ONCE) await this.#compareQueue();
-      if (this.#evidence) break;
+      if (this.#problem?.evidence) break;
     }
     await this.#compareQueue();
-    const [count, largest, live] = [this.#count, this.#largest, this.#live];
+    const count = this.#count;
+    const largest = this.#largest;
+    const live = this.#log.snapshot;
     const subject = count === 1 ? 'checkpoint' : `${count} checkpoints, the largest`;
-    const extended = `the log at size ${live?.size} extends the file's ${subject} of size ${largest?.size}`;
+    const unopposed: Problem =
+      live && largest
+        ? passed(
+            'comparison',
+            `the log at size ${live.size} extends the file's ${subject} of size ${largest.size}`,
+          )
+        : incomplete('the file has no checkpoint of this log');
+    const { evidence, concernsStoredHead, ...comparison } =
+      worse(this.#problem, this.#log.problem) ?? unopposed;
     const signed = largest && passed('signature', `trusted key ${formatVkey(largest.key)}`);
-    const nothing = incomplete('the file has no checkpoint of this log');
     return {
       count,
       largest,
-      /** The log's latest checkpoint, if it sent a valid one. */
-      checkpoint: live?.note,
-      evidence: this.#evidence,
-      signature: this.#problems.get('signature') ?? signed,
-      comparison: this.#problems.get('comparison') ?? (live ? passed('comparison', extended) : nothing),
+      evidence,
+      concernsStoredHead,
+      signature: this.#signatureProblem ?? signed,
+      comparison,
     };
   }
 
   /**
    * The quorum check for notes that `run` has found consistent. A quorum for the largest one, or
-   * for the log that extends it, covers them all.
+   * for the log that extends it, covers them all. A quorum under a revoked key does not count.
    */
   async checkQuorum(): Promise<readonly Check[]> {
-    const [{ policy }, head, live, session] = [this.#trust, this.#largest, this.#live, this.#session];
-    if (!needsQuorum(policy) || !head || !live) return [];
+    const { trust, session, snapshot } = this.#log;
+    const { policy } = trust;
+    const head = this.#largest;
+    if (!needsQuorum(policy) || !head || !snapshot) return [];
     const { verify } = session.primitives;
     try {
-      if (!ifValid(() => checkCosignatures(head.note, { log: head.key, policy }, verify)))
-        await acceptSnapshot(session, live.signed, -1, deadline(session));
+      if (
+        isRevoked(trust, head) ||
+        !ifValid(() => checkCosignatures(head.note, { log: head.key, policy }, verify))
+      )
+        await acceptSnapshot(session, snapshot.signed, -1, deadline(session));
       return [QUORUM_CHECK];
     } catch (error) {
       return [{ ...unproven(error), name: 'quorum' }];
@@ -91,20 +193,26 @@ export class Comparison {
   }
 
   #add(note: string): void {
+    const { trust, session, storedHeads } = this.#log;
     let head: Head;
     try {
-      head = openHead(this.#trust, note, 'stored', this.#session.primitives.verify);
+      head = openHead(trust, note, 'stored', session.primitives.verify);
     } catch (error) {
       // One damaged note must not hide what the others prove.
       const check = checkFromError('signature', error);
-      this.#report({ ...check, message: `a checkpoint in the file: ${check.message}` });
+      const message = `a checkpoint in the file: ${check.message}`;
+      this.#signatureProblem = worse(this.#signatureProblem, { ...check, message });
       return;
     }
     const id = `${head.origin} ${head.size}`;
     const known = this.#recent.get(id);
     if (head.size >= (this.#largest?.size ?? 0)) this.#largest = head;
     if (isSameTree(head, known)) return;
-    if (known) this.#report(this.#judge(relate(this.#trust, head, known), head, known)!);
+    // Two checkpoints of one key and size prove a fork without the log.
+    for (const rival of known ? [known] : storedHeads) {
+      const relation = relate(trust, head, rival);
+      if (relation.kind === 'forked' && relation.evidence) this.#report(problemOf(relation, head, rival));
+    }
     this.#recent.set(id, head);
     if (this.#recent.size > RECENT_MAX) this.#recent.delete(this.#recent.keys().next().value!);
     this.#count += 1;
@@ -114,62 +222,42 @@ export class Comparison {
   async #compareQueue(): Promise<void> {
     const heads = this.#queue;
     this.#queue = [];
-    if (heads.length === 0 || this.#evidence) return;
-    const size = Math.max(...heads.map((head) => head.size));
-    // A feed can append to the file while it is read.
-    if (this.#mayGrow && size > (this.#live?.size ?? -1)) {
-      await this.#attempt(() => this.#advance());
-      this.#mayGrow = size <= (this.#live?.size ?? -1);
-    }
-    const live = this.#live;
-    if (live) await Promise.all(heads.map((head) => this.#attempt(() => this.#compare(head, live))));
+    if (heads.length === 0 || this.#problem?.evidence || this.#refusals >= REFUSALS_MAX) return;
+    await this.#log.reach(Math.max(...heads.map((head) => survivingSize(this.#log.trust, head))));
+    const live = this.#log.snapshot;
+    if (live) await Promise.all(heads.map((head) => this.#compare(head, live)));
   }
 
-  /** Fetches the latest snapshot, which must extend the one before, or the trust file's cut. */
-  async #advance(): Promise<Check | undefined> {
-    const before = this.#live ?? this.#trust.past[0];
-    const json = await headSource(this.#session, deadline(this.#session)).latest();
-    this.#live = openSnapshot(this.#trust, parseSignedSnapshot(json), 'live', this.#session.primitives);
-    return before && this.#compare(before, this.#live);
-  }
-
-  /** Returns the problem, unless `live` extends `kept`. */
-  async #compare(kept: Head | PastKey, live: OpenedSnapshot): Promise<Check | undefined> {
-    if ('note' in kept) checkNotReplaced(this.#trust, kept, live);
-    const source = headSource(this.#session, deadline(this.#session));
-    return this.#judge(
-      await relateByProof(this.#trust, kept, live, source, this.#session.primitives.hash),
-      kept,
-      live,
-    );
-  }
-
-  #judge(relation: Relation, kept: Head | PastKey, live: Head): Check | undefined {
-    if (relation.kind === 'forked') this.#evidence ??= relation.evidence;
-    return problemOf(relation, kept, live);
-  }
-
-  async #attempt(work: () => Promise<Check | undefined>): Promise<void> {
-    if (this.#refusals >= REFUSALS_MAX) return;
+  async #compare(head: Head, live: OpenedSnapshot): Promise<void> {
     try {
-      const problem = await work();
-      if (problem) this.#report(problem);
+      this.#report(await this.#log.compare(head, live));
     } catch (error) {
       this.#refusals += 1;
-      this.#report(hasCode(error, 'log-empty') ? shorter(0, 'has signed more before') : unproven(error));
+      this.#report(unproven(error));
     }
   }
 
-  /** Keeps the first failure of each check, or else its first problem. */
-  #report(check: Check): void {
-    const known = this.#problems.get(check.name);
-    if (!known || (known.status !== 'failed' && check.status === 'failed'))
-      this.#problems.set(check.name, check);
+  #report(problem: Problem | undefined): void {
+    this.#problem = worse(this.#problem, problem);
   }
 }
 
+/** Prefers evidence, then a failure, and then the first of the two. */
+function worse(first: Problem | undefined, second: Problem | undefined): Problem | undefined {
+  const both = [first, second];
+  return both.find((one) => one?.evidence) ?? both.find((one) => one?.status === 'failed') ?? first ?? second;
+}
+
+function ofStoredHead(problem: Problem): Problem {
+  return {
+    ...problem,
+    message: `compared with the stored head, ${problem.message}`,
+    concernsStoredHead: true,
+  };
+}
+
 /** Words a relation. Throws for an invalid proof, which counts like a refused one. */
-function problemOf(relation: Relation, kept: Head | PastKey, live: Head): Check | undefined {
+function problemOf(relation: Relation, kept: Head | PastKey, live: Head): Problem | undefined {
   const { size } = kept;
   const isSigned = 'note' in kept;
   switch (relation.kind) {
@@ -179,11 +267,9 @@ function problemOf(relation: Relation, kept: Head | PastKey, live: Head): Check 
       if (!isSigned)
         return failed(`the log does not begin with the ${size} events that the trust file names`);
       const finding = `the log has signed another history of its first ${size} events`;
-      return failed(
-        relation.evidence
-          ? finding
-          : `${finding}, with a later key. Evidence needs one key, so keep the file and the trust file`,
-      );
+      return relation.evidence
+        ? { ...failed(finding), evidence: relation.evidence }
+        : failed(`${finding}, with a later key. Evidence needs one key, so keep the file and the trust file`);
     }
     case 'shorter':
       return shorter(live.size, isSigned ? `has signed ${size} before` : `the trust file has ${size}`);
@@ -228,6 +314,7 @@ function standbyDiffers({ origin }: Head, { size }: TreeHead): Check {
 
 function unproven(error: unknown): Check {
   if (!(error instanceof QedError)) throw error;
+  if (error.code === 'log-empty') return shorter(0, 'has signed more before');
   const meaning =
     error.code === 'trust-outdated'
       ? 'It may be another log, or have a new key. Keep the file, and get the new trust file from the operator'
