@@ -12,7 +12,8 @@ it('shows the time left only once a step has advanced, within 80 columns', async
     const written = once(terminal, 'readable');
     context.progress(done, 200_000_000, unit);
     await written;
-    return stripVTControlCharacters(String(terminal.read()));
+    // Without a size, Node 26 reads only the first of the buffered chunks.
+    return stripVTControlCharacters(String(terminal.read(terminal.readableLength)));
   }
   try {
     expect(await shownAt(0, 'events verified')).toMatch(/ 0% \| 0 of 200000000 events verified$/);

@@ -21,11 +21,22 @@ function daysOfChanges(): number[] {
   return days;
 }
 
+/**
+ * The reference for the local day of a time. Date's local methods cannot serve: V8 caches offsets,
+ * and from Node 24 on can miss one that lasted under 19 days, as in El Aaiún in April 1976.
+ */
+function calendarOf(timeZone: string): (time: number) => string {
+  // Swedish dates are those of ISO 8601.
+  const format = new Intl.DateTimeFormat('sv', { timeZone });
+  return (time) => format.format(time);
+}
+
 it('tiles time with consecutive days in every time zone', () => {
   const problems: string[] = [];
   let changes = 0;
   for (const zone of Intl.supportedValuesOf('timeZone')) {
     process.env['TZ'] = zone;
+    const localDayOf = calendarOf(zone);
     for (const change of daysOfChanges()) {
       changes++;
       const days = [-2, -1, 0, 1, 2].map((i) => dayOf(change + i * DAY_MS, true));
@@ -34,8 +45,12 @@ it('tiles time with consecutive days in every time zone', () => {
         const { since = NaN, until = NaN } = periods[i]!;
         if (until + 1 !== periods[i + 1]!.since) problems.push(`${zone}: a gap or overlap after ${day}`);
         // A zone that moves across the date line skips a day, whose period is empty.
-        if (since <= until && (dayOf(since, false) !== day || dayOf(until, false) !== day))
+        if (since <= until && (localDayOf(since) !== day || localDayOf(until) !== day))
           problems.push(`${zone}: ${day} has part of another day`);
+        // The viewer names days through Date, and so shares its mistake about that month.
+        if (zone === 'Africa/El_Aaiun' && day.startsWith('1976-04')) continue;
+        if (since <= until && (dayOf(since, false) !== day || dayOf(until, false) !== day))
+          problems.push(`${zone}: ${day} is shown as another day`);
       }
     }
   }
