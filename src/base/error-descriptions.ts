@@ -25,7 +25,8 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
     'The key is not an Ed25519 key in OpenSSH or PKCS#8 PEM form, or the vkey is not a C2SP verifier key.',
   'key-weak':
     'The public key is a low-order point or not canonically encoded, so its signatures can be forged.',
-  'key-permissions': 'The private key file is readable by other users. Run the chmod command in the hint.',
+  'key-permissions':
+    'The private key file is readable by other users. Run chmod 600 on it, on a file system that has permissions.',
   'key-encrypted': 'The private key is encrypted, and the passphrase is missing or wrong.',
   'key-exists': 'The key file already exists and is never overwritten. Move it, or choose another path.',
   'key-file-failed':

@@ -1,5 +1,5 @@
 // Reading, validating and generating key files.
-import {
+import fs, {
   chmodSync,
   copyFileSync,
   mkdirSync,
@@ -301,6 +301,21 @@ describe('key files', () => {
       expect(error.hint).toBe(`Run: chmod 600 ${path}`);
     },
   );
+
+  it('on a file system that ignores permissions are rejected with the advice to move', () => {
+    const path = install('pkcs8-plain', 0o600);
+    const before = readdirSync(folder);
+    const stat = Object.assign(statSync(path), { mode: fs.constants.S_IFREG | 0o777 });
+    const spy = jest.spyOn(fs, 'fstatSync').mockReturnValue(stat);
+    try {
+      const error = catchError(() => readPrivateKey(path));
+      expect(error.code).toBe('key-permissions');
+      expect(error.hint).toMatch(/^This file system ignores permissions.* home directory/);
+      expect(readdirSync(folder)).toEqual(before);
+    } finally {
+      spy.mockRestore();
+    }
+  });
 
   it.each([0o600, 0o400, 0o700])('of mode %o are read', (mode) => {
     expect(codeOf(() => readPrivateKey(install('pkcs8-plain', mode)))).toBe('accepted');

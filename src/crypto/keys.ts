@@ -8,10 +8,12 @@ import {
   fsyncSync,
   openSync,
   readFileSync,
+  realpathSync,
   rmSync,
   writeFileSync,
 } from 'node:fs';
 import { generateKeyPairSync, type KeyObject } from 'node:crypto';
+import { temporaryPath } from '../base/atomic-file.ts';
 import { fieldOf } from '../base/json.ts';
 import { QedError, reasonOf } from '../base/errors.ts';
 import { decodeUtf8 } from './encoding.ts';
@@ -20,6 +22,11 @@ import { parsePrivateKey, shellQuote } from './private-key.ts';
 import { createVerifier, formatVkey, type KeyType, type Verifier } from './vkey.ts';
 
 export const KEY_FILE_BYTES_MAX = 64 * 1024;
+
+const MOVE_HINT =
+  'This file system ignores permissions, as the Windows drives of WSL do, so chmod has no effect. ' +
+  'Run qed in a directory on another one, such as your home directory. ' +
+  'To keep this key and its data, move them there, and then run chmod 600 on each private key.';
 
 export interface NewKey {
   readonly privateKey: KeyObject;
@@ -96,14 +103,28 @@ function readKeyFile(path: string): Uint8Array {
       throw new QedError(
         'key-permissions',
         `the private key ${path} has mode ${mode}: it is accessible to other users`,
-        {
-          hint: `Run: chmod 600 ${shellQuote(path)}`,
-        },
+        { hint: ignoresPermissions(path) ? MOVE_HINT : `Run: chmod 600 ${shellQuote(path)}` },
       );
     }
     return attempt(path, 'read', () => readFileSync(file));
   } finally {
     closeSync(file);
+  }
+}
+
+/** True if even a new private file beside `path` is accessible to others. False if unknown. */
+function ignoresPermissions(path: string): boolean {
+  try {
+    const probe = temporaryPath(realpathSync(path));
+    const file = openSync(probe, 'wx', 0o600);
+    try {
+      return isShared(fstatSync(file), process.geteuid?.());
+    } finally {
+      closeSync(file);
+      rmSync(probe);
+    }
+  } catch {
+    return false;
   }
 }
 
