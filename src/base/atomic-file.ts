@@ -16,6 +16,8 @@ import {
 import { open, rename, rm, writeFile, type FileHandle } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { QedError } from './errors.ts';
+import { fieldOf } from './json.ts';
 
 type Content = string | Uint8Array;
 
@@ -147,7 +149,19 @@ function syncDirectorySync(path: string): void {
 export async function syncDirectory(path: string): Promise<void> {
   if (!canSyncDirectory()) return;
   const directory = await open(path, 'r');
-  await directory.sync().finally(() => directory.close());
+  try {
+    await directory.sync();
+  } catch (cause) {
+    // Yarn replaces Node's file handles with its own. A directory is the first thing to be synced.
+    if (fieldOf(cause, 'message') !== 'Method not implemented.') throw cause;
+    throw new QedError(
+      'store-failed',
+      `cannot write ${path} durably: Yarn's Plug'n'Play linker does not support fsync`,
+      { hint: 'Run: yarn config set nodeLinker node-modules && yarn install', cause },
+    );
+  } finally {
+    await directory.close();
+  }
 }
 
 /** A random temporary name, because several processes may replace the same file concurrently. */
