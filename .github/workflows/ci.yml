@@ -61,8 +61,25 @@ jobs:
           git config --global --add safe.directory "$PWD"
           .ci/run "$TIER"
 
-  # Only the client commands support Windows. This job has not run yet: once it has passed, remove
-  # the notices in README.md and docs/guides/install.md.
+  # The README's command, on machines that have only Node. This job and the next have not run yet:
+  # once they have passed, update "What is tested" in docs/guides/install.md.
+  platforms:
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [macos-latest, ubuntu-24.04-arm]
+    steps:
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@249970729cb0ef3589644e2896645e5dc5ba9c38 # v6.5.0
+        with:
+          node-version: 24
+      - run: npm ci && npm test
+
+  # The client commands support Windows, and a node must start there for a trial.
   windows:
     runs-on: windows-latest
     timeout-minutes: 30
@@ -88,3 +105,15 @@ jobs:
       - run: qed verify proofs/membership --event opened --trust trust.txt
       - run: qed audit archive --trust trust.txt --state-dir audited --report audit.html
       - run: qed search login --count --from archive --trust trust.txt
+      - name: Start a node, and append and prove an event
+        timeout-minutes: 5
+        run: |
+          $PSNativeCommandUseErrorActionPreference = $true
+          $server = Start-Process node -ArgumentList dist/bin/qed.js, start -NoNewWindow -PassThru
+          try {
+            curl.exe --fail --silent --retry 60 --retry-delay 1 --retry-all-errors http://127.0.0.1:8800/readyz
+            node dist/bin/qed.js add hello
+            node dist/bin/qed.js client membership --event hello --verify
+          } finally {
+            Stop-Process -InputObject $server
+          }
