@@ -18,3 +18,20 @@ it.each([
     expected,
   );
 });
+
+it('does not hold a head of a later key against a file that a recovery may have lost', () => {
+  const old = logEndingWith(2);
+  const next = signedLog(
+    [1, 3].map((byte) => [new Uint8Array(32).fill(byte)]),
+    { origin: 'example.org/next', seed: 2 },
+  );
+  const before = trustKey(old.trust.log);
+  const past = [
+    { verifier: old.trust.log, size: 1, root: old.snapshots[0]!.historyDigest, isRevoked: false },
+  ];
+  const file = openHead(before, old.signedSnapshot(1).checkpoint, 'saved');
+  for (const trust of [before, { ...trustKey(next.trust.log), past }])
+    expect(compareWithHead([file], next.signedSnapshot(1), trust)).toEqual([
+      'consistency with the stored head',
+    ]);
+});

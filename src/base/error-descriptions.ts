@@ -80,7 +80,7 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'trust-outdated':
     'The log has another origin than expected. Check the endpoint, or get the new trust file from the operator.',
   'key-revoked':
-    'The proof is signed by a revoked key. Link it to the current log with qed client verify --refresh.',
+    'A revoked key signed the proof or the stored head. Check a proof with qed verify --compare or --refresh; set a head aside.',
   unreachable: 'No endpoint responded in time. Check the endpoints and the network.',
   'server-failed':
     'The server reported a failure or sent an invalid response. Check its logs and any proxies.',

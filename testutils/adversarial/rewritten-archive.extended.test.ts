@@ -185,7 +185,10 @@ describe.each([AUDIT, SEARCH])('qed %s', (line) => {
       const [rewritten, honest] = [recover('aX'), recover('ab')];
       const read = async ({ log, trust }: typeof honest) => run(line, await publish(log), write(trust));
       expect(await read(rewritten)).toEqual(failure('consistency-mismatch'));
-      expect(await read(honest)).toEqual(failure('history-lost'));
+      expect(await read(honest)).toEqual({
+        ...failure('history-lost'),
+        exitCode: line.startsWith('audit') ? 2 : 1,
+      });
       expect(await read(honest)).toMatchObject({ exitCode: 0 });
       expect(await run(line, await publish(logOf('abc')))).toEqual({
         exitCode: 2,

@@ -57,3 +57,23 @@ it('stops listing a store with too many versions, and says so', async () => {
   expect(problems[0]!.message).toContain('there are more than 3 objects');
   expect(checkpoints.length).toBeLessThan(10);
 });
+
+it.each([
+  [false, 'failed'],
+  [true, 'verified'],
+])(
+  'holds a checkpoint inside a batch against the log, unless its key is revoked: %s',
+  async (isRevoked, status) => {
+    const next = signedLog([payloadRequest(['a', 'b'])], { origin: 'example.org/next', seed: 2 });
+    const { target, tree } = await signedTreeOf(next);
+    const note = log.signer.signCheckpoint({ size: 1, root: await tree.rootAt(1) });
+    const later = {
+      ...trustKey(next.trust.log),
+      past: [{ verifier: trust.log, size: 2, root: tree.root, isRevoked }],
+    };
+    const stored = await readStoredCheckpoints(memoryObjectStore(new Map([[name, encodeUtf8(note)]])), later);
+    expect(await compareStoredCheckpoints(stored, { target, tree, hash, trust: later }, 0)).toMatchObject({
+      checks: [{ status }],
+    });
+  },
+);
