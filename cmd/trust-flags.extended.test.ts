@@ -1,5 +1,5 @@
 // Every command that accepts a trust flag must fail if the log does not satisfy it.
-import { writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createClient } from '../src/client/index-node.ts';
 import { createLogSigner } from '../src/crypto/signer.ts';
@@ -61,6 +61,7 @@ const OTHERS = /^(?:recover|gateway|relay|agent|store|audit|archive|notifierstor
 
 async function qed(log: MemoryServer, line: string, options: RunOptions = {}) {
   const args = line.replaceAll('$DIR', log.directory).replaceAll('$VKEY', log.vkey).split(/ +/);
+  if (line.includes('--save')) rmSync(join(log.directory, 'proof'), { force: true });
   const stdin = new TextEncoder().encode('add_log a b\n');
   return runQed([...args, '-e', log.url, '-k', API_KEY], { stdin, ...options });
 }

@@ -206,9 +206,11 @@ async function reportAudit(audit: Audit, flags: ReportFlags, context: ProcessCon
   if (isReported) context.err(`The report is in ${flags.report}.`);
   else if (flags.report !== undefined && status === 'verified') context.exit(EXIT_INCOMPLETE);
   if (flags.save === undefined) return;
+  const replaced = (await hasContent(flags.save)) ? ' It replaces the earlier one, which it extends.' : '';
   // The file may hold the earlier checkpoint that this log contradicts.
   if (status !== 'verified') context.err(`${flags.save} was not written, because the audit did not pass.`);
-  else if (await write(flags.save, checkpoint!, '--save')) context.err(`The checkpoint is in ${flags.save}.`);
+  else if (await write(flags.save, checkpoint!, '--save'))
+    context.err(`The checkpoint is in ${flags.save}.${replaced}`);
   else context.exit(EXIT_INCOMPLETE);
 }
 

@@ -6,7 +6,7 @@ import { type Command } from '../cli/command.ts';
 import { connect, connectionOptions, sendOptions, tenantOptions } from './connect.ts';
 import { digestFields, verboseOption, printResult } from './print.ts';
 import { eventOptions, readEvent } from './event-flags.ts';
-import { saveMembership, saveOptions, wantsProof, saveProof } from './save-proof.ts';
+import { checkSavePaths, saveMembership, saveOptions, wantsProof, saveProof } from './save-proof.ts';
 import { listOption } from '../cli/flags.ts';
 import { SUMMARIES } from '../cli/summaries.ts';
 
@@ -44,6 +44,7 @@ export const add: Command<typeof options> = {
     ],
   ],
   async run(flags, context) {
+    checkSavePaths(flags);
     if (flags.text !== undefined && flags.event !== undefined)
       throw usage('give the text or --event, not both');
     const source = { ...flags, event: flags.text ?? flags.event };

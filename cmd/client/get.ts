@@ -4,7 +4,7 @@ import { type Command } from '../cli/command.ts';
 import { connect, connectionOptions, readOptions } from './connect.ts';
 import { digestFields, verboseOption, printResult } from './print.ts';
 import { readVersion } from './event-flags.ts';
-import { saveProof, saveOption } from './save-proof.ts';
+import { checkSavePaths, saveProof, saveOption } from './save-proof.ts';
 
 const options = {
   version: {
@@ -27,6 +27,7 @@ export const get: Command<typeof options> = {
     ['$0 client get --save head.json', 'keep the newest one'],
   ],
   async run(flags, context) {
+    checkSavePaths(flags);
     const version = readVersion(flags.version, '--version');
     const { client } = await connect(flags, context);
     const found = await client.snapshot(version);

@@ -6,7 +6,7 @@ import { usage } from '../cli/flags.ts';
 import { connect, connectionOptions, readOptions } from './connect.ts';
 import { verboseOption, printResult } from './print.ts';
 import { readVersion } from './event-flags.ts';
-import { saveProof, saveOption } from './save-proof.ts';
+import { checkSavePaths, saveProof, saveOption } from './save-proof.ts';
 
 const options = {
   start: { type: 'number', demandOption: true, describe: 'The earlier version' },
@@ -23,6 +23,7 @@ export const incremental: Command<typeof options> = {
   options,
   examples: [['$0 client incremental --start 0 --end 3 --verify', 'nothing was changed in between']],
   async run(flags, context) {
+    checkSavePaths(flags);
     const start = readVersion(flags.start, '--start') ?? 0;
     const end = readVersion(flags.end, '--end') ?? 0;
     if (start > end) throw usage(`--start ${start} is greater than --end ${end}`);

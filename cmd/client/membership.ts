@@ -8,7 +8,7 @@ import { type Command } from '../cli/command.ts';
 import { connect, connectionOptions, readOptions, tenantOptions } from './connect.ts';
 import { verboseOption, printResult } from './print.ts';
 import { queryOptions, readEventDigest, readVersion } from './event-flags.ts';
-import { saveMembership, saveOptions } from './save-proof.ts';
+import { checkSavePaths, saveMembership, saveOptions } from './save-proof.ts';
 
 const options = {
   ...queryOptions,
@@ -34,6 +34,7 @@ export const membership: Command<typeof options> = {
     ['$0 client membership --file report.pdf --save report.qed.json', 'keep the proof'],
   ],
   async run(flags, context) {
+    checkSavePaths(flags);
     const eventDigest = await readEventDigest(flags, context);
     const version = readVersion(flags.version, '--version');
     const { client } = await connect(flags, context);

@@ -1,12 +1,11 @@
 // Saves proofs: --save writes a file for `qed verify`, --save-tlog-proof writes a C2SP
 // tlog-proof.
-import { closeSync, openSync, readSync, statSync } from 'node:fs';
+import { statSync, type Stats } from 'node:fs';
+import { resolve } from 'node:path';
 import { type Options } from 'yargs';
 import { type Membership } from '../../src/client/membership.ts';
 import { QedError, reasonOf, usage } from '../../src/base/errors.ts';
-import { PROOF_FORMAT } from '../../src/verify/saved/format.ts';
-import { TLOG_PROOF_MARK } from '../../src/verify/saved/tlog-proof.ts';
-import { writeOutputFile } from '../cli/output-file.ts';
+import { writeOutputFile, writeOutputParts } from '../cli/output-file.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 
 export const saveOption = {
@@ -20,6 +19,7 @@ export const saveOptions = {
 
 interface SaveFlags {
   readonly save?: string | undefined;
+  readonly 'save-receipt'?: string | undefined;
   readonly 'save-tlog-proof'?: string | undefined;
 }
 
@@ -39,37 +39,45 @@ export async function saveMembership(
   if (tlogPath !== undefined) await saveProof(tlogPath, await found.saveTlogProof(), context);
 }
 
-const PROOF_STARTS = [`{"format":"${PROOF_FORMAT}"`, TLOG_PROOF_MARK];
-const START_BYTES = 64;
+/**
+ * Refuses to save over a file: an earlier proof may be the only evidence of a rewritten log.
+ * Commands call this first, so that a refusal has added or erased nothing.
+ */
+export function checkSavePaths(flags: SaveFlags): void {
+  const paths = [flags.save, flags['save-tlog-proof'], flags['save-receipt']].filter(
+    (path) => path !== undefined,
+  );
+  paths.forEach(checkUnused);
+  if (new Set(paths.map((path) => resolve(path))).size < paths.length)
+    throw usage('two proofs cannot be saved to one file', { hint: 'Give each a name of its own.' });
+}
 
-/** A mistaken path must not destroy the user's data, such as the file that was just logged. */
-export function checkReplaceable(path: string): void {
-  let start: string;
+/** An empty file, a pipe or a device has no content to lose. */
+function checkUnused(path: string): void {
+  let stat: Stats | undefined;
   try {
-    start = readStart(path);
+    stat = statSync(path, { throwIfNoEntry: false });
   } catch (cause) {
     throw usage(`${path} cannot be written: ${reasonOf(cause)}`, { cause });
   }
-  if (start !== '' && !PROOF_STARTS.some((mark) => start.startsWith(mark)))
-    throw usage(`${path} exists and is not a saved proof`, {
-      hint: 'Choose another path, or remove the file.',
+  if (stat?.isFile() && stat.size > 0)
+    throw usage(`${path} already exists`, {
+      hint: 'Save under another name. Keep earlier proofs and exports: they can show that a log was rewritten.',
     });
 }
 
-/** Empty unless the path is a regular file. */
-function readStart(path: string): string {
-  if (statSync(path, { throwIfNoEntry: false })?.isFile() !== true) return '';
-  const [file, bytes] = [openSync(path, 'r'), Buffer.alloc(START_BYTES)];
-  try {
-    return bytes.toString('utf8', 0, readSync(file, bytes));
-  } finally {
-    closeSync(file);
+/** Streams a proof to the file of --save, unless another command has written that meanwhile. */
+export function saveProofParts(path: string, parts: AsyncIterable<string>): Promise<void> {
+  async function* checked(): AsyncGenerator<string> {
+    yield* parts;
+    checkUnused(path);
   }
+  return writeOutputParts(path, '--save', checked());
 }
 
 export async function saveProof(path: string, text: string, context: ProcessContext): Promise<void> {
   try {
-    checkReplaceable(path);
+    checkUnused(path);
     await writeOutputFile(path, text);
   } catch (cause) {
     throw new QedError('store-failed', `the proof could not be saved to ${path}: ${reasonOf(cause)}`, {

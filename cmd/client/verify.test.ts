@@ -1,5 +1,6 @@
 // The commands that verify an event or a file.
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createClient } from '../../src/client/index-node.ts';
 import { treeOf } from '../../src/client/save.ts';
@@ -192,6 +193,8 @@ describe('reports', () => {
       network: { transport: fetchTransport() },
     });
   }
+
+  beforeEach(() => withLog(({ directory }) => rm(join(directory, 'proof'), { force: true })));
 
   async function report(log: MemoryServer, flags = '') {
     const { exitCode } = await qed(log, `verify DIR/proof --report DIR/report.html${flags}`);

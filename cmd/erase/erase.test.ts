@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { createServer, type RequestListener } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import { join } from 'node:path';
@@ -34,8 +34,12 @@ async function setUp(api: TestApi, directory: string, clock: { lagMs: number }) 
     file,
     add: async (text: string, tenant = 'acme', labels = [label]) =>
       (await client.add(text, { tenant, labels })).version,
-    erase: (flags = '--query alice --yes', apiKey = key, endpoint = url) =>
-      runQed(`erase -e ${endpoint} -k ${apiKey} ${trust} --reason r --save ${file} ${flags}`.split(' ')),
+    erase: (flags = '--query alice --yes', apiKey = key, endpoint = url) => {
+      if (statSync(file, { throwIfNoEntry: false })?.isFile()) rmSync(file);
+      return runQed(
+        `erase -e ${endpoint} -k ${apiKey} ${trust} --reason r --save ${file} ${flags}`.split(' '),
+      );
+    },
     verify: (request = '') => runQed(`verify ${file} ${trust}${request}`.split(' ')),
   };
 }
@@ -205,6 +209,7 @@ it('counts erased payloads in the headline of a report', () =>
     await erase();
     const trust = api.node.identity.signer.vkey;
     const search = `search label:${label} --tenant acme -k admin --trust ${trust} --save ${file}`;
+    rmSync(file);
     await runQed([...search.split(' '), '-e', api.app.listeningOrigin]);
     await verify(` --tenant acme --report ${file}.html`);
     expect(readFileSync(`${file}.html`, 'utf8')).toContain('; 1 payload erased or expired');

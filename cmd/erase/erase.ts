@@ -34,13 +34,12 @@ import { readWholeCredential } from '../../src/client/tenants.ts';
 import { readCredential } from '../../src/verify/live/bound-credential.ts';
 import { countVersions, erasureEvent } from '../../src/protocol/system-events/erasure.ts';
 import { confirm, describeGuessable, describeNearMisses, describePlan, showProgress } from './preview.ts';
-import { writeOutputParts } from '../cli/output-file.ts';
 import { interruption, type ProcessContext } from '../cli/process-context.ts';
 import { changeOptions, connectionFlagsOf, submitChange } from '../client/admin-change.ts';
 import { apiRequest } from '../client/admin-request.ts';
 import { connect, givenTrust } from '../client/connect.ts';
 import { counted, visible } from '../client/print-events.ts';
-import { checkReplaceable } from '../client/save-proof.ts';
+import { checkSavePaths, saveProofParts } from '../client/save-proof.ts';
 import { wrap } from '../cli/text-width.ts';
 import { SUMMARIES } from '../cli/summaries.ts';
 
@@ -236,7 +235,7 @@ async function eraseByQuery(flags: Flags, text: string, context: ProcessContext)
   if (text !== '*' || tenant === undefined) readQuery(text);
   checkReason(flags.reason, readSelection(text, tenant !== undefined));
   if (!flags.verify) throw usage('--no-verify cannot be combined with --query');
-  if (flags.save !== undefined) checkReplaceable(flags.save);
+  checkSavePaths(flags);
   const connection = { ...connectionFlagsOf(flags), 'api-key': secret, tenant: undefined };
   const session = openSession((await connect(connection, context)).clientOptions);
   const { quick } = flags;
@@ -258,7 +257,7 @@ async function eraseByQuery(flags: Flags, text: string, context: ProcessContext)
   const checks = [...result.verdict.checks];
   if (flags.save !== undefined) {
     // The erasure is permanent, so its result is printed even if the proof cannot be saved.
-    await writeOutputParts(flags.save, '--save', untilAborted(save(), control.signal)).then(
+    await saveProofParts(flags.save, untilAborted(save(), control.signal)).then(
       () => context.err(`Saved the proof to ${flags.save}`),
       (error: unknown) => checks.push(checkFromError('proof', error)),
     );

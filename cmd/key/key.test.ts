@@ -1,3 +1,4 @@
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { runQed } from '../../testutils/fixtures/run-client.ts';
 import { API_KEY, withTestServer, type TestServer } from '../../testutils/fixtures/test-server.ts';
@@ -74,10 +75,12 @@ it('reads and exports only the tenant of a bound key or token', () =>
         expect(await qed('search label:a label:b --count', credential)).toBe('1');
         await qed('client get', credential);
         await qed('retention show', credential);
+        rmSync(file, { force: true });
         await qed(`search --save ${file}`, credential);
         expect(await qed(`verify ${file} --json`, credential)).toContain('acme\\", by the given tenant key');
       }
       await qed(`client verify ${file} --tenant globex`, API_KEY, 1);
+      rmSync(file);
       await qed(`search label:none --save ${file}`, key);
       await qed(`client verify ${file}`, key);
       await qed(`client verify ${file}`, API_KEY, 2);

@@ -4,7 +4,7 @@ import { type ProcessContext } from '../cli/process-context.ts';
 import { counted } from '../client/print-events.ts';
 import { type Flags } from './flags.ts';
 import { collect, countLines, matchLines, type Answer } from './output.ts';
-import { writeOutputParts } from '../cli/output-file.ts';
+import { saveProofParts } from '../client/save-proof.ts';
 import { HISTOGRAM_BUCKETS, histogramLines } from './histogram.ts';
 
 export function completeAnswer(search: Search, flags: Flags, context: ProcessContext): Answer {
@@ -35,14 +35,14 @@ export function completeAnswer(search: Search, flags: Flags, context: ProcessCon
 
   return {
     async *lines() {
-      if (save !== undefined) await writeOutputParts(save, '--save', search.save());
+      if (save !== undefined) await saveProofParts(save, search.save());
       else if (flags.count === true) yield String(await search.count());
       else if (flags.histogram) yield* histogramLines(await histogram(), format, context.columns);
       else yield* field === undefined ? matchLines(search, flags, context) : valueLines(field);
     },
     async document() {
       let result = {};
-      if (save !== undefined) await writeOutputParts(save, '--save', search.save());
+      if (save !== undefined) await saveProofParts(save, search.save());
       else if (flags.count === true) await search.count();
       else if (flags.histogram) result = { histogram: await histogram() };
       else result = field === undefined ? { events: await collect(search) } : await topValues(field);

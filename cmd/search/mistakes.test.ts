@@ -1,5 +1,6 @@
 // Plausible mistakes must not lose data or get a verified answer to another question.
 import { readFileSync, writeFileSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createClient } from '../../src/client/index-node.ts';
 import { fetchTransport, type Transport } from '../../src/client/transport/transport.ts';
@@ -33,15 +34,51 @@ beforeAll(() =>
   }),
 );
 
-it.each(['search', 'client get'])('%s --save replaces only a proof or an empty file', (command) =>
-  withLog(async (log) => {
-    writeFileSync(fileOf(log), 'my log\n');
-    expect((await qed(log, `${command} --save FILE`)).err).toContain('is not a saved proof');
-    expect(readFileSync(fileOf(log), 'utf8')).toBe('my log\n');
+beforeEach(() => withLog((log) => rm(fileOf(log), { force: true })));
+
+it.each([
+  'search --save',
+  'client get --save',
+  'client incremental --start 0 --end 1 --save',
+  'client membership --event 1 --save',
+  'client membership --event 1 --save-tlog-proof',
+  'add new --save',
+  'add new --save-receipt',
+  'erase --query new --reason r --yes --save',
+])('%s fills an empty file, but refuses to replace a proof before any request', (command) =>
+  withMemoryServer(async (log) => {
+    await clientOf(log).addBulk(['1', 'new']);
     writeFileSync(fileOf(log), '');
-    for (let i = 0; i < 2; i++) expect((await qed(log, `${command} --save FILE`)).exitCode).toBe(0);
+    expect(await qed(log, `${command} FILE`)).toMatchObject({ exitCode: 0 });
+    const kept = readFileSync(fileOf(log), 'utf8');
+    let requests = 0;
+    const { exitCode, err } = await qed(log, `${command} FILE`, (...request) => {
+      requests++;
+      return fetchTransport()(...request);
+    });
+    expect([exitCode, err, requests]).toEqual([64, expect.stringContaining('already exists'), 0]);
+    expect(readFileSync(fileOf(log), 'utf8')).toBe(kept);
   }),
 );
+
+it.each(['search', 'client get'])('%s --save keeps a file that appears meanwhile', (command) =>
+  withLog(async (log) => {
+    const { err } = await qed(log, `${command} --save FILE`, (...request) => {
+      writeFileSync(fileOf(log), 'my log');
+      return fetchTransport()(...request);
+    });
+    expect([err, readFileSync(fileOf(log), 'utf8')]).toEqual([
+      expect.stringMatching(/already\s+exists/),
+      'my log',
+    ]);
+  }),
+);
+
+it('refuses one file for two proofs', () =>
+  withLog(async (log) => {
+    const result = await qed(log, `add twice --save FILE --save-receipt ${fileOf(log)}`);
+    expect(result).toMatchObject({ out: '', exitCode: 64 });
+  }));
 
 it('does not accept a part of the result for a named query', () =>
   withLog(async (log) => {
@@ -57,6 +94,7 @@ it('does not accept a part of the result for a named query', () =>
       for (const named of ['--query label:actor:alice', '--label actor:alice'])
         expect(await qed(log, `verify FILE ${named}`)).toMatchObject({ out: '', exitCode: 2 });
       expect((await qed(log, 'verify FILE')).exitCode).toBe(0);
+      await rm(fileOf(log));
     }
   }));
 

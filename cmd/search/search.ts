@@ -6,7 +6,7 @@ import { type ProcessContext } from '../cli/process-context.ts';
 import { SUMMARIES } from '../cli/summaries.ts';
 import { connect } from '../client/connect.ts';
 import { exitWith, notCheckedCaveats, verdictJson } from '../client/print.ts';
-import { checkReplaceable } from '../client/save-proof.ts';
+import { checkSavePaths } from '../client/save-proof.ts';
 import { Batches } from '../../src/feed/batches.ts';
 import { noteLines, scanNotice } from './advice.ts';
 import { completeAnswer } from './complete.ts';
@@ -33,7 +33,7 @@ export const searchCommand: Command<typeof options> = {
   ],
   async run(flags, context) {
     const request = readRequest(flags, context.now());
-    if (flags.save !== undefined) checkReplaceable(flags.save);
+    checkSavePaths(flags);
     if (flags.from === undefined) return searchEndpoint(request, flags, context);
     const { searchArchive } = await import('./from-archive.ts');
     return searchArchive(flags.from, flags, context, async (localFlags, local, uncompared) => {

@@ -140,9 +140,10 @@ describe('a saved checkpoint', () => {
       expect(readFileSync(saved, 'utf8')).toBe(note);
 
       const grown = logOf('login', 'pay 900', 'logout', 'login');
-      expect(
-        (await auditIn(directory, grown, '--forget', '--compare', saved, '--save', saved)).exitCode,
-      ).toBe(0);
+      expect(await auditIn(directory, grown, '--forget', '--compare', saved, '--save', saved)).toMatchObject({
+        exitCode: 0,
+        err: expect.stringContaining('It replaces the earlier one') as string,
+      });
       expect(readFileSync(saved, 'utf8')).toBe(grown.signedSnapshot(3).checkpoint);
     }));
 

@@ -51,7 +51,7 @@ export async function compareErasures(processes: Processes, directory: string): 
       ...(build === undefined ? [{ person: PEOPLE[1], flags: ['--quick'], shareMax: 0.1 }] : []),
     ];
     for (const { person, flags, shareMax } of modes) {
-      const save = ['--save', join(directory, `erasure-${name}.json`)];
+      const save = ['--save', join(directory, `erasure-${name}${flags.join('')}.json`)];
       const erase = ['erase', '--query', person, '--reason', 'case A', '--yes', ...save, ...flags];
       const erased = await megabytesOf(qed, erase, new RegExp(`^Erased ${PERSON_EVENTS} payloads`));
       report(

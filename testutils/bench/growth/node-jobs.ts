@@ -176,6 +176,7 @@ async function timeExport(qed: Qed, root: string, written: number, runs: number,
   const file = join(root, 'export.ndjson');
   const samples = [];
   for (let run = 0; run < runs; run++) {
+    rmSync(file, { force: true });
     const args = ['search', ...query, '--tenant', tenant, '--save', file, '--no-discover'];
     samples.push(await withByteCount(qed.url, (url) => elapsed(() => outputOf(qed, args, url))));
   }
