@@ -63,7 +63,8 @@ type LabelResult struct {
 	// without a label rule. Payloads can then have that value although no event carries the label.
 	Notes []string
 	// NotChecked has "tenant key" if the result is empty, and no event confirms Tenant.Key or that of a
-	// bound credential yet. That is no proof: a wrong tenant key would also find nothing.
+	// bound credential yet. That is no proof: a wrong tenant key would also find nothing. For a label
+	// name:value, it says that matching events can lack the label: see [Client.FindByLabel].
 	NotChecked []string
 	// ReliesOnIndex is IndexCompleteness: a log that links past an event hides it from Events and Count.
 	ReliesOnIndex IndexClaim
@@ -122,7 +123,7 @@ func (c *Client) FindByLabels(ctx context.Context, clauses [][]string, options F
 		if isConfirmed, err := c.isConfirmed(ctx, tenant); err != nil {
 			return nil, err
 		} else if !isConfirmed {
-			found.NotChecked = []string{"tenant key"}
+			found.NotChecked = append(found.NotChecked, tenantKeyNotChecked)
 		}
 		found.Notes, withheld = c.explainEmpty(ctx, clauses, options.Tenant)
 		if withheld != nil && CodeOf(withheld) != "payload-withheld" {

@@ -55,6 +55,9 @@ func newQueryRun(clauses [][]string, options FindOptions, resolve func(Tenant) (
 		readers:         []*chainReader{{next: &q}},
 		found:           LabelResult{From: q.from, To: q.to, Count: -1, ReliesOnIndex: IndexCompleteness},
 	}
+	if len(ruleNames(clauses)) > 0 {
+		run.found.NotChecked = []string{unlabelledNotChecked}
+	}
 	if options.CountOnly {
 		run.limit = 0
 	} else if options.Limit > 0 {

@@ -10,8 +10,8 @@ import (
 
 var labelName = regexp.MustCompile(`^([A-Za-z0-9._-]{1,64}):`)
 
-// explainEmpty returns a note for each name, as in name:value, that has no label rule.
-func (c *Client) explainEmpty(ctx context.Context, clauses [][]string, tenant Tenant) (notes []string, err error) {
+// ruleNames returns the names, as in name:value, that a label rule can have.
+func ruleNames(clauses [][]string) []string {
 	var names []string
 	for _, label := range slices.Concat(clauses...) {
 		match := labelName.FindStringSubmatch(label)
@@ -20,6 +20,12 @@ func (c *Client) explainEmpty(ctx context.Context, clauses [][]string, tenant Te
 			names = append(names, match[1])
 		}
 	}
+	return names
+}
+
+// explainEmpty returns a note for each name, as in name:value, that has no label rule.
+func (c *Client) explainEmpty(ctx context.Context, clauses [][]string, tenant Tenant) (notes []string, err error) {
+	names := ruleNames(clauses)
 	if len(names) == 0 {
 		return nil, nil
 	}

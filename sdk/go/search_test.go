@@ -161,3 +161,13 @@ func TestEmptyLabelResultNamesAMissingRule(t *testing.T) {
 	equal(t, len(found.Notes), 1)
 	equal(t, strings.Contains(found.Notes[0], `"outcome"`), true)
 }
+
+func TestLabelResultNamesUnlabelledEvents(t *testing.T) {
+	client := connect(t, searchConfig(t))
+	for label, hasCaveat := range map[string]bool{"action:login": true, "plain": false, "qed:unparsed": false} {
+		found, err := client.FindByLabel(context.Background(), label, FindOptions{})
+		must(t, err)
+		equal(t, strings.Contains(strings.Join(found.NotChecked, ";"), "bulk actions"), hasCaveat)
+		equal(t, found.Verdict(), VerdictVerified)
+	}
+}

@@ -1,5 +1,13 @@
 package qed
 
+import "slices"
+
+// The entries of LabelResult.NotChecked.
+const (
+	tenantKeyNotChecked  = "tenant key"
+	unlabelledNotChecked = "matching events that no rule or writer labelled, such as bulk actions"
+)
+
 // Verdict says how much of a result is proven, with the same meanings as in the command line and the
 // other SDKs. A failed verification (KO) has no result: see [IsVerificationFailure].
 type Verdict string
@@ -19,7 +27,7 @@ func (r SearchReport) Verdict() Verdict { return unlessIncomplete(VerdictPartial
 // Verdict covers the events that carry the labels, and not those that a label rule has left out: see
 // [Client.FindByLabel]. It is partial for an empty trail under an unconfirmed tenant key.
 func (r LabelResult) Verdict() Verdict {
-	if len(r.NotChecked) > 0 {
+	if slices.Contains(r.NotChecked, tenantKeyNotChecked) {
 		return unlessIncomplete(VerdictPartial, r.Incomplete)
 	}
 	return unlessIncomplete(VerdictVerified, r.Incomplete)

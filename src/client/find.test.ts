@@ -1,4 +1,4 @@
-import { administrators, clientOf, postAs } from '../../testutils/fixtures/api-client.ts';
+import { administrators, clientOf, postAs, withApi } from '../../testutils/fixtures/api-client.ts';
 import { openTestApi } from '../../testutils/fixtures/test-node.ts';
 
 it('says when a label query finds nothing for a name without a rule', async () => {
@@ -18,3 +18,22 @@ it('says when a label query finds nothing for a name without a rule', async () =
     await api.close();
   }
 });
+
+it("does not call an object's history verified without the caveat for unindexed events", () =>
+  withApi({ api: { access: administrators('k') } }, async (api) => {
+    const client = clientOf(api, { apiKey: 'k', tenant: 'acme' });
+    await postAs(api, 'k', '/rules', { rules: [{ name: 'id', pointer: '/ids/*', type: 'value' }] });
+    await client.add({ ids: [0] }, { labels: ['plain'] });
+    await client.add({ ids: Array.from({ length: 17 }, (_, id) => id) });
+    async function read(...query: Parameters<typeof client.findByLabel>) {
+      const found = client.findByLabel(...query);
+      for await (const { verified } of found) expect(verified).toBe(true);
+      return [found.count, found.verdict.notChecked.join().includes('bulk actions')];
+    }
+    expect(await read('id:0')).toEqual([1, true]);
+    expect(await read('id:16')).toEqual([0, true]);
+    expect(await read(['plain', 'id:0'], { digestsOnly: true })).toEqual([1, true]);
+    expect(await read('plain')).toEqual([1, false]);
+    expect(await read('qed:unindexed:id')).toEqual([1, false]);
+    expect(await read([])).toEqual([2, false]);
+  }));

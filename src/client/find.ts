@@ -48,7 +48,8 @@ export interface LabelResult extends AsyncIterable<LoggedEvent> {
   readonly notes: readonly string[];
   /**
    * The verdict. It is incomplete until the iteration has finished, and if a payload is withheld.
-   * Partial for a bound credential whose trail has no events yet.
+   * Partial for a bound credential whose trail has no events yet. For a label `name:value`,
+   * `notChecked` says that matching events can lack the label; `search` finds those too.
    */
   readonly verdict: ClientVerdict;
   /** The text of a saved proof for `verifyFile`. Requires `keepProof` and a finished iteration. */
@@ -68,6 +69,7 @@ interface Progress {
   count?: number | undefined;
   notes?: readonly string[];
   checks?: readonly Check[];
+  caveats?: readonly string[];
   save?: () => Promise<string>;
 }
 
@@ -94,12 +96,24 @@ export function findByLabel(session: Session, labels: LabelQuery, options: FindO
   };
 }
 
-function verdictOf(options: FindOptions, { session, checks = [] }: Progress): ClientVerdict {
+/**
+ * A rule leaves its label off an event that has too many values, is not JSON, or precedes the rule.
+ * Any label `name:value` can be a rule's, so its events are not an object's whole history.
+ */
+const UNLABELLED_NOT_CHECKED = 'matching events that no rule or writer labelled, such as bulk actions';
+
+function verdictOf(options: FindOptions, { session, checks = [], caveats = [] }: Progress): ClientVerdict {
   return (
     wantsPayloads(options)
-      ? conclude(session, ['label', 'payloads'], checks)
-      : conclude(session, ['label'], checks, ['payloads'])
+      ? conclude(session, ['label', 'payloads'], checks, caveats)
+      : conclude(session, ['label'], checks, ['payloads', ...caveats])
   ).verdict;
+}
+
+/** The names, as in `name:value`, that a label rule can have. */
+function ruleNamesOf(labels: LabelQuery): readonly string[] {
+  const all = clausesOf(labels).flat();
+  return [...new Set(all.flatMap((label) => ruleNameOf(label) ?? []))];
 }
 
 async function explainEmpty(
@@ -107,13 +121,7 @@ async function explainEmpty(
   labels: LabelQuery,
   options: FindOptions,
 ): Promise<string[]> {
-  const names = [
-    ...new Set(
-      clausesOf(labels)
-        .flat()
-        .flatMap((label) => ruleNameOf(label) ?? []),
-    ),
-  ];
+  const names = ruleNamesOf(labels);
   if (names.length === 0) return [];
   try {
     const tenant = await session.resolveTenant(options.tenant);
@@ -162,6 +170,7 @@ async function* readEvents(
     progress.proven = from > to ? undefined : { from, to };
     progress.count = run.count;
   }
+  if (ruleNamesOf(labels).length > 0) progress.caveats = [UNLABELLED_NOT_CHECKED];
   let needsScope = hasTenant(clausesOf(labels));
   for await (const page of queryPages(session, labels, options)) {
     if (needsScope) await requireScopeAt(session, 'findByLabel', options, page.pinned);

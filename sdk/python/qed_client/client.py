@@ -510,7 +510,7 @@ class Client:
         if found.count == 0:
             found = replace(found, notes=explain_empty(self._session, query, deadline))
             if not self._is_confirmed(resolved, deadline):
-                found = replace(found, not_checked=("tenant key",))
+                found = replace(found, not_checked=(*found.not_checked, "tenant key"))
         return require_complete(found, found.incomplete, self._allow_incomplete)
 
     def events(self, first: int, last: int) -> Found:

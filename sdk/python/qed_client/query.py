@@ -1,5 +1,6 @@
 """Runs a label query against a log or a saved proof (docs/reference/spec.md, sections 8 and 9, Label)."""
 
+import re
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
@@ -19,6 +20,15 @@ Labels = str | Sequence[str | Sequence[str]]
 Source = Callable[[dict[str, Any]], tuple[dict[str, Any], SignedSnapshot, Context]]
 """Responds to a chain request. It must verify the snapshot of the first response."""
 FIRST_PAGE = 100
+# No rule can have a reserved name.
+_NAME = re.compile(r"(?!qed:|gateway:)([A-Za-z0-9._-]{1,64}):")
+_UNLABELLED = "matching events that no rule or writer labelled, such as bulk actions"
+
+
+def names_of(clauses: Sequence[Sequence[str]]) -> list[str]:
+    """The names, as in `name:value`, that a label rule can have."""
+    matches = (_NAME.match(label) for clause in clauses for label in clause)
+    return list(dict.fromkeys(match[1] for match in matches if match))
 
 
 def clauses_of(labels: Labels) -> list[list[str]]:
@@ -108,14 +118,17 @@ def run_query(query: Query, source: Source, expects_whole: bool = False) -> Labe
             matches += 1
             yield copies[0]
 
+    caveats = (_UNLABELLED,) if names_of(clauses) else ()
     if is_counting_scan:
-        return LabelResult([], sum(1 for _ in merge()), signed, _is_cut_off=expects_whole)
+        total = sum(1 for _ in merge())
+        return LabelResult([], total, signed, not_checked=caveats, _is_cut_off=expects_whole)
     events = list(islice(merge(), limit))
     is_done = not any(queues) and all(cursor.is_done for cursor in cursors)
     is_whole = limit != 0 and is_done and not any(cursor.is_cut for cursor in [root, *cursors])
     scanned = matches if is_done else None
     count = root.count if is_single else scanned
-    return LabelResult(events, count, signed, _is_cut_off=expects_whole and not is_whole)
+    is_cut_off = expects_whole and not is_whole
+    return LabelResult(events, count, signed, not_checked=caveats, _is_cut_off=is_cut_off)
 
 
 def _smallest_clause(root: Cursor, clauses: list[list[str]]) -> list[Cursor]:

@@ -109,7 +109,8 @@ class LabelResult(Found):
     label rule. Payloads can then have that value although no event carries the label."""
     not_checked: tuple[str, ...] = ()
     """Has `tenant key` if the result is empty, and no event confirms the tenant key of a bound
-    credential or a `Tenant` yet. That is no proof: a wrong tenant key would also find nothing."""
+    credential or a `Tenant` yet. That is no proof: a wrong tenant key would also find nothing.
+    For a label `name:value`, it says that matching events can lack the label."""
 
     @property
     def verdict(self) -> Verdict:
@@ -117,4 +118,4 @@ class LabelResult(Found):
         see `Client.find_by_label`. `partial` for an empty trail under an unconfirmed tenant key."""
         if self.incomplete:
             return "incomplete"
-        return "partial" if self.not_checked else "verified"
+        return "partial" if "tenant key" in self.not_checked else "verified"

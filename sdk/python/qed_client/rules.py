@@ -1,21 +1,15 @@
 """Explains an empty result of a label query by the label rules of its tenant."""
 
-import re
-
 from .headers import Tenant
 from .payloads import RULES_MAX
 from .proofs import read_canonical, read_list, read_object, read_text
-from .query import Query
+from .query import Query, names_of
 from .session import Session
-
-# No rule can have a reserved name.
-_NAME = re.compile(r"(?!qed:|gateway:)([A-Za-z0-9._-]{1,64}):")
 
 
 def explain_empty(session: Session, query: Query, deadline: float) -> tuple[str, ...]:
     """A note for each name, as in `name:value`, that has no label rule."""
-    matches = (_NAME.match(label) for clause in query.clauses for label in clause)
-    names = dict.fromkeys(match[1] for match in matches if match)
+    names = names_of(query.clauses)
     rules = _rule_names(session, query.tenant, deadline) if names else []
     return tuple(
         f'No label rule is named "{name}", so only labels that writers gave were read. '

@@ -109,3 +109,10 @@ class SearchTest(unittest.TestCase):
     def test_empty_label_result_names_a_missing_rule(self) -> None:
         [note] = client_of().find_by_label([["action:logout", "outcome:failure", "plain"]]).notes
         self.assertIn('"outcome"', note)
+
+    def test_label_result_names_unlabelled_events(self) -> None:
+        for label, has_caveat in ("action:login", True), ("plain", False), ("qed:unparsed", False):
+            found = client_of().find_by_label(label)
+            self.assertEqual("bulk actions" in ";".join(found.not_checked), has_caveat)
+            self.assertEqual(found.verdict, "verified")
+        self.assertTrue(client_of().find_by_label(["action:login", "plain"], limit=0).not_checked)
