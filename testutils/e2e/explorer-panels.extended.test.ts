@@ -124,7 +124,7 @@ describeInBrowser((browserPath) => {
 
         await press('Export');
         const [name, text] = await download('Verifiable file');
-        expect(name).toBe('events.qed.ndjson');
+        expect(name).toMatch(/^events-[\d-]{10}\.qed\.ndjson$/);
         expect((await verifyFile([text], {}, client.trust!)).verified).toBe(true);
         await waitForText(page, 'Exported 301 events');
         expect(await findA11yViolations(page)).toEqual([]);
@@ -140,7 +140,9 @@ describeInBrowser((browserPath) => {
         await press('CSV');
         await waitForText(page, 'This export is incomplete');
         expect(await findA11yViolations(page)).toEqual([]);
-        expect((await download('Save it, marked as incomplete'))[0]).toBe('INCOMPLETE-events.csv');
+        expect((await download('Save it, marked as incomplete'))[0]).toMatch(
+          /^INCOMPLETE-events-[\d-]{10}\.csv$/,
+        );
         await editEvents(page, (row) => (row.version === 1 ? [] : [row]));
         await press('CSV');
         await waitForText(page, 'Verification failed');
@@ -162,7 +164,7 @@ describeInBrowser((browserPath) => {
         await page.locator('.rows').getByText('in a tenant').click();
         await openProof(page);
         await press('Export');
-        expect((await download('Verifiable file'))[0]).toBe('events.qed.ndjson');
+        expect((await download('Verifiable file'))[0]).toMatch(/^events-[\d-]{10}\.qed\.ndjson$/);
       });
     }, options);
   });

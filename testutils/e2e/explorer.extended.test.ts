@@ -492,7 +492,10 @@ describeInBrowser((browserPath) => {
     await page.reload();
     await waitForVerdict(page, 'verified', /^1 event for actor:bob/);
     expect(await findA11yViolations(page, ['light'])).toEqual([]);
-    expect(await page.evaluate('Object.keys(localStorage)')).toEqual([`qed.viewer-head ${log.vkey}`]);
+    expect(await page.evaluate('Object.keys(localStorage).sort()')).toEqual([
+      `qed.viewer-head ${log.vkey}`,
+      `qed.viewer-key ${log.url}/`,
+    ]);
 
     await page.goto((await client.createViewerToken({ tenant, label: 'actor:ann' })).link);
     await waitForVerdict(page, 'verified', /^2 events, .* in this part of the audit trail/);

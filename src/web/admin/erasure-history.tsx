@@ -72,11 +72,12 @@ interface ProofButtonProps {
 }
 
 export function ProofButton({ version, save }: ProofButtonProps) {
+  const { ownTenant, tenant } = useAdmin();
   const [clicks, click] = useCounter();
   async function download(signal: AbortSignal): Promise<boolean> {
     const parts = [];
     for await (const part of save()) parts.push(part);
-    if (!signal.aborted) saveAs(`erasure-${version}.qed.json`, parts);
+    if (!signal.aborted) saveAs(`erasure-${version}.qed.json`, parts, ownTenant ?? tenant);
     return true;
   }
   const { value: isSaved, error } = useQuery(async (signal) => clicks > 0 && download(signal), [clicks], {

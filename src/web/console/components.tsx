@@ -4,6 +4,7 @@ import { useContext, useLayoutEffect } from 'preact/hooks';
 import { errorDescriptions } from '../../base/error-descriptions.ts';
 import { describeVerdict, type ClientVerdict } from '../../verify/checks.ts';
 import { type QedError } from '../../base/errors.ts';
+import { downloadName } from './download-name.ts';
 import { sentence } from './format.ts';
 import { type Findings } from './connect.tsx';
 import { revealControls } from '../../client/display/reveal-controls.ts';
@@ -157,11 +158,15 @@ export function fieldOf(form: HTMLFormElement, name: string): string {
   return typeof value === 'string' ? value : '';
 }
 
-/** Downloads text as a file. */
-export function saveAs(name: string, text: string | readonly string[]): void {
+/** Downloads text as a file, whose name also gets the tenant and the date. */
+export function saveAs(
+  name: string,
+  text: string | readonly string[],
+  tenant: string | null | undefined,
+): void {
   const link = document.createElement('a');
   link.href = URL.createObjectURL(new Blob([text].flat(), { type: 'application/octet-stream' }));
-  link.download = name;
+  link.download = downloadName(name, tenant, Date.now());
   link.click();
   setTimeout(() => URL.revokeObjectURL(link.href), 60_000);
 }
@@ -177,13 +182,22 @@ const FINDINGS = {
   ],
 } as const;
 
-export function FindingNotes({ findings }: { readonly findings: Findings }) {
+export function FindingNotes({
+  findings,
+  tenant,
+}: {
+  readonly findings: Findings;
+  readonly tenant?: string | undefined;
+}) {
   return Object.entries(findings).map(([name, json]) => {
     const [title, advice] = FINDINGS[name as keyof Findings];
     return (
       <Note key={name} tone="bad" title={title}>
         <p>{advice}</p>
-        <button type="button" onClick={() => saveAs(`${name}.json`, `${JSON.stringify(json, null, 2)}\n`)}>
+        <button
+          type="button"
+          onClick={() => saveAs(`${name}.json`, `${JSON.stringify(json, null, 2)}\n`, tenant)}
+        >
           Save the evidence
         </button>
       </Note>

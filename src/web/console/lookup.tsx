@@ -113,7 +113,7 @@ async function lookUp({ client, tenant }: Props, { kind, input }: Request) {
   const found = await client.membership(await queryOf(kind, input), {
     tenant: tenant ?? client.tenant ?? null,
   });
-  return <MembershipResult found={found} saved={await found.save()} />;
+  return <MembershipResult found={found} saved={await found.save()} tenant={tenant ?? client.tenant} />;
 }
 
 function EventResult({ event }: { readonly event: EventFound }) {
@@ -131,7 +131,11 @@ function EventResult({ event }: { readonly event: EventFound }) {
   );
 }
 
-function MembershipResult({ found, saved }: { readonly found: Membership; readonly saved: string }) {
+function MembershipResult({
+  found,
+  saved,
+  tenant,
+}: Pick<Props, 'tenant'> & { readonly found: Membership; readonly saved: string }) {
   const { verified, verdict, exists, version, proof, eventDigest } = found;
   if (!verified)
     return (
@@ -153,7 +157,10 @@ function MembershipResult({ found, saved }: { readonly found: Membership; readon
         <summary>What was checked</summary>
         <Checks verdict={verdict} />
       </details>
-      <button type="button" onClick={() => saveAs(`${encodeHex(eventDigest).slice(0, 8)}.qed.json`, saved)}>
+      <button
+        type="button"
+        onClick={() => saveAs(`${encodeHex(eventDigest).slice(0, 8)}.qed.json`, saved, tenant)}
+      >
         Save the proof
       </button>
     </Note>

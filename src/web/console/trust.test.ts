@@ -5,11 +5,14 @@ import { digestOf } from '../../../testutils/reference/balloon.ts';
 import { createCosigner, createLogSigner } from '../../crypto/signer.ts';
 import { continueTrust, parseTrust } from '../../verify/trust.ts';
 import {
+  acceptViewerKey,
+  checkViewerKey,
   chooseKey,
   clearTrust,
   createHeadStore,
   parseTrustInput,
   pinKey,
+  viewerHeadName,
   type BrowserStorage,
 } from './trust.ts';
 
@@ -83,4 +86,17 @@ it('stores the latest snapshot for the keys of one log only', async () => {
   pinKey(storage, { text: known, by: 'person', since: 1 });
   clearTrust(storage);
   expect(storage.items.size).toBe(0);
+});
+
+it('reports the changed key of a viewer link until the reader accepts it', () => {
+  const storage = openMemory();
+  expect(checkViewerKey(storage, '/a/', 'a key that verifies nothing')).toBeUndefined();
+  expect(checkViewerKey(storage, '/a/', known)).toBeUndefined();
+  for (const vkey of [known, other]) storage.setItem(viewerHeadName(vkey), '{}');
+  expect(checkViewerKey(storage, '/a/', known)).toBeUndefined();
+  expect(checkViewerKey(storage, '/b/', other)).toBeUndefined();
+  for (let visit = 0; visit < 2; visit++) expect(checkViewerKey(storage, '/a/', other)).toBe(known);
+  acceptViewerKey(storage, '/a/', other);
+  expect(checkViewerKey(storage, '/a/', other)).toBeUndefined();
+  expect(checkViewerKey(storage, '/a/', known)).toBe(other);
 });

@@ -126,3 +126,47 @@ export function createHeadStore(
     },
   };
 }
+
+/** A store that starts empty, and never touches the browser's storage. */
+export function createTemporaryHeadStore(): HeadStore {
+  let stored: unknown;
+  return {
+    load: () => Promise.resolve(stored),
+    // eslint-disable-next-line @typescript-eslint/require-await -- stores are asynchronous
+    async save(head, previous) {
+      checkUnchanged(stored, previous);
+      stored = head;
+    },
+  };
+}
+
+/** Each link's key has a head of its own, because a link must not replace the console's head. */
+export const viewerHeadName = (vkey: string): string => `qed.viewer-head ${vkey}`;
+
+/** One origin can serve several logs, under different paths. */
+const viewerKeyName = (address: string): string => `qed.viewer-key ${address}`;
+
+/**
+ * Returns the key under which a viewer has verified the log at this address, if a link now has
+ * another. Otherwise remembers the link's key. A key that has never verified anything does not
+ * count, because anyone can make up a link.
+ */
+export function checkViewerKey(storage: BrowserStorage, address: string, vkey: string): string | undefined {
+  try {
+    const known = storage.getItem(viewerKeyName(address)) ?? vkey;
+    if (known !== vkey && storage.getItem(viewerHeadName(known)) !== null) return known;
+  } catch {
+    // Without storage, the viewer says that it remembers no earlier visit.
+  }
+  acceptViewerKey(storage, address, vkey);
+  return undefined;
+}
+
+/** Makes `vkey` the key that later links are compared with. The heads of other keys are kept. */
+export function acceptViewerKey(storage: BrowserStorage, address: string, vkey: string): void {
+  try {
+    storage.setItem(viewerKeyName(address), vkey);
+  } catch {
+    // The page still works, and reports a changed key again on the next visit.
+  }
+}

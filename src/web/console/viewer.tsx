@@ -10,12 +10,12 @@ import { Trail } from '../explorer/trail/trail.tsx';
 import { Names } from '../explorer/names/names.ts';
 import { formatView, parseView, type View } from '../explorer/query.ts';
 import { parseAppearance, type Appearance } from './appearance.ts';
-import { FindingNotes } from './components.tsx';
-import { parseRoute, useCounter } from './hooks.tsx';
+import { Facts, FindingNotes, KeepEvidenceLink, Note } from './components.tsx';
+import { parseRoute, useCounter, useQuery } from './hooks.tsx';
 import { openHostChannel, type HostChannel } from './host-channel.tsx';
 import { renewalDelay, renewedToken, withToken } from './token-renewal.ts';
-import { enteredKey } from './trust.ts';
-import { type Findings, openClients, storage } from './connect.tsx';
+import { acceptViewerKey, checkViewerKey, enteredKey, viewerHeadName } from './trust.ts';
+import { BASE, type Findings, openClients, storage } from './connect.tsx';
 
 /** How long a rejected request waits for a token from the parent page. */
 const RENEWAL_TIMEOUT_MS = 3_000;
@@ -75,8 +75,7 @@ export function Viewer({ link }: { readonly link: StyledLink }) {
   const { transport, listen } = useMemo(() => createRenewal(link.token, host), []);
   const entered = useMemo(() => enteredKey(storage), []);
   const log = useMemo(() => {
-    // The key of a link must not replace the console's head.
-    const headName = entered ? undefined : `qed.viewer-head ${link.vkey}`;
+    const headName = entered ? undefined : viewerHeadName(link.vkey);
     const trust = entered?.text ?? link.vkey;
     try {
       return openClients({ apiKey: link.token, transport, trust }, setFindings, headName);
@@ -84,6 +83,9 @@ export function Viewer({ link }: { readonly link: StyledLink }) {
       return undefined;
     }
   }, []);
+  // Read before the first request, whose response the store will remember.
+  const earlierHead = useMemo(() => log?.options.headStore.load(), []);
+  const { value: isFirstVisit = false } = useQuery(async () => (await earlierHead) === undefined, []);
   const names = useMemo(() => {
     if (!log || !host) return undefined;
     const { tenant } = parseBoundCredential(link.token);
@@ -116,10 +118,12 @@ export function Viewer({ link }: { readonly link: StyledLink }) {
         <h1 class="name">{link.title}</h1>
       </header>
       <main id="content" class="full">
-        <FindingNotes findings={findings} />
+        {!entered && <KeyChange vkey={link.vkey} />}
+        <FindingNotes findings={findings} tenant={log.client.tenant} />
         <Trail
           key={attempt}
           log={log}
+          isFirstVisit={isFirstVisit}
           names={names}
           findings={findings}
           view={{
@@ -144,6 +148,32 @@ export function Viewer({ link }: { readonly link: StyledLink }) {
         />
       </main>
     </>
+  );
+}
+
+/** Warns on every visit that the link has a new key, until the reader confirms it. */
+function KeyChange({ vkey }: { readonly vkey: string }) {
+  const [earlier, setEarlier] = useState(() => checkViewerKey(storage, BASE, vkey));
+  if (earlier === undefined) return null;
+  function accept(): void {
+    acceptViewerKey(storage, BASE, vkey);
+    setEarlier(undefined);
+  }
+  return (
+    <Note tone="warn" title="The log's key has changed">
+      <p>
+        This page cannot tell whether the events that you saw under the earlier key are still here. Ask your
+        provider to confirm the new key in writing. Then choose Export, save the verifiable file, and compare
+        it with an earlier export. <KeepEvidenceLink />
+      </p>
+      <details>
+        <summary>Show both keys</summary>
+        <Facts facts={{ 'Earlier key': earlier, 'New key': vkey }} />
+        <button type="button" onClick={accept}>
+          My provider has confirmed the new key
+        </button>
+      </details>
+    </Note>
   );
 }
 

@@ -27,6 +27,8 @@ const CONTRADICTION = new QedError('log-invalid', 'the log has signed conflictin
 export interface ExplorationProps {
   readonly log: Pick<LogConnection, 'client' | 'options' | 'runJob'> & { readonly info?: Info };
   readonly findings: Findings;
+  /** True if a viewer has found no state of an earlier visit to compare the log with. */
+  readonly isFirstVisit?: boolean;
   readonly names?: ExplorerState['names'];
   readonly view: View;
   readonly onNavigate: (view: View) => void;
@@ -39,6 +41,7 @@ export interface ExplorationProps {
 
 export interface Exploration {
   readonly log: ExplorationProps['log'];
+  readonly isFirstVisit: boolean;
   readonly state: ExplorerState;
   readonly scan: Scan;
   /** The scan, while it runs or is paused and nothing has gone wrong. */
@@ -137,6 +140,7 @@ export function useExploration(props: ExplorationProps, canFilter = true): Explo
 
   return {
     log,
+    isFirstVisit: props.isFirstVisit ?? false,
     state,
     scan,
     results,

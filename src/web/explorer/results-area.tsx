@@ -3,6 +3,7 @@ import { type ComponentChildren } from 'preact';
 import { sentence } from '../console/format.ts';
 import { revealControls } from '../../client/display/reveal-controls.ts';
 import { type Exploration, type PartProps } from './exploration.tsx';
+import { ComparisonExport, ExportIfAnswering } from './export/comparison-export.tsx';
 import { hasRange, UNFILTERED } from './query.ts';
 import { ShorterLog } from './shorter-log.tsx';
 import { LOG_EMPTY, isUnused } from './summary.ts';
@@ -16,17 +17,33 @@ export function ResultsArea({ children, ...exploration }: PartProps) {
   );
 }
 
-function NoRows({ log, state: { query, search }, results, summary, error, unfinished }: Exploration) {
+function NoRows({
+  log,
+  state: { query, search },
+  results,
+  summary,
+  error,
+  unfinished,
+  isFirstVisit,
+}: Exploration) {
   const isViewer = query.viewerScope !== undefined;
   if (error?.code === 'head-rollback') return <ShorterLog log={log} />;
   if (summary.status === 'failed') {
     const text = `The server's response contradicts the signed record, so events may have been changed or hidden. None are shown. Report this to ${isViewer ? 'your provider' : 'the operator'} and to your auditor.`;
-    return <Notice title="Do not trust this result" text={text} />;
+    return (
+      <Notice title="Do not trust this result" text={text}>
+        {isViewer && <ComparisonExport log={log} />}
+      </Notice>
+    );
   }
   if (error === LOG_EMPTY) return <NoEventsYet />;
   if (error) {
     const text = error.kind === 'unavailable' ? 'This page keeps trying.' : 'Refresh to try again.';
-    return <Notice title="The events could not be loaded" text={text} />;
+    return (
+      <Notice title="The events could not be loaded" text={text}>
+        {isViewer && !isFirstVisit && <ExportIfAnswering log={log} />}
+      </Notice>
+    );
   }
   if (!results || (!results.quick && results.scan.next))
     return <div class={`panel rows ${unfinished?.state === 'running' ? 'loading' : ''}`} />;

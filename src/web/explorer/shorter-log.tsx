@@ -1,9 +1,11 @@
 // Shown when the log ends before a state that was verified earlier. A lagging node or a restored
 // backup looks the same as a removal, so the page offers evidence, and accuses nobody.
 import { createReadClient } from '../../client/client.ts';
-import { KeepEvidenceLink, saveAs } from '../console/components.tsx';
+import { saveAs } from '../console/components.tsx';
 import { type LogConnection } from '../console/connect.tsx';
 import { useQuery } from '../console/hooks.tsx';
+import { type Exploration } from './exploration.tsx';
+import { ComparisonExport } from './export/comparison-export.tsx';
 
 /** The deadline ends the wait for cosignatures. The log's own signature is enough here. */
 const DEADLINE_MS = 3_000;
@@ -20,7 +22,7 @@ async function readStates({ client, options }: Pick<LogConnection, 'client' | 'o
   );
 }
 
-export function ShorterLog({ log }: { readonly log: Pick<LogConnection, 'client' | 'options'> }) {
+export function ShorterLog({ log }: Pick<Exploration, 'log'>) {
   const { value: states = [] } = useQuery(() => readStates(log), [log]);
   return (
     <div class="panel rows nothing">
@@ -29,18 +31,16 @@ export function ShorterLog({ log }: { readonly log: Pick<LogConnection, 'client'
         The server may be lagging, or restored from a backup, or events may have been removed. This alone does
         not prove tampering. No events are shown.
       </p>
+      <ComparisonExport log={log} />
       <p>
-        Save what the log has signed, and ask its operator. Once the log has grown again,{' '}
-        <code>qed verify --compare</code> shows from that file whether its history was changed.
+        If you have no earlier export, save what the log has signed, and ask its operator. Once the log has
+        grown again, <code>qed verify --compare</code> shows from that file whether its history was changed.
       </p>
       {states.length > 0 && (
-        <button type="button" onClick={() => saveAs('signed-states.ndjson', states)}>
+        <button type="button" onClick={() => saveAs('signed-states.ndjson', states, log.client.tenant)}>
           {states.length > 1 ? 'Save both signed states' : 'Save the signed state'}
         </button>
       )}
-      <p>
-        <KeepEvidenceLink />
-      </p>
     </div>
   );
 }

@@ -34,6 +34,13 @@ export function VerdictLine({ children, ...exploration }: PartProps) {
         </button>
         <div class="panel popover" hidden={!isOpen}>
           {isOpen && explanation.map((paragraph) => <p key={paragraph}>{paragraph}</p>)}
+          {isOpen && exploration.isFirstVisit && (
+            <p>
+              This browser remembers no earlier visit to compare with, so it cannot tell whether the audit
+              trail was rewritten before now. Some browsers, such as Safari, can forget visits when they
+              restart.
+            </p>
+          )}
           <NamesNote />
           {isOpen && isViewer && (
             <p>

@@ -116,16 +116,17 @@ export function Proof({ proof, error }: ProofProps & Pick<FrameProps, 'error'>) 
 }
 
 export function DownloadProof({ proof }: ProofProps) {
+  const { client } = useExplorer();
   return (
-    <button type="button" disabled={!proof} onClick={() => proof && saveProof(proof)}>
+    <button type="button" disabled={!proof} onClick={() => proof && saveProof(proof, client.tenant)}>
       {proof && isGap(proof.verdict) ? 'Download incomplete proof' : 'Download proof'}
     </button>
   );
 }
 
-function saveProof({ event, verdict, text }: EventProof): void {
+function saveProof({ event, verdict, text }: EventProof, tenant: string | undefined): void {
   const mark = isGap(verdict) ? 'INCOMPLETE-' : '';
-  saveAs(`${mark}event-${event.version}.qed.json`, text);
+  saveAs(`${mark}event-${event.version}.qed.json`, text, event.tenant ?? tenant);
 }
 
 function EventDetails({ event }: { readonly event: Match }) {

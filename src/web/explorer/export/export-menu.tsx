@@ -2,6 +2,7 @@
 import { useState } from 'preact/hooks';
 import { formatVkey } from '../../../crypto/vkey.ts';
 import { ErrorNotice, KeepEvidenceLink, Note, saveAs } from '../../console/components.tsx';
+import { downloadName } from '../../console/download-name.ts';
 import { sentence, formatCount } from '../../console/format.ts';
 import { useQuery } from '../../console/hooks.tsx';
 import { gapsOf, widenedPeriod, type ExportFile } from './exports.ts';
@@ -38,7 +39,7 @@ export function ExportMenu() {
       request.job === 'exportCsv' && query.viewerScope !== undefined
         ? await trailCsv(await runJob('readTrailRows', query, control), { names, utc }, signal)
         : await runJob(request.job, { query, columns }, control);
-    if (!isIncomplete(query, result)) saveAs(result.name, result.parts);
+    if (!isIncomplete(query, result)) saveAs(result.name, result.parts, query.tenant);
     return result;
   }
   const isRunning = request && !file && !error;
@@ -102,7 +103,7 @@ function Result({ file, isVerifiable }: { readonly file: ExportFile; readonly is
     return (
       <Note tone="warn" title="This export is incomplete">
         <p>{gapsOf(query, verdict)}</p>
-        <button type="button" onClick={() => saveAs(name, parts)}>
+        <button type="button" onClick={() => saveAs(name, parts, query.tenant)}>
           Save it, marked as incomplete
         </button>
       </Note>
@@ -121,7 +122,7 @@ function Result({ file, isVerifiable }: { readonly file: ExportFile; readonly is
         <summary>Technical details</summary>
         <p>{sentence(summary)}</p>
         {isPartial && <p>{hints.at(-1)}</p>}
-        <p>{name}</p>
+        <p>{downloadName(name, query.tenant, Date.now())}</p>
         {isVerifiable && trust && (
           <>
             <p>

@@ -24,6 +24,7 @@ export interface ExportRequest {
 export type Control = Pick<SearchOptions, 'signal' | 'onProgress'>;
 
 export interface ExportFile {
+  /** The file's name, to which the download adds the tenant and the date. */
   readonly name: string;
   readonly parts: readonly string[];
   readonly status: SearchStatus;
@@ -55,11 +56,11 @@ class Parts {
 }
 
 function nameOf(
-  { text, typedText = text, nameGap, tenant, viewerScope }: ExplorerQuery,
+  { text, typedText = text, nameGap }: ExplorerQuery,
   { status }: ClientVerdict,
   extension: string,
 ): string {
-  const subject = ['events', viewerScope ? [] : (tenant ?? []), typedText || []].flat().join('-');
+  const subject = ['events', typedText || []].flat().join('-');
   const mark = hasPassed(status) && nameGap === undefined ? '' : 'INCOMPLETE-';
   return `${mark}${subject.replace(/\W+/g, '-').slice(0, 80)}.${extension}`;
 }

@@ -1,0 +1,74 @@
+// After an alarm, exports what the server shows now, for a comparison with an earlier export.
+//
+// The page's own client refuses a log that does not extend what the browser remembers. This export
+// therefore starts without that memory, and leaves it unchanged, so the alarm stays.
+import { createReadClient } from '../../../client/client.ts';
+import { ErrorNotice, KeepEvidenceLink, saveAs } from '../../console/components.tsx';
+import { formatCount } from '../../console/format.ts';
+import { useCounter, useQuery } from '../../console/hooks.tsx';
+import { createTemporaryHeadStore } from '../../console/trust.ts';
+import { useExplorer } from '../context.tsx';
+import { type Exploration } from '../exploration.tsx';
+import { type ExplorerQuery } from '../query.ts';
+import { isGap } from '../results.ts';
+import { createJobRunner } from '../worker/worker.tsx';
+
+type Props = Pick<Exploration, 'log'>;
+
+export function ComparisonExport({ log }: Props) {
+  const { tenant, viewerScope } = useExplorer().query;
+  const [clicks, click] = useCounter();
+  async function download(signal: AbortSignal) {
+    if (clicks === 0) return undefined;
+    const query: ExplorerQuery = {
+      text: '',
+      tenant,
+      viewerScope,
+      since: undefined,
+      until: undefined,
+      time: 'event',
+    };
+    const runJob = createJobRunner({ ...log.options, headStore: createTemporaryHeadStore() });
+    const { name, parts, status } = await runJob('exportVerifiable', { query, columns: [] }, { signal });
+    saveAs(name, parts, tenant);
+    return status;
+  }
+  const { value: saved, error } = useQuery(download, [clicks], { retries: false });
+  const isBusy = clicks > 0 && !saved && !error;
+  return (
+    <>
+      <p>
+        To see which events differ, save a new export. Then drop it into the offline verifier, together with
+        an export that you kept earlier. <KeepEvidenceLink />
+      </p>
+      <button type="button" aria-disabled={isBusy} onClick={isBusy ? undefined : click}>
+        {isBusy ? 'Exporting…' : 'Export for comparison'}
+      </button>
+      {saved && (
+        <p role="status">
+          Saved {formatCount(saved.matches, 'event')}, as the server shows them now.{' '}
+          {isGap(saved.verdict) && 'The export is incomplete. '}Keep your earlier exports too.
+        </p>
+      )}
+      {error && <ErrorNotice error={error} />}
+    </>
+  );
+}
+
+/**
+ * A server that refuses to prove its history looks like an outage, except that it still answers a
+ * new visitor. Only then is there something to export.
+ */
+export function ExportIfAnswering({ log }: Props) {
+  const { value: snapshot } = useQuery(
+    () => createReadClient({ ...log.options, headStore: undefined }).snapshot(),
+    [log],
+  );
+  if (!snapshot) return null;
+  return (
+    <>
+      <p>The server answers, but has not shown that it still has all earlier events.</p>
+      <ComparisonExport log={log} />
+    </>
+  );
+}
