@@ -407,6 +407,7 @@ describe('output', () => {
       const { out, err } = await qed(log, 'verify FILE');
       expect((out + err).match(/^Verify: \w+/gm)).toEqual(['Verify: PARTIAL']);
 
+      rmSync(path);
       await paste(saved.err.replace('complete.ndjson', path));
       expect((await qed(log, 'verify FILE')).err).toMatch(/^Verify: OK: 3 events, complete/);
     }));

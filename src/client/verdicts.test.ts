@@ -487,7 +487,10 @@ describe('under a witness policy', () => {
     const found = clientOf().findByLabel('account:42');
     expect(found.verdict.status).toBe('incomplete');
     await collect(found);
-    expect(found.verdict).toMatchObject({ status: 'verified', notChecked: ['freshness', INDEX_NOT_CHECKED] });
+    expect(found.verdict).toMatchObject({
+      status: 'verified',
+      notChecked: ['freshness', INDEX_NOT_CHECKED, expect.stringContaining('bulk actions')],
+    });
   });
 
   describe('a saved file', () => {
