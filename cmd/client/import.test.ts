@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { QedError } from '../../src/base/errors.ts';
@@ -34,6 +34,7 @@ const search = ({ url, vkey }: MemoryServer, ...args: string[]) =>
 
 async function exportOf(log: MemoryServer): Promise<string> {
   const path = join(log.directory, 'saved');
+  rmSync(path, { force: true });
   await search(log, '--system', '--save', path);
   return readFileSync(path, 'utf8');
 }
