@@ -212,7 +212,7 @@ it('counts erased payloads in the headline of a report', () =>
     rmSync(file);
     await runQed([...search.split(' '), '-e', api.app.listeningOrigin]);
     await verify(` --tenant acme --report ${file}.html`);
-    expect(readFileSync(`${file}.html`, 'utf8')).toContain('; 1 payload erased or expired');
+    expect(readFileSync(`${file}.html`, 'utf8')).toContain('; 1 event erased or expired');
   }));
 
 it('accepts only "yes" from a terminal', async () => {

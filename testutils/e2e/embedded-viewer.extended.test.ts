@@ -315,6 +315,9 @@ describeInBrowser((browserPath) => {
     const markdown = readFileSync(join(ROOT, 'docs/guides/keep-evidence.md'), 'utf8');
     for (const command of markdown.match(/qed verify \S+ --trust [^`\n]*/g)!) expect(text).toContain(command);
     expect(text).not.toMatch(/`|\*\*|\]\(|\| ---|^(?:#|- |\d\. )/m);
+    expect(await guide.getByRole('link', { name: 'the verifier' }).getAttribute('href')).toBe(
+      'verifier.html',
+    );
     expect(await findA11yViolations(guide)).toEqual([]);
   });
 
@@ -350,7 +353,7 @@ describeInBrowser((browserPath) => {
 
     await page.goto(`${log.url}/verifier.html`);
     await page.getByLabel('Log key or trust file').fill(log.vkey);
-    await page.getByLabel(/file here, or choose one$/).setInputFiles(path);
+    await page.getByLabel('choose files').setInputFiles(path);
     expect(await page.locator('.note', { hasText: 'could not' }).innerText()).toContain('--compare');
   });
 

@@ -160,7 +160,7 @@ describeInBrowser((browserPath) => {
         await page.goto(`file://${verifier}`);
       },
       () => page.getByLabel('Log key').fill(key),
-      () => page.getByLabel('file here').setInputFiles(file),
+      () => page.getByLabel('choose files').setInputFiles(file),
     ];
     for (const interact of interactions) await interact();
     // No rule indexes these fields, so a payload could match without carrying the labels.

@@ -94,7 +94,7 @@ describeInBrowser((browserPath) => {
     withLog(async ({ page, trust, proof, loads }) => {
       await page.goto(pathToFileURL(join(ROOT, 'dist/web/verifier.html')).href);
       const file = { name: 'proof.json', mimeType: 'text/plain', buffer: Buffer.from(proof) };
-      await page.getByLabel(/file here, or choose one$/).setInputFiles(file);
+      await page.getByLabel('choose files').setInputFiles(file);
       const key = page.getByLabel('Log key or trust file');
       await key.fill(trust);
       await page.locator('.note.good').waitFor();

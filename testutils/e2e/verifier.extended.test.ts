@@ -48,9 +48,10 @@ describeInBrowser((browserPath) => {
           const result = page.locator('[aria-live]');
           let files = 0;
           async function choose(text: string | Buffer): Promise<void> {
+            if (files > 0) await page.getByRole('button', { name: 'Remove' }).click();
             const name = `file-${++files}`;
             await page
-              .getByLabel(/file here, or choose one$/)
+              .getByLabel('choose files')
               .setInputFiles({ name, mimeType: 'text/plain', buffer: Buffer.from(text) });
             await page.getByText(name).first().waitFor();
           }

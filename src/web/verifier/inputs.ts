@@ -1,9 +1,29 @@
 // Parses what the user tells the verifier. Nothing here comes from the file.
-import { QedError } from '../../base/errors.ts';
+import { QedError, reasonOf } from '../../base/errors.ts';
 import { type FileRequest } from '../../client/verify-file.ts';
 import { decodeHex } from '../../crypto/encoding.ts';
 import { portableHash } from '../../crypto/hash.ts';
 import { checkLookupPayload, TENANT_KEY_BYTES } from '../../protocol/tenant.ts';
+import { parseTrust, type TrustRoot } from '../../verify/trust.ts';
+
+export interface EnteredKeys {
+  readonly trusts: readonly TrustRoot[];
+  /** Why the text is invalid. None of its keys is then trusted. */
+  readonly problem?: string;
+}
+
+/** Reads public keys, each on a line of its own. Any other lines are one trust file. */
+export function readKeys(text: string): EnteredKeys {
+  const lines = text.split('\n').map((line) => line.trim());
+  const isKey = (line: string) => /^[^#\s]\S*$/.test(line);
+  // Keys leave empty lines, so that an error names the line that the user sees.
+  const trustFile = lines.map((line) => (isKey(line) ? '\n' : `${line}\n`)).join('');
+  try {
+    return { trusts: [trustFile, ...lines.filter(isKey)].filter((one) => one.trim() !== '').map(parseTrust) };
+  } catch (error) {
+    return { trusts: [], problem: reasonOf(error) };
+  }
+}
 
 /** What the user expects of a file. An empty field is not compared. */
 export interface Expectation {

@@ -1,108 +1,69 @@
 // The offline verifier: a single HTML file whose Content Security Policy forbids all requests. It
-// has no key of its own, and never uses the key that a file names.
+// has no key of its own, and never trusts the key that a file names.
 import { render } from 'preact';
-import { useMemo, useState } from 'preact/hooks';
-import { QedError } from '../../base/errors.ts';
+import { useState } from 'preact/hooks';
+import { type QedError } from '../../base/errors.ts';
 import { checkFromError } from '../../base/verdict.ts';
-import { needsQuorum } from '../../verify/checks.ts';
-import { type LoggedEvent } from '../../verify/logged-event.ts';
 import { encodeUtf8 } from '../../crypto/encoding.ts';
-import { parseTrust, type TrustRoot } from '../../verify/trust.ts';
 import { Checks, fieldOf, Note, Facts, onSubmit } from '../console/components.tsx';
-import { sentence, formatNumber } from '../console/format.ts';
-import { asQedError, useQuery } from '../console/hooks.tsx';
+import { sentence } from '../console/format.ts';
+import { useQuery } from '../console/hooks.tsx';
 import { revealControls } from '../../client/display/reveal-controls.ts';
-import { requestOf, type Expectation } from './inputs.ts';
-import { eventTable } from './event-table.ts';
-import { headingOf, TOO_LARGE, verifySavedFile, type FileReport } from './verify-file.ts';
-
-const SNIFF_BYTES = 65_536;
-const SHOWN_EVENTS = 20;
-
-async function verify(file: File, trust: TrustRoot, expectation?: Expectation): Promise<FileReport> {
-  // Choosing the wrong file is not a failed verification.
-  if (!/qed-(?:proof|evidence)\/|tlog-proof@/.test(await file.slice(0, SNIFF_BYTES).text())) {
-    throw new QedError('bad-request', `the file ${file.name} is not a qed proof, evidence or export file`, {
-      hint: 'A spreadsheet export has no proofs. In the console, export the verifiable file instead. Signed states and the output of a feed can only be compared with the log: use qed verify with --compare URL.',
-    });
-  }
-  async function* parts(): AsyncGenerator<Uint8Array> {
-    const reader = file.stream().getReader();
-    for (let part = await reader.read(); !part.done; part = await reader.read()) yield part.value;
-  }
-  return verifySavedFile(parts(), trust, Date.now(), expectation && requestOf(expectation));
-}
+import { checkFiles, type Progress } from './check-files.tsx';
+import { ComparisonResult } from './comparison-result.tsx';
+import { EventList } from './event-list.tsx';
+import { FileField, KeyFields } from './fields.tsx';
+import { readKeys, requestOf, type Expectation } from './inputs.ts';
+import { VERSIONS_COVERED } from './scope.ts';
+import { headingOf, TOO_LARGE, type FileReport } from './verify-file.ts';
 
 function Verifier() {
-  const [keyText, setKeyText] = useState('');
-  const [file, setFile] = useState<File>();
+  const [keys, setKeys] = useState([readKeys('')]);
+  const [files, setFiles] = useState<readonly File[]>([]);
   const [expectation, setExpectation] = useState<Expectation>();
-  const { trust, keyError } = useMemo((): { trust?: TrustRoot; keyError?: string } => {
-    try {
-      return keyText.trim() === '' ? {} : { trust: parseTrust(`${keyText.trim()}\n`) };
-    } catch (caught) {
-      return { keyError: sentence(asQedError(caught).message) };
-    }
-  }, [keyText]);
-  const { value: report, error } = useQuery(
-    async () => file && trust && verify(file, trust, expectation),
-    [file, trust, expectation],
-    { retries: false },
-  );
+  const [progress, setProgress] = useState<Progress>();
+  const trusts = keys.flatMap((field) => field.trusts);
+  // An invalid field may be the one that revokes a key. Without any key, several files can still
+  // be compared, although that proves nothing.
+  const needsKey =
+    keys.some(({ problem }) => problem !== undefined) || (files.length === 1 && trusts.length === 0);
+  const isReady = files.length > 0 && !needsKey;
+  async function check(signal: AbortSignal) {
+    setProgress(undefined);
+    if (!isReady) return undefined;
+    const request = expectation ? requestOf(expectation) : {};
+    return checkFiles(files, { trusts, request, signal, onProgress: setProgress });
+  }
+  const { value: outcome, error } = useQuery(check, [files, keys, expectation], { retries: false });
 
   return (
     <main class="verifier">
       <h1>qed offline verifier</h1>
       <p class="quiet">
-        Checks an export, proof or evidence file against a log key that you supply. This page makes no network
-        requests.
+        Compare exports of an audit trail to see whether an event was removed, or check that one file is
+        authentic. Your files stay on this computer: this page makes no network requests.
       </p>
       {location.protocol !== 'file:' && (
         <p class="quiet">
-          You can{' '}
+          The server that sent this page could alter it. Use the one from a qed release, or{' '}
           <a href={location.pathname} download="verifier.html">
-            download it
-          </a>
-          . To audit the server that served this page, use the copy in a qed release instead.
+            keep your own copy
+          </a>{' '}
+          from before any dispute.
         </p>
       )}
-      <h2>
-        <label for="trust">1. Log key or trust file</label>
-      </h2>
-      <textarea
-        id="trust"
-        rows={3}
-        spellcheck={false}
-        autoComplete="off"
-        placeholder="example.org/log+1a2b3c4d+AR…"
-        aria-describedby="trust-note"
-        aria-invalid={keyError !== undefined}
-        onInput={({ currentTarget }) => setKeyText(currentTarget.value)}
-      />
-      <p id="trust-note" class={keyError === undefined ? 'quiet' : 'verifier-invalid'}>
-        {keyError ??
-          (trust
-            ? `Trusting ${trust.log.name}, ${needsQuorum(trust.policy) ? 'with the' : 'without a'} witness quorum.`
-            : 'Get it from a source that you trust, not from the file: a forger can sign a file with any key.')}
-      </p>
-      <h2>2. File</h2>
-      <label class="panel verifier-drop">
-        {file && <strong>{file.name}</strong>}
-        <span>Drop {file ? 'another' : 'a'} file here, or choose one</span>
-        <input
-          type="file"
-          onChange={({ currentTarget }) => {
-            setFile(currentTarget.files?.[0] ?? file);
-            // Allows the same file to be selected again.
-            currentTarget.value = '';
-          }}
-        />
-      </label>
+      <KeyFields keys={keys} onInput={(field, text) => setKeys(keys.toSpliced(field, 1, readKeys(text)))} />
+      <FileField files={files} onChange={setFiles} />
       <div aria-live="polite">
-        {file && !trust && <Note tone="warn" title="Not verified yet: enter the log key" />}
-        {file && trust && !report && !error && <Note tone="plain" title="Verifying…" />}
+        {files.length > 0 && needsKey && <Note tone="warn" title="Not verified yet: enter the log key" />}
+        {isReady && !outcome && !error && (
+          <Note tone="plain" title={progress?.text ?? 'Verifying…'}>
+            <progress aria-label="Progress" value={progress?.share ?? 0} />
+          </Note>
+        )}
         {error && <Rejection error={error} />}
-        {report && <Result {...report} />}
+        {outcome &&
+          ('report' in outcome ? <Result {...outcome.report} /> : <ComparisonResult {...outcome} />)}
       </div>
       <Compare onChange={setExpectation} />
     </main>
@@ -122,62 +83,26 @@ function Rejection({ error }: { readonly error: QedError }) {
   );
 }
 
-function Result({ tone, title, detail, scope, verdict, events }: FileReport) {
+function Result({ tone, title, detail, plainDetail, scope, verdict, events }: FileReport) {
+  const { [VERSIONS_COVERED]: versions, ...facts } = Object.fromEntries(scope);
   return (
     <>
       <Note tone={tone} title={headingOf({ title, tone, verdict })}>
-        <p>{revealControls(detail)}</p>
-        {scope.length > 0 && <Facts facts={Object.fromEntries(scope)} />}
-        <Checks verdict={verdict} />
+        <p>{revealControls(plainDetail ?? detail)}</p>
+        {scope.length > 0 && <Facts facts={facts} />}
+        <details open={verdict.status === 'incomplete' && plainDetail === undefined}>
+          <summary>Technical details</summary>
+          {plainDetail !== undefined && <p>{revealControls(detail)}</p>}
+          {versions !== undefined && <Facts facts={{ [VERSIONS_COVERED]: versions }} />}
+          <Checks verdict={verdict} />
+        </details>
       </Note>
-      {events ? <Events events={events} /> : <p class="quiet">{TOO_LARGE}</p>}
-    </>
-  );
-}
-
-function Events({ events }: { readonly events: readonly LoggedEvent[] }) {
-  const [count, setCount] = useState(SHOWN_EVENTS);
-  const { titles, rows } = useMemo(() => eventTable(events.slice(0, count)), [events, count]);
-  if (events.length === 0) return null;
-  return (
-    <>
-      <h2>{events.length > count ? `The first ${formatNumber(count)} events` : 'Events'} in the file</h2>
-      <table class="verifier-events">
-        <thead>
-          <tr>
-            {titles.map((title, i) => (
-              <th key={i}>{title}</th>
-            ))}
-          </tr>
-        </thead>
-        {rows.map(({ version, cells, heading, payload }) => (
-          <tbody key={version}>
-            <tr>
-              {cells.map((cell, i) => (
-                <td key={i}>
-                  <bdi>{cell}</bdi>
-                </td>
-              ))}
-            </tr>
-            <tr>
-              <td colSpan={titles.length} class="quiet">
-                {payload === '' ? (
-                  heading
-                ) : (
-                  <details>
-                    <summary>{heading}</summary>
-                    <pre>{payload}</pre>
-                  </details>
-                )}
-              </td>
-            </tr>
-          </tbody>
-        ))}
-      </table>
-      {events.length > count && (
-        <button type="button" onClick={() => setCount(5 * count)}>
-          Show more
-        </button>
+      {!events && <p class="quiet">{TOO_LARGE}</p>}
+      {events?.[0] && (
+        <>
+          <h2>Events in the file</h2>
+          <EventList events={events.map((event) => ({ event }))} total={events.length} />
+        </>
       )}
     </>
   );

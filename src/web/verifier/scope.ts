@@ -11,6 +11,8 @@ import { revealControls } from '../../client/display/reveal-controls.ts';
 
 export type Fact = readonly [name: string, value: string];
 
+export const VERSIONS_COVERED = 'Versions covered';
+
 const instant = (time: number): string => formatInstant(time, true, true);
 
 export function scopeOf(content: FileContent, request: FileRequest): readonly Fact[] {
@@ -24,12 +26,9 @@ export function scopeOf(content: FileContent, request: FileRequest): readonly Fa
     ...(content.kind === 'label'
       ? selectionFacts(content, request)
       : [['Query', 'Every entry of the log'] as const]),
-    ['Versions covered', versions],
+    [VERSIONS_COVERED, versions],
     ...(uncovered === undefined ? [] : [['Not covered', uncovered] as const]),
-    [
-      'Log as of',
-      `${instant(snapshot.time)}, version ${formatNumber(snapshot.version)}. Later events are not covered.`,
-    ],
+    ['Log as of', `${instant(snapshot.time)}. Later events are not covered.`],
   ];
 }
 

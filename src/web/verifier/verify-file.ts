@@ -17,6 +17,8 @@ import { scopeOf, type Fact } from './scope.ts';
 interface Summary {
   readonly title: string;
   readonly detail: string;
+  /** Replaces `detail` for a first reading, beside the file's scope. */
+  readonly plainDetail?: string;
 }
 
 export interface FileReport extends Summary {
@@ -53,11 +55,9 @@ export function describeFile(
   if (hasPassed(verdict.status)) {
     const summary = summarize(content, trust);
     const gone = events?.filter(({ payload }) => payload === 'erased' || payload === 'expired').length;
-    const title = gone
-      ? `${summary.title}; ${formatCount(gone, 'payload')} erased or expired`
-      : summary.title;
+    const title = gone ? `${summary.title}; ${formatCount(gone, 'event')} erased or expired` : summary.title;
     const detail = [summary.detail, ...indexNotes(verdict).map(sentence)].join(' ');
-    return { title, detail, tone: verified ? 'good' : 'warn', verdict, scope, events };
+    return { ...summary, title, detail, tone: verified ? 'good' : 'warn', verdict, scope, events };
   }
   const failure = verdict.checks.find(({ status }) => status === 'failed');
   if (failure)
@@ -69,8 +69,22 @@ export function describeFile(
       verdict,
       events,
     };
+  const lost = verdict.checks.find(({ code }) => code === 'history-lost');
+  if (lost) {
+    const title = 'The file is genuine, but the log has declared events lost';
+    return {
+      title,
+      detail: sentence(lost.message),
+      plainDetail:
+        'The old key signed these events. The log has since declared part of that history lost. Keep this file, and add a newer export to see which events are gone.',
+      tone: 'warn',
+      scope,
+      verdict,
+      events,
+    };
+  }
   const detail = verdict.checks.some(({ code }) => code === 'payload-withheld')
-    ? 'The file lacks payloads that are neither erased nor expired.'
+    ? 'The file lacks the content of events that are neither erased nor expired.'
     : 'Some checks below could not be completed.';
   return { title: INCOMPLETE, detail, tone: 'warn', scope, verdict, events };
 }
@@ -151,6 +165,8 @@ function summarize(proven: FileContent, { log }: TrustRoot): Summary {
         return { title: 'A count, without its events', detail: sentence(proven.statement.message) };
       return {
         title: `${formatCount(proven.eventCount, 'event')} of a query${proven.period ? ` on ${describePeriod(proven.period)}` : ''}, unchanged`,
+        plainDetail:
+          'The file covers this query and no other. To see whether events were removed since, add a newer export.',
         detail:
           sentence(`The file covers this query and no other: ${proven.statement.message}`) +
           (proven.rules.length > 0
