@@ -1,6 +1,6 @@
 // Renders a guide as a page that nodes serve, for readers who have no copy of the documentation.
 // Supports the Markdown of that guide: headings, paragraphs, flat lists, fenced code and tables.
-// Links become text, because a node serves no other guide.
+// Links to other guides become text, because a node serves none. It does serve the verifier.
 
 const escapeHtml = (text) => text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;');
 
@@ -65,9 +65,13 @@ function table([head, , ...body]) {
 const inline = (text) => spans(escapeHtml(text));
 
 function spans(text) {
-  return text.replace(/`([^`]+)`|\*\*([^*]+)\*\*|\[([^[\]]+)\]\([^()[\]]+\)/g, (_, code, strong, label) => {
-    if (code) return `<code>${code}</code>`;
-    if (strong) return `<strong>${spans(strong)}</strong>`;
-    return label;
-  });
+  return text.replace(
+    /`([^`]+)`|\*\*([^*]+)\*\*|\[([^[\]]+)\]\(([^()[\]"]+)\)/g,
+    (_, code, strong, label, target) => {
+      if (code) return `<code>${code}</code>`;
+      if (strong) return `<strong>${spans(strong)}</strong>`;
+      if (target === 'verifier.md') return `<a href="verifier.html">${label}</a>`;
+      return target.startsWith('https://') ? `<a href="${target}" rel="noreferrer">${label}</a>` : label;
+    },
+  );
 }

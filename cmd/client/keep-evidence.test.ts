@@ -3,6 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createClient } from '../../src/client/index-node.ts';
 import { API_KEY, withMemoryServer, type MemoryServer } from '../../testutils/fixtures/memory-server.ts';
+import { playDispute, REMOVED_ACTION } from '../../testutils/fixtures/dishonest-operator.ts';
 import { runQed } from '../../testutils/fixtures/run-client.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { verifySavedFile } from '../../src/web/verifier/verify-file.ts';
@@ -11,7 +12,7 @@ import { parseTrust } from '../../src/verify/trust.ts';
 
 const page = readFileSync(join(import.meta.dirname, '../../docs/guides/keep-evidence.md'), 'utf8');
 const commands = Array.from(page.matchAll(/^ *qed (.*)$/gm), ([, line]) => line!);
-const [save = '', compare = '', prove = ''] = commands.map((line) =>
+const [save = '', compareExports = '', compare = '', prove = ''] = commands.map((line) =>
   line.replace(/"?kept-(?:\$\(date \+%F\)|[\d-]+)\.ndjson"?/, 'kept.ndjson'),
 );
 
@@ -43,7 +44,7 @@ it.each([
   ['a feed', 'search --trust trust.txt --format ndjson --cursor feed.cursor'],
 ])('lets a customer prove a rewrite with %s', (_name, keep) =>
   withTempDir(async (directory) => {
-    expect(commands).toHaveLength(3);
+    expect(commands).toHaveLength(4);
     const run = customerIn(directory);
     const oldKey = await withMemoryServer(async (log) => {
       const key = await operate(log, 'user.login', 'money.sent');
@@ -69,6 +70,18 @@ it.each([
       expect(await run(prove, undefined, given)).toEqual(saying(0, ' PROVEN: the log misbehaved'));
   }),
 );
+
+it('names a removed event from two exports', () =>
+  withTempDir(async (directory) => {
+    const { older, newer, keys } = await playDispute('a longer rebuilt log');
+    const files = { 'march.ndjson': older, 'april.ndjson': newer, 'trust.txt': keys[0]! };
+    for (const [name, text] of Object.entries(files)) writeFileSync(join(directory, name), text);
+    expect(await customerIn(directory)(compareExports)).toEqual(saying(1, REMOVED_ACTION));
+  }));
+
+it('needs no command or technical term before its details', () => {
+  expect(page.split('\n## Details')[0]).not.toMatch(/version|payload|checkpoint|```/i);
+});
 
 it('has no command that replaces the file of an earlier day', () => {
   const written = Array.from(page.matchAll(/(?:--save|>) (\S.*)$/gm), ([, name]) => name);

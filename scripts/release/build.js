@@ -76,6 +76,11 @@ const ARTIFACTS = {
     packForNpm(work, names.client, 'src/client', out);
   },
 
+  // The name has no version, so that one link always leads to the latest release's file.
+  verifier(_work, out) {
+    cpSync(join(ROOT, 'dist/web/verifier.html'), join(out, 'verifier.html'));
+  },
+
   wheel(work, out) {
     for (const name of ['qed_client', 'pyproject.toml', 'README.md'])
       cpSync(join(ROOT, 'sdk/python', name), join(work, name), { recursive: true });

@@ -54,15 +54,17 @@ export function readNames() {
  * The committed files that disagree with the names or the version, with their correct text. Go
  * reads the module's path from the repository, so a build cannot fill it in.
  */
-export function staleFiles({ version, goModule }) {
+export function staleFiles({ version, goModule, url }) {
   const committed = /^module (\S+)$/m.exec(read('sdk/go/go.mod'))[1];
   const goFiles = readdirSync(join(ROOT, 'sdk/go'), { recursive: true }).filter((name) =>
     /\.(?:go|mod|md)$/.test(name),
   );
+  const verifier = url ? `${url}/releases/latest/download/verifier.html` : 'install.md#from-a-release';
   const edits = [
     ...goFiles.map((name) => [`sdk/go/${name}`, committed, goModule]),
     ['sdk/python/pyproject.toml', /^version = .*/gm, `version = "${version}"`],
     ['deploy/chart/Chart.yaml', /^(version|appVersion): .*/gm, `$1: ${version}`],
+    ['docs/guides/keep-evidence.md', /(?<=from a release of qed\]\()[^)]+/g, verifier],
   ];
   return edits
     .map(([path, pattern, replacement]) => ({ path, text: read(path).replaceAll(pattern, replacement) }))

@@ -15,6 +15,9 @@ export function releaseNotes({ version, repository, url, server, client, wheel, 
 | The image, for amd64 and arm64 | \`docker pull ${image}:${version}\` |
 | The [Helm chart](${page('deploy/README.md#kubernetes')}) | \`helm pull ${charts}/qed --version ${version}\` |
 
+To check and compare exports with only a browser, download [verifier.html](${url}/releases/download/v${version}/verifier.html),
+and see [Keep evidence](${page('docs/guides/keep-evidence.md')}).
+
 Verify downloaded files, and the image:
 
 \`\`\`bash

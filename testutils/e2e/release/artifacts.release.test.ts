@@ -123,7 +123,12 @@ describeUnless(missing)('a release', () => {
       const notes = await run(files, 'cat NOTES.md');
       for (const command of [`docker pull ${image}`, `go get ${MODULE}@v${VERSION}`])
         expect(notes).toContain(`\`${command}\``);
-      expect((await run(files, 'sha256sum --check --strict SHA256SUMS')).match(/: OK/g)).toHaveLength(8);
+      expect((await run(files, 'sha256sum --check --strict SHA256SUMS')).match(/: OK/g)).toHaveLength(9);
+      await run(files, 'grep " verifier.html$" SHA256SUMS && cmp verifier.html ../web/verifier.html');
+      expect(notes).toContain(`/releases/download/v${VERSION}/verifier.html`);
+      expect(await run(clone, 'cat docs/guides/keep-evidence.md')).toContain(
+        `${REPOSITORY}/releases/latest/download/verifier.html`,
+      );
       const sbom = z.object({ components: z.array(z.object({ name: z.string() })) });
       const [server, client] = ['qed', 'qed-client'].map((name) => {
         const text = readFileSync(join(files, `no_such_owner-${name}-${VERSION}.cdx.json`), 'utf8');
