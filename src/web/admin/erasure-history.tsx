@@ -3,6 +3,7 @@ import { useState } from 'preact/hooks';
 import { erasureProof } from '../../client/erasure/proof.ts';
 import { tenantOrAll } from '../../client/read-scope.ts';
 import { countVersions, erasureEvent } from '../../protocol/system-events/erasure.ts';
+import { tenantName } from '../../verify/live/session.ts';
 import { ErrorNotice, saveAs } from '../console/components.tsx';
 import { formatCount } from '../console/format.ts';
 import { useCounter, useQuery } from '../console/hooks.tsx';
@@ -77,7 +78,7 @@ export function ProofButton({ version, save }: ProofButtonProps) {
   async function download(signal: AbortSignal): Promise<boolean> {
     const parts = [];
     for await (const part of save()) parts.push(part);
-    if (!signal.aborted) saveAs(`erasure-${version}.qed.json`, parts, ownTenant ?? tenant);
+    if (!signal.aborted) saveAs(`erasure-${version}.qed.json`, parts, tenantName(ownTenant ?? tenant));
     return true;
   }
   const { value: isSaved, error } = useQuery(async (signal) => clicks > 0 && download(signal), [clicks], {

@@ -58,8 +58,9 @@ export async function checkFiles(files: readonly File[], options: Options): Prom
       hint: 'A spreadsheet export has no proofs. Export the verifiable file instead. Signed states and the output of a feed can only be compared with the log: use qed verify with --compare URL.',
     });
   }
+  const firstLine = start.slice(0, start.indexOf('\n') + 1);
   // Evidence can name its key after the first line.
-  const header = startsProof(start) ? start.slice(0, start.indexOf('\n') + 1) : start;
+  const header = startsProof(firstLine) ? firstLine : start;
   const trust = selectTrust(trusts, header, PORTABLE) ?? trusts[0]!;
   return { report: await verifySavedFile(read(file), trust, Date.now(), request) };
 }
