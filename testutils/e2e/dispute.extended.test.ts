@@ -147,7 +147,7 @@ describeInBrowser((browserPath) => {
     expect(await result()).toMatchObject({ tone: 'warn' });
   });
 
-  it('calls an export genuine after a recovery has lost its events', async () => {
+  it('does not blame an export after a recovery has lost its events', async () => {
     const { older, keys } = await playDispute('a recovery from an old backup');
     await page.goto(VERIFIER);
     await page.getByLabel('Log key').fill(keys[0]!);
@@ -156,7 +156,10 @@ describeInBrowser((browserPath) => {
     await page.getByLabel('Key 2').fill('mistyped');
     expect((await result()).title).toMatch(/^Not verified yet/);
     await page.getByLabel('Key 2').fill(keys[1]!);
-    expect(await result()).toEqual({ title: expect.stringContaining('genuine') as string, tone: 'warn' });
+    expect(await result()).toEqual({
+      title: expect.stringContaining('The old key signed') as string,
+      tone: 'warn',
+    });
     expect(await visibleText()).not.toMatch(JARGON);
   });
 });

@@ -164,7 +164,7 @@ describeInBrowser((browserPath) => {
         await page.locator('.rows').getByText('in a tenant').click();
         await openProof(page);
         await press('Export');
-        expect((await download('Verifiable file'))[0]).toMatch(/^events-[\d-]{10}\.qed\.ndjson$/);
+        expect((await download('Verifiable file'))[0]).toMatch(/^events-acme-[\d-]{10}\.qed\.ndjson$/);
       });
     }, options);
   });

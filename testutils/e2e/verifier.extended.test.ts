@@ -63,7 +63,7 @@ describeInBrowser((browserPath) => {
           async function compare(fields: Readonly<Record<string, string>>): Promise<void> {
             for (const [name, value] of Object.entries(fields))
               await page.locator(`[name=${name}]`).fill(value);
-            await page.getByRole('button', { name: 'Compare' }).click();
+            await page.getByRole('button', { name: 'Compare', exact: true }).click();
           }
           const key = page.getByLabel('Log key or trust file');
 

@@ -42,6 +42,8 @@ export interface ExplorationProps {
 export interface Exploration {
   readonly log: ExplorationProps['log'];
   readonly isFirstVisit: boolean;
+  /** True once the log has proven that it extends what the browser remembers. */
+  readonly hasVerifiedHead: boolean;
   readonly state: ExplorerState;
   readonly scan: Scan;
   /** The scan, while it runs or is paused and nothing has gone wrong. */
@@ -141,6 +143,7 @@ export function useExploration(props: ExplorationProps, canFilter = true): Explo
   return {
     log,
     isFirstVisit: props.isFirstVisit ?? false,
+    hasVerifiedHead: head.newest !== undefined,
     state,
     scan,
     results,

@@ -25,6 +25,7 @@ function NoRows({
   error,
   unfinished,
   isFirstVisit,
+  hasVerifiedHead,
 }: Exploration) {
   const isViewer = query.viewerScope !== undefined;
   if (error?.code === 'head-rollback') return <ShorterLog log={log} />;
@@ -41,7 +42,7 @@ function NoRows({
     const text = error.kind === 'unavailable' ? 'This page keeps trying.' : 'Refresh to try again.';
     return (
       <Notice title="The events could not be loaded" text={text}>
-        {isViewer && !isFirstVisit && <ExportIfAnswering log={log} />}
+        {isViewer && !isFirstVisit && !hasVerifiedHead && <ExportIfAnswering log={log} />}
       </Notice>
     );
   }

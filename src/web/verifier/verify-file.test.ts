@@ -11,7 +11,7 @@ import { formatTlogProof, tlogProofOf } from '../../verify/saved/tlog-proof.ts';
 import { encodeHex } from '../../crypto/encoding.ts';
 import { verifySavedFile, type FileReport } from './verify-file.ts';
 import { savedMembership } from '../../../testutils/fixtures/saved-proof.ts';
-import { toTrustRoot } from '../../verify/trust.ts';
+import { continueTrust, toTrustRoot } from '../../verify/trust.ts';
 
 const log = signedLog([[digestOf('a'), digestOf('b')], [digestOf('c')]]);
 const fork = signedLog([[digestOf('a'), digestOf('b')], [digestOf('x')]]);
@@ -91,3 +91,14 @@ it('reports valid evidence as log misbehaviour', async () => {
   expect(await check(evidence)).toMatchObject({ tone: 'bad', title: 'This log has contradicted itself' });
   expect(await codeOfPromise(check(JSON.stringify(splitView(log.trust.log, one, one))))).not.toBe(undefined);
 });
+
+it.each([false, true])(
+  'says that a recovery has lost what the old key signed (revoked: %s)',
+  async (isRevoked) => {
+    const cut = { size: 2, root: new Uint8Array(32) };
+    const trust = toTrustRoot(continueTrust(log.signer.vkey, otherLog.trust.log, cut, isRevoked));
+    const { title, tone, plainDetail } = await verifySavedFile(proof, trust, 0);
+    expect(title).toMatch(/^The old key signed .* lost$/);
+    expect([tone, plainDetail?.includes('revoked')]).toEqual(['warn', isRevoked]);
+  },
+);

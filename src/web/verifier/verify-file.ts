@@ -3,6 +3,7 @@ import { describeTenants } from '../../verify/queries/erasure.ts';
 import { hasPassed } from '../../base/verdict.ts';
 import { verifyFile, type FileRequest } from '../../client/verify-file.ts';
 import { type ClientVerdict } from '../../verify/checks.ts';
+import { pastOf } from '../../verify/head.ts';
 import { indexNotes } from '../../verify/index-reliance.ts';
 import { type LoggedEvent } from '../../verify/logged-event.ts';
 import { COMPLETENESS_HINT, describeAuthentic } from '../../verify/queries/matches.ts';
@@ -44,7 +45,7 @@ export async function verifySavedFile(
 }
 
 export function describeFile(
-  { content, verified, verdict }: CheckedFile,
+  { content, verified, verdict, heads }: CheckedFile,
   trust: TrustRoot,
   request: FileRequest,
 ): FileReport {
@@ -71,17 +72,11 @@ export function describeFile(
     };
   const lost = verdict.checks.find(({ code }) => code === 'history-lost');
   if (lost) {
-    const title = 'The file is genuine, but the log has declared events lost';
-    return {
-      title,
-      detail: sentence(lost.message),
-      plainDetail:
-        'The old key signed these events. The log has since declared part of that history lost. Keep this file, and add a newer export to see which events are gone.',
-      tone: 'warn',
-      scope,
-      verdict,
-      events,
-    };
+    const title = 'The old key signed this file, but the log has since declared events lost';
+    const isRevoked = heads.some((head) => pastOf(trust, head)?.isRevoked);
+    const thief = isRevoked ? 'That key was also revoked, so a thief may have used it. ' : '';
+    const plainDetail = `${thief}Keep this file, and add a newer export to see which events are gone.`;
+    return { title, detail: sentence(lost.message), plainDetail, tone: 'warn', scope, verdict, events };
   }
   const detail = verdict.checks.some(({ code }) => code === 'payload-withheld')
     ? 'The file lacks the content of events that are neither erased nor expired.'
