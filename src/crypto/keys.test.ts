@@ -310,7 +310,7 @@ describe('key files', () => {
     try {
       const error = catchError(() => readPrivateKey(path));
       expect(error.code).toBe('key-permissions');
-      expect(error.hint).toMatch(/^This file system ignores permissions.* home directory/);
+      expect(error.hint).toMatch(/^This file system ignores permissions.* home directory.* chmod -R go= /);
       expect(readdirSync(folder)).toEqual(before);
     } finally {
       spy.mockRestore();

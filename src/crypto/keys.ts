@@ -25,8 +25,8 @@ export const KEY_FILE_BYTES_MAX = 64 * 1024;
 
 const MOVE_HINT =
   'This file system ignores permissions, as the Windows drives of WSL do, so chmod has no effect. ' +
-  'Run qed in a directory on another one, such as your home directory. ' +
-  'To keep this key and its data, move them there, and then run chmod 600 on each private key.';
+  'Keep keys and data elsewhere, such as in your home directory, and run qed there or pass the new paths. ' +
+  'If you move this key or its data directory, then run chmod -R go= on what you have moved.';
 
 export interface NewKey {
   readonly privateKey: KeyObject;

@@ -291,7 +291,7 @@ async function probeConditionalWrites(
 
 function noConditionalWrites(client: S3Client, fault: string): QedError {
   return new QedError('store-failed', `${client.name} does not support conditional writes: it ${fault}`, {
-    hint: 'Use a shared directory, or a store that enforces them: Amazon S3, SeaweedFS 4.18, MinIO from October 2025 or later, or Ceph 18 with a bucket that has neither versioning nor Object Lock.',
+    hint: 'Use a shared directory, or a store that enforces them: Amazon S3, SeaweedFS 4.18, MinIO from October 2025 or later, or Ceph 16 or 18 with a bucket that has neither versioning nor Object Lock.',
   });
 }
 
