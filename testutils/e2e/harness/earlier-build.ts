@@ -7,7 +7,7 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 
 /** The earlier build's commit. Its peer version must be from PEER_VERSION_MIN to PEER_VERSION. */
-const COMMIT = '35e267577815501ef97980937520181ad9e937c1';
+const COMMIT = '18807ed1cc8fcd1fe08d4da8c1afb6f8c9c79a6c';
 const ROOT = join(import.meta.dirname, '../../..');
 /** Not in node_modules, where bundlers ignore tsconfig.json. */
 const CACHE = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'qed-test-tools');
