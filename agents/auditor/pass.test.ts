@@ -59,6 +59,18 @@ describe('after a change of the signing key', () => {
     }));
 
   it.each([
+    [false, 'consistency-mismatch'],
+    [true, 'key-revoked'],
+  ])('keeps a cut replica that contradicts the past root (revoked: %s)', (isRevoked, code) =>
+    withTempDir(async (path) => {
+      await runPass(logOf(['a', 'x', 'y']), path);
+      await expect(runPass(next, path, { ...trust, past: [{ ...past, isRevoked }] })).rejects.toMatchObject({
+        code,
+      });
+    }),
+  );
+
+  it.each([
     [['a'], 'version-unknown', 'the checkpoint has 1 entries, but example.org/log left 2'],
     [
       ['a', 'x'],
