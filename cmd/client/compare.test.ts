@@ -308,7 +308,7 @@ describe('several files', () => {
     const more = [noteOf(honest, 9), feedOf(noteOf(honest, 30))];
     expect(await compare(first, honest, { more, seen: { log: logOf(35) } })).toMatchObject({
       ...OK,
-      err: containing('the log extends all 3 files'),
+      err: containing('the log extends each of the 3 files'),
       requests: ['/snapshots/latest', ...sizes(4).map(() => '/proofs/incremental')],
     });
   });

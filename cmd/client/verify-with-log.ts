@@ -82,7 +82,7 @@ export async function compareAllWithLog(
   printFields(snapshotFields(log), context);
   const worst = results.find((result) => result.verdict.status === verdict.status)!;
   const headline = hasPassed(verdict.status)
-    ? `the log extends all ${paths.length} files`
+    ? `the log extends each of the ${paths.length} files`
     : `${visible(worst.path)}: ${worst.headline}`;
   reportVerdict(verdict, { headline }, flags, context);
   if (saved !== undefined) context.err(describeEvidence(saved, flags.trust!));

@@ -214,7 +214,9 @@ function agentOf({ log }: TrustRoot) {
     raise: ({ evidence, code }: AlertInput) =>
       void raised.push(isConclusive(evidence) ? 'evidence' : `alert ${code}`),
     conditions: {
-      set: (_kind, _subject, problem) => void (problem && raised.push(`alert ${problem.code}`)),
+      set: (_kind, _subject, problem) => {
+        if (problem) raised.push(`alert ${problem.code}`);
+      },
       open: () => [],
       waited: () => ({}),
     },
