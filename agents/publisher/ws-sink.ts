@@ -103,7 +103,7 @@ export async function openWsServer({ host, port, journal }: WsOptions): Promise<
       return;
     }
     readers.add(socket);
-    connections.charge(request.socket, 'readers', RANK.activeKey);
+    connections.charge(request.socket, 'readers', RANK.active);
     request.socket.setKeepAlive(true, 30_000);
     const gone = new AbortController();
     socket.on('error', () => undefined);

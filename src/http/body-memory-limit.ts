@@ -8,7 +8,8 @@
 import { type IncomingMessage, type ServerResponse } from 'node:http';
 import { finished, Transform, type Readable, type TransformCallback } from 'node:stream';
 import { QedError } from '../base/errors.ts';
-import { ANONYMOUS, hasValidKey, isBound, type Credential } from './auth.ts';
+import { ANONYMOUS, isBound, type Credential } from './auth.ts';
+import { describeOwner, ownerOf } from './owner.ts';
 
 export interface BodyMemoryLimit {
   /** Reserves memory for a body that is already in memory. Throws `busy` at the limit. */
@@ -22,15 +23,13 @@ export interface BodyMemoryLimit {
   readonly reserveStreaming: (body: Readable, response: ServerResponse, credential?: Credential) => Readable;
 }
 
-/** No key or tenant holds more of the limit. The rest must fit the largest append (budget.ts). */
+/** No owner holds more of the limit. The rest must fit the largest append (budget.ts). */
 const OWNER_SHARE = 4 / 5;
 /**
- * The share of the limit for one tenant. One body of a tenant at a time may exceed it, so that a
- * large body is never starved.
+ * The share of the limit for an owner that is bound to a tenant. One of its bodies at a time may
+ * exceed it, so that a large body is never starved.
  */
 const TENANT_SHARE = 1 / 4;
-/** Viewer tokens fill only this much, so that a tenant's users cannot keep it from appending. */
-const TOKEN_SHARE = TENANT_SHARE / 2;
 
 /** A body up to this size may use the reserve, so that large ones cannot lock it out. */
 export const SMALL_BODY_BYTES = 64 * 1024;
@@ -43,19 +42,13 @@ const WAIT_MS_MAX = 10_000;
 /** The refusal of a body that will fit once the complete bodies of others are answered. */
 class OccupiedError extends QedError {}
 
-/** What the bodies of one tenant, or of one unbound key, hold. */
+/** What the bodies of one owner hold. */
 interface Account {
   bytes: number;
   /** The part of `bytes` in bodies that are small so far. */
   smallBytes: number;
   /** The body that may exceed the share of a tenant. */
   overdrawnBy?: Readable | undefined;
-}
-
-/** Undefined for clients without a key, which cannot be told apart. */
-export function ownerOf(credential: Credential): string | undefined {
-  if (isBound(credential)) return `tenant ${credential.tenant ?? ''}`;
-  return hasValidKey(credential) ? `key ${credential.name}` : undefined;
 }
 
 const ifSmall = (bytes: number): number => (bytes <= SMALL_BODY_BYTES ? bytes : 0);
@@ -108,17 +101,12 @@ export function createBodyMemoryLimit(bytesMax: number, copies = 1): BodyMemoryL
     const account = accountOf(owner);
     const isSmall = owner !== undefined && held + bytes <= SMALL_BODY_BYTES;
     const reserve = bytesMax * RESERVE_SHARE;
-    const share = credential.isToken ? TOKEN_SHARE : TENANT_SHARE;
     const fitsReserve =
-      account.smallBytes + bytes <= reserve * share && usedWith(held) + bytes <= bytesMax + reserve;
+      account.smallBytes + bytes <= reserve * TENANT_SHARE && usedWith(held) + bytes <= bytesMax + reserve;
     if (isSmall && fitsReserve) return bytesMax + reserve;
-    const mayOverdraw =
-      !isBound(credential) || (!credential.isToken && (account.overdrawnBy ?? body) === body);
-    if (owner !== undefined && account.bytes + bytes > bytesMax * (mayOverdraw ? OWNER_SHARE : share))
-      throw new QedError(
-        'busy',
-        `the ${isBound(credential) ? 'tenant' : 'key'} has too many request bodies in flight`,
-      );
+    const mayOverdraw = !isBound(credential) || (account.overdrawnBy ?? body) === body;
+    if (owner !== undefined && account.bytes + bytes > bytesMax * (mayOverdraw ? OWNER_SHARE : TENANT_SHARE))
+      throw new QedError('busy', `${describeOwner(credential)} has too many request bodies in flight`);
     checkTotal(bytes, held, bytesMax, owner);
     return bytesMax;
   }
@@ -146,7 +134,7 @@ export function createBodyMemoryLimit(bytesMax: number, copies = 1): BodyMemoryL
       reserved += bytes;
       arriving += bytes;
       account.bytes += bytes;
-      if (account.bytes > bytesMax * TENANT_SHARE && !credential.isToken) account.overdrawnBy ??= body;
+      if (account.bytes > bytesMax * TENANT_SHARE) account.overdrawnBy ??= body;
     }
 
     /** Other bodies may have taken the room for the copies since the last chunk. */

@@ -39,6 +39,7 @@ import {
   type Permission,
 } from './auth.ts';
 import { AuthFailures } from './auth-failures.ts';
+import { ownerOf } from './owner.ts';
 import { logRequests } from './request-log.ts';
 import { createTenantShare } from './tenant-resource-limit.ts';
 import { bodyBytesOf, createBodyMemoryLimit, type BodyMemoryLimit } from './body-memory-limit.ts';
@@ -125,7 +126,7 @@ export interface HttpLimits {
   readonly requestMs: number;
   /** How long `close` waits for requests in flight, before it disconnects their clients. */
   readonly drainMs: number;
-  /** Requests per second per address, and per tenant at that address. 0 means no limit. */
+  /** Requests per second per address, and per bound owner at that address. 0 means no limit. */
   readonly rateMax: number;
   /** Failed authentications per minute per address. Further ones get 429 instead of 401. */
   readonly authFailuresMax: number;
@@ -349,9 +350,9 @@ export async function createApp(options: AppOptions): Promise<App> {
     await app.register(rateLimit, {
       max: limits.rateMax,
       timeWindow: 1000,
-      // Tenants behind one proxy must not use up each other's limit.
+      // Tenants and their viewers behind one proxy must not use up each other's limit.
       keyGenerator: ({ ip, credential }) =>
-        isBound(credential) ? `${normalizeIP(ip)} ${credential.tenant ?? ''}` : normalizeIP(ip),
+        isBound(credential) ? `${normalizeIP(ip)} ${ownerOf(credential)}` : normalizeIP(ip),
       errorResponseBuilder: () =>
         new QedError('rate-limited', `rate limit of ${limits.rateMax} requests per second exceeded`),
     });

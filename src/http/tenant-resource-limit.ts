@@ -1,8 +1,9 @@
-// Limits how much of a shared resource the bound keys and tokens of one tenant hold at once.
+// Limits how much of a shared resource a tenant's bound keys, or its viewer tokens, hold at once.
 import { type ServerResponse } from 'node:http';
 import { finished } from 'node:stream';
 import { QedError } from '../base/errors.ts';
 import { isBound, type Credential } from './auth.ts';
+import { describeOwner, ownerOf } from './owner.ts';
 
 /** Holds `amount` until the response ends. Throws `busy` if the share is already used up. */
 export type TenantShare = (credential: Credential, amount: number, response: ServerResponse) => void;
@@ -12,14 +13,14 @@ export function createTenantShare(share: number, resource: string): TenantShare 
   const held = new Map<string | undefined, number>();
   return (credential, amount, response) => {
     if (!isBound(credential)) return;
-    const { tenant } = credential;
-    const before = held.get(tenant) ?? 0;
-    if (before >= share) throw new QedError('busy', `the tenant has too many ${resource}`);
-    held.set(tenant, before + amount);
+    const owner = ownerOf(credential);
+    const before = held.get(owner) ?? 0;
+    if (before >= share) throw new QedError('busy', `${describeOwner(credential)} has too many ${resource}`);
+    held.set(owner, before + amount);
     finished(response, () => {
-      const rest = (held.get(tenant) ?? 0) - amount;
-      if (rest > 0) held.set(tenant, rest);
-      else held.delete(tenant);
+      const rest = (held.get(owner) ?? 0) - amount;
+      if (rest > 0) held.set(owner, rest);
+      else held.delete(owner);
     });
   };
 }

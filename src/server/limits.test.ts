@@ -222,14 +222,16 @@ describe('a tenant', () => {
   );
 
   it("ends a viewer token's long poll to admit a key of its tenant", () =>
-    withApi({ api: { access, readersMax: 1 } }, async (api) => {
+    withApi({ api: { access, readersMax: 2 } }, async (api) => {
       const key = await keyFor(api, 'acme');
       const { token } = (await postAs(api, key, '/tokens', {})).json<{ token: string }>();
       const url = await api.app.listen({ host: '127.0.0.1', port: 0 });
       const poll = (credential: string, wait: number) =>
         fetch(`${url}/events?from=9999&wait=${wait}`, { headers: { 'api-key': credential } });
       const { response } = await startLongPoll(api.node, () => poll(token, 30));
-      expect([(await poll(key, 1)).status, (await response).status]).toEqual([200, 503]);
+      const later = await startLongPoll(api.node, () => poll(token, 2));
+      const responses = await Promise.all([poll(key, 1), response, later.response]);
+      expect(responses.map(({ status }) => status)).toEqual([200, 503, 200]);
     }));
 
   it('rejects Qed-Tenant and ?tenant= on routes that would log to the default tenant', () =>

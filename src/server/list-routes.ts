@@ -11,7 +11,7 @@ import {
 import { withTimeout } from '../base/clock.ts';
 import { QedError } from '../base/errors.ts';
 import { hasValidKey, type Access, checkAccess, credentialOf, isPermitted } from '../http/auth.ts';
-import { ownerOf } from '../http/body-memory-limit.ts';
+import { ownerOf } from '../http/owner.ts';
 import { FairPool, RANK } from '../http/connections/fair-pool.ts';
 import { validate } from '../http/validation.ts';
 import { checkConnected, sendJson, type App } from '../http/create-server.ts';
@@ -82,8 +82,7 @@ export function listRoutes(
     const reader = new AbortController();
     if (isClosing) reader.abort();
     readers.add(reader);
-    const rank = credential.isToken ? RANK.activeToken : RANK.activeKey;
-    pool.offer(reader, ownerOf(credential), rank)?.abort(
+    pool.offer(reader, ownerOf(credential), RANK.active)?.abort(
       new QedError('busy', `too many waiting readers (${readersMax})`, {
         hint: 'Use another node, or poll without waiting.',
       }),

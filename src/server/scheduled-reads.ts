@@ -3,7 +3,7 @@ import { type FastifyReply } from 'fastify';
 import { nodeClock } from '../base/clock.ts';
 import { checkConnected } from '../http/create-server.ts';
 import { ReadScheduler, type ReadOptions } from '../node/read/read-scheduler.ts';
-import { ownerOf } from '../http/body-memory-limit.ts';
+import { ownerOf } from '../http/owner.ts';
 
 /** `read` should include serialization. It is skipped if the client has disconnected. */
 export type ScheduleRead = <Result>(

@@ -120,6 +120,16 @@ it('gives each tenant behind one address its own --rate-limit', () =>
     expect(await status(globex)).toBe(200);
   }));
 
+it("gives a tenant's viewer tokens their own --rate-limit", () =>
+  withTenants({ limits: { rateMax: 5 } }, async (api, { acme }) => {
+    const { token } = (await postAs(api, acme, '/tokens', {})).json<{ token: string }>();
+    const status = async (key: string) => (await postAs(api, key, '/proofs/label', {})).statusCode;
+    await until('the limit is reached', async () =>
+      (await Promise.all(Array.from({ length: 20 }, () => status(token)))).includes(429),
+    );
+    expect(await status(acme)).toBe(200);
+  }));
+
 it('logs a repeated failure once, and takes no metric label from a request', async () => {
   const lines: string[] = [];
   const logger = pino({ level: 'info' }, { write: (line) => void lines.push(line) });

@@ -136,7 +136,7 @@ export async function openPeerServer(options: PeerServerOptions) {
       disconnect(socket, VERSION_MISMATCH);
       return;
     }
-    connections.charge(socket, encodeHex(key), RANK.activeKey);
+    connections.charge(socket, encodeHex(key), RANK.active);
     keys.set(socket, key);
     sockets.add(socket);
     socket.once('close', () => sockets.delete(socket));

@@ -15,7 +15,7 @@ export interface Connections {
  * All unauthenticated connections have this rank. If idle ones went first, unfinished requests
  * could make every new connection the next to be evicted.
  */
-const UNAUTHENTICATED = RANK.idleToken;
+const UNAUTHENTICATED = RANK.idle;
 
 export function limitConnections(server: Server, max: number, onEvict?: () => void): Connections {
   const pool = new FairPool<Socket>(max);

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { FairPool, RANK, type Owner, type Rank } from './fair-pool.ts';
 
 /** Adds items named after their owner, and returns the evicted ones. */
-function fill(pool: FairPool<string>, owner: Owner, count: number, rank: Rank = RANK.idleKey): string[] {
+function fill(pool: FairPool<string>, owner: Owner, count: number, rank: Rank = RANK.idle): string[] {
   return Array.from({ length: count }, (_, at) => pool.add(`${owner} ${at}`, owner, rank) ?? []).flat();
 }
 
@@ -13,19 +13,19 @@ it('evicts from the largest owner until the shares are equal', () => {
   expect(fill(pool, 'b', 3)).toEqual(['a 0', 'a 1', 'b 0']);
 });
 
-it('evicts tokens before keys, idle before active, and never a pinned item', () => {
-  const pool = new FairPool<string>(5);
+it('evicts idle before active, and never a pinned item', () => {
+  const pool = new FairPool<string>(3);
   for (const [name, rank] of Object.entries(RANK).reverse()) pool.add(name, 'a', rank);
-  const evicted = ['b', 'c', 'd', 'e', 'f'].flatMap((owner) => fill(pool, owner, 1));
-  expect(evicted).toEqual(['idleToken', 'activeToken', 'idleKey', 'activeKey', 'f 0']);
+  const evicted = ['b', 'c', 'd'].flatMap((owner) => fill(pool, owner, 1));
+  expect(evicted).toEqual(['idle', 'active', 'd 0']);
 });
 
 it('evicts the least recently used item, and ignores updates of an evicted one', () => {
   const pool = new FairPool<string>(2);
   fill(pool, 'a', 2);
-  pool.update('a 0', 'a', RANK.idleKey);
+  pool.update('a 0', 'a', RANK.idle);
   expect(fill(pool, 'b', 1)).toEqual(['a 1']);
-  pool.update('a 1', 'a', RANK.idleKey);
+  pool.update('a 1', 'a', RANK.idle);
   pool.delete('b 0');
   expect(fill(pool, 'c', 1)).toEqual([]);
 });
@@ -44,11 +44,11 @@ it('keeps the reserve beside many small owners', () => {
 
 it('refuses an offer that would only replace its like', () => {
   const pool = new FairPool<string>(2);
-  fill(pool, 'a', 2, RANK.activeToken);
-  expect(pool.offer('token', 'a', RANK.activeToken)).toBe('token');
-  expect(pool.offer('key', 'a', RANK.activeKey)).toBe('a 0');
-  expect(pool.offer('first', 'b', RANK.activeToken)).toBe('a 1');
-  expect(pool.offer('second', 'b', RANK.activeToken)).toBe('second');
+  fill(pool, 'a', 2, RANK.idle);
+  expect(pool.offer('idle', 'a', RANK.idle)).toBe('idle');
+  expect(pool.offer('active', 'a', RANK.active)).toBe('a 0');
+  expect(pool.offer('first', 'b', RANK.idle)).toBe('a 1');
+  expect(pool.offer('second', 'b', RANK.idle)).toBe('second');
 });
 
 it('lets one owner pin half of the pool, and leaves a share for the next', () => {
@@ -59,7 +59,7 @@ it('lets one owner pin half of the pool, and leaves a share for the next', () =>
     return count;
   }
   expect(['a', 'b', 'c'].map(pinAll)).toEqual([60, 20, 7]);
-  for (let at = 0; at < 20; at++) pool.update(`b ${at}`, 'b', RANK.idleKey);
+  for (let at = 0; at < 20; at++) pool.update(`b ${at}`, 'b', RANK.idle);
   expect(pinAll('d')).toBe(16);
 });
 
@@ -68,7 +68,7 @@ it('agrees with a list that is searched for each eviction', () => {
   const step = fc.record({
     item: fc.nat(15),
     owner: fc.constantFrom<Owner>(undefined, 'a', 'b', 'c'),
-    rank: fc.constantFrom(RANK.idleToken, RANK.activeToken, RANK.idleKey, RANK.activeKey),
+    rank: fc.constantFrom(RANK.idle, RANK.active),
     leaves: fc.boolean(),
   });
   fc.assert(

@@ -9,10 +9,10 @@
 // owner therefore never loses a slot to one that holds more.
 
 /** The order of eviction within one owner. A pinned item is never evicted. */
-export const RANK = { idleToken: 0, activeToken: 1, idleKey: 2, activeKey: 3, pinned: 4 } as const;
+export const RANK = { idle: 0, active: 1, pinned: 2 } as const;
 export type Rank = (typeof RANK)[keyof typeof RANK];
 
-/** A tenant or an unbound key. Undefined for all unauthenticated clients together. */
+/** A name from `ownerOf`. Undefined for all unauthenticated clients together. */
 export type Owner = string | undefined;
 
 /** The reserve of unauthenticated clients. Every connection needs it until its first request. */

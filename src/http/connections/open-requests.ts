@@ -1,13 +1,13 @@
 // Follows each request from its headers to the end of its response. An open request decides who
 // pays for its connection (connection-limit.ts), and ends when its credential does.
 //
-// A connection belongs to the tenant or unbound key of its latest valid credential, so one that a
+// A connection belongs to the owner of its latest valid credential, so one that a
 // proxy shares among tenants changes hands with each request.
 import { type FastifyReply, type FastifyRequest } from 'fastify';
 import { type Socket } from 'node:net';
 import { QedError } from '../../base/errors.ts';
 import { credentialOf, hasValidKey, type Access } from '../auth.ts';
-import { ownerOf } from '../body-memory-limit.ts';
+import { ownerOf } from '../owner.ts';
 import { type Connections } from './connection-limit.ts';
 import { RANK, type Owner } from './fair-pool.ts';
 
@@ -67,21 +67,19 @@ export function trackOpenRequests(
   let timer: NodeJS.Timeout | undefined;
 
   function identifying(request: FastifyRequest): void {
-    connections.charge(request.socket, undefined, RANK.activeToken);
+    connections.charge(request.socket, undefined, RANK.active);
   }
 
   function begin(reply: FastifyReply): void {
     const { socket, credential } = reply.request;
-    // A request without a valid credential ranks like a viewer token.
-    const isKey = hasValidKey(credential) && !credential.isToken;
     if (hasValidKey(credential)) owners.set(socket, ownerOf(credential));
-    connections.charge(socket, owners.get(socket), isKey ? RANK.activeKey : RANK.activeToken);
+    connections.charge(socket, owners.get(socket), RANK.active);
     open.set(reply, { state: 'new', isPinned: false, watch: undefined });
     timer ??= setInterval(sweep, limits.recheckMs).unref();
     // A response closes before the next pipelined request begins (pipelining.ts).
     reply.raw.once('close', () => {
       open.delete(reply);
-      connections.charge(socket, owners.get(socket), isKey ? RANK.idleKey : RANK.idleToken);
+      connections.charge(socket, owners.get(socket), RANK.idle);
     });
   }
 

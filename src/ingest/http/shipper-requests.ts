@@ -9,7 +9,8 @@ import { BODY_COPIES, memoryBudget } from '../../base/memory/budget.ts';
 import { concat, encodeHex, encodeU64, encodeUtf8 } from '../../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
 import { nativeDigest } from '../../crypto/hash-node.ts';
-import { bodyBytesOf, createBodyMemoryLimit, ownerOf } from '../../http/body-memory-limit.ts';
+import { bodyBytesOf, createBodyMemoryLimit } from '../../http/body-memory-limit.ts';
+import { ownerOf } from '../../http/owner.ts';
 import { FairPool, RANK, type Owner } from '../../http/connections/fair-pool.ts';
 import { REAUTHORIZE_AFTER_MS, toPublicError, type App } from '../../http/create-server.ts';
 import { bindEvents, tenantFor } from '../../http/tenant-access.ts';
@@ -125,7 +126,7 @@ function createRandomIds() {
     } catch (error) {
       const request = { bytes, fingerprint: fingerprint ?? fingerprintOf(), id };
       failed.add(request);
-      const evicted = pool.add(request, owner, RANK.idleKey);
+      const evicted = pool.add(request, owner, RANK.idle);
       if (evicted) failed.delete(evicted);
       throw error;
     }

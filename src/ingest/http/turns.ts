@@ -4,8 +4,9 @@
 import { type FastifyRequest } from 'fastify';
 import { nodeClock, type Clock } from '../../base/clock.ts';
 import { Mutex } from '../../base/mutex.ts';
-import { keepReserved, ownerOf, SMALL_BODY_BYTES } from '../../http/body-memory-limit.ts';
+import { keepReserved, SMALL_BODY_BYTES } from '../../http/body-memory-limit.ts';
 import { checkConnected, disconnected, type App } from '../../http/create-server.ts';
+import { ownerOf } from '../../http/owner.ts';
 
 declare module 'fastify' {
   interface FastifyInstance {
