@@ -2,6 +2,8 @@
 // the embedded Raft engine and the etcd engine only through this interface.
 import { type Fault } from './peers/fault-injection.ts';
 import { type JoinResponse, type MemberRecord, type NodeRecord } from './peers/members.ts';
+import { type Peer } from './peers/peer.ts';
+import { type Stranger } from './peers/strangers.ts';
 import { type QedError } from '../base/errors.ts';
 import { type Recorder } from './trace/recorder.ts';
 import { type Engine, type EngineStatus } from './engine.ts';
@@ -76,6 +78,11 @@ export interface ClusterEngine extends Engine {
   /** The current leader. Undefined if none is known. */
   readonly leader: () => MemberRecord | undefined;
   readonly members: () => readonly MemberStatus[];
+  /**
+   * Nodes that may have joined while this one was down. Unlike `peers`, the replicated log does not
+   * name them: ask them only for what catching up needs, and tell them nothing private.
+   */
+  readonly guests: () => readonly Peer[];
   /** The voters of the newest known membership, which may be ahead of the local log. */
   readonly voters: () => readonly MemberRecord[];
   /**
@@ -94,8 +101,15 @@ export interface ClusterEngine extends Engine {
   readonly transferLeadership: (nodeId?: string, signal?: AbortSignal) => Promise<void>;
   /** Describes each configured etcd endpoint that is not healthy. Never rejects. */
   readonly checkEtcd?: () => Promise<readonly string[]>;
+  /** Recent peers that hold the log key, but never joined. The etcd engine reads no certificate. */
+  readonly strangers?: () => readonly Stranger[];
   /** Injects a network fault for testing. */
   readonly setFault: (nodeId: string, fault: Fault) => void;
+}
+
+/** Everyone whom a node that has missed a change of membership may need. Members come first. */
+export function peersAndGuests(engine: Pick<ClusterEngine, 'peers' | 'guests'>): readonly Peer[] {
+  return [...engine.peers(), ...engine.guests()];
 }
 
 export function logMembers(logger: Logger, members: readonly MemberStatus[]): void {

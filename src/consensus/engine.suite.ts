@@ -1,4 +1,6 @@
 // Conformance suite for engines. It uses only the engine interface.
+import { createThief } from '../../testutils/fixtures/thief.ts';
+import { LOG_PRIVATE_KEY } from '../../testutils/fixtures/engine-cluster.ts';
 import { RECORD_BYTES_MAX } from '../state/record.ts';
 import { QedError } from '../base/errors.ts';
 import { seededRandom } from '../../testutils/fixtures/random.ts';
@@ -199,7 +201,7 @@ export function engineSuite(name: string, openBench: () => Promise<EngineBench>)
       await until('a new leader is elected', () => leaders().some((one) => one !== first));
     });
 
-    it('serves requests from peers but not from removed members', async () => {
+    it('serves requests from peers but not from strangers or removed members', async () => {
       const [a, b, c] = await three();
       await until('the nodes discover each other', () =>
         [a, b, c].every(({ engine }) => engine.peers().length === 2),
@@ -215,6 +217,9 @@ export function engineSuite(name: string, openBench: () => Promise<EngineBench>)
       await expect(a.engine.peers()[0]!.fetch('else', { bytesMax: 1 })).rejects.toMatchObject({
         code: 'not-found',
       });
+      const thief = await createThief(LOG_PRIVATE_KEY);
+      for (const member of a.engine.members())
+        await expect(thief.peer(member).fetch('name')).rejects.toMatchObject({ code: 'unreachable' });
       const [peer] = c.engine.peers();
       // A removal is idempotent, and its caller must retry after a timeout.
       await until('the node is removed', () =>

@@ -81,7 +81,7 @@ export interface Engine {
   readonly rollSegment: () => Promise<number>;
   /** Transfers leadership if another node is eligible. */
   readonly resign: (signal?: AbortSignal) => Promise<void>;
-  /** The other nodes of the cluster. */
+  /** The other members, as this node's own replicated log names them. */
   readonly peers: () => readonly Peer[];
   /** Resigns, stops and rejects pending calls. A second call waits for the first. */
   readonly close: () => Promise<void>;

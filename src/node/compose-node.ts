@@ -7,7 +7,7 @@
 import { nodeClock } from '../base/clock.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
 import { QedError } from '../base/errors.ts';
-import { type ClusterEngine, type NodeHooks } from '../consensus/cluster-engine.ts';
+import { peersAndGuests, type ClusterEngine, type NodeHooks } from '../consensus/cluster-engine.ts';
 import { type StateMachine } from '../state/state-machine.ts';
 import { countLabels } from '../state/chains/request-labels.ts';
 import { pooledRandom } from '../state/request.ts';
@@ -296,7 +296,7 @@ function createCheckpoints(
   });
   const rollbackDetector = createRollbackDetector({
     ...parts.handshakes,
-    engine,
+    engine: { ...engine, peers: () => peersAndGuests(engine) },
     onCheckpoint: forkGuard.checkCheckpoint,
     onLacking: (nodeId) =>
       logThrottled(logger, 'error', `${nodeId} lacks signed events: its data was rolled back or is corrupt`),
@@ -356,10 +356,11 @@ function openNodePipeline(
 
   async function fetchUpTo(index: number, signal: AbortSignal): Promise<number> {
     logThrottled(logger, 'info', 'too far behind for WAL replication: fetching entries from peers');
-    const releaseLease = holdPurgeLease(engine.peers());
+    const peers = peersAndGuests(engine);
+    const releaseLease = holdPurgeLease(peers);
     const reached = await catchUp({
       state,
-      peers: engine.peers(),
+      peers,
       index,
       log: identity.signer.verifier,
       hash,

@@ -153,7 +153,7 @@ export interface Writer {
 
 export interface Cluster extends Pick<
   ClusterEngine,
-  'status' | 'leader' | 'members' | 'peers' | 'onChange' | 'isStandalone' | 'checkEtcd'
+  'status' | 'leader' | 'members' | 'peers' | 'onChange' | 'isStandalone' | 'checkEtcd' | 'strangers'
 > {
   /** The replicated cluster version (cluster-version.ts). */
   readonly version: () => number;

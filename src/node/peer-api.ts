@@ -3,7 +3,7 @@
 // During a rolling upgrade, nodes of two releases use this table together. So a released row never
 // changes its path or encoding: add a row with a higher `since`, and raise PEER_VERSION.
 import { ByteWriter } from '../base/bytes.ts';
-import { ENGINE_API } from '../consensus/peers/engine-api.ts';
+import { ENGINE_API, HANDSHAKE_CALL } from '../consensus/peers/engine-api.ts';
 import { declareCall, NUMBER, U64, type Codec, type Parameter } from '../consensus/peers/peer-call.ts';
 import {
   concat,
@@ -269,7 +269,7 @@ export const PEER_API = {
 
   // Safety (safety/)
   handshake: declareCall({
-    name: 'handshake',
+    name: HANDSHAKE_CALL,
     parameters: { member: NUMBER, counter: NUMBER, checkpoint: HEX },
     response: HANDSHAKE,
     // The timeout covers a slow link, the peer's fsyncs and its comparison of the checkpoint.

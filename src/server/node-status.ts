@@ -26,6 +26,11 @@ export const nodeStatus = z.object({
     .array(z.object({ name: z.string(), expiresAt: z.int().min(1).max(EXPIRES_AT_MAX) }))
     .optional()
     .describe('the next API keys that expire within 14 days, at most 10'),
+  strangers: z
+    .array(z.object({ address: z.string(), wasAdmitted: z.boolean().describe('for an election') }))
+    .readonly()
+    .optional()
+    .describe('peers of the last hour that hold the log key, but never joined'),
   lost: z
     .object({ entries: ranges, payloads: ranges.describe('each lacks some payloads') })
     .optional()
@@ -86,6 +91,7 @@ export async function statusOf(node: Node, options: StatusOptions): Promise<Node
       hint: 'Start the other nodes, or run qed archive repair, with --from if you have a backup.',
     });
   const expiringKeys = keysExpiringSoon(node);
+  const strangers = node.cluster.strangers?.() ?? [];
   return {
     software: options.software,
     peerVersion: PEER_VERSION,
@@ -97,6 +103,7 @@ export async function statusOf(node: Node, options: StatusOptions): Promise<Node
     error: error ? problem.parse(error) : null,
     warnings,
     ...(expiringKeys.length > 0 && { expiringKeys }),
+    ...(strangers.length > 0 && { strangers }),
     ...(lost.entries.length + lost.payloads.length > 0 && { lost }),
   };
 }

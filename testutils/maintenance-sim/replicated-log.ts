@@ -117,6 +117,7 @@ export class ReplicatedLog {
       rollSegment: () => Promise.resolve(own.received),
       resign: () => Promise.resolve(),
       peers: () => peers,
+      guests: () => [],
       close: () => {
         if (isOpen()) this.disconnect(id);
         return Promise.resolve();

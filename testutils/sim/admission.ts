@@ -10,6 +10,7 @@ export interface AdmissionOptions {
   readonly record: MemberRecord;
   readonly log: ReplicatedLog;
   readonly clock: Clock;
+  readonly electionTicks: number;
   readonly isNew: boolean;
   /** Undefined while the member is down. */
   readonly peer: (id: number) => Admission | undefined;
@@ -24,9 +25,13 @@ export class Admission {
   participates: boolean;
 
   constructor(options: AdmissionOptions) {
-    const { log } = options;
+    const { log, electionTicks } = options;
     this.#options = options;
-    this.directory = new PeerDirectory(log.memberState, () => log.driver.leader);
+    this.directory = new PeerDirectory({
+      local: log.memberState,
+      leader: () => log.driver.leader,
+      electionTicks,
+    });
     this.participates = options.isNew;
     this.#ping(0);
   }
@@ -37,7 +42,13 @@ export class Admission {
     const peer = this.#options.peer(id);
     if (!peer || !this.directory.connectable().some((member) => member.id === id)) return undefined;
     peer.directory.addCertified(record);
-    return peer.directory.callersOf(record.nodeKey).some(({ isRemoved }) => !isRemoved) ? peer : undefined;
+    return peer.directory.callersOf(record.nodeKey).some(({ role }) => role !== 'removed') ? peer : undefined;
+  }
+
+  /** True if the peer answers every call of this member, which it does not for a guest. */
+  mayFetchFrom(id: number): boolean {
+    const callers = this.connect(id)?.directory.callersOf(this.#options.record.nodeKey) ?? [];
+    return callers.some(({ role }) => role === 'member');
   }
 
   #ping(waitedMs: number): void {
@@ -47,7 +58,8 @@ export class Admission {
       const peer = this.connect(id);
       if (!peer) continue;
       this.#responded.add(nodeId);
-      if (directory.mayBeStale()) directory.addReport(peer.#options.log.memberState());
+      if (directory.mayBeStale() && this.mayFetchFrom(id))
+        directory.addReport(peer.#options.record, peer.#options.log.memberState());
     }
     const cluster = { ownId: record.id, peers: directory.peers(), voters: directory.voters() };
     this.participates ||= mayParticipate({ ...cluster, responded: this.#responded, waitedMs });

@@ -7,7 +7,12 @@ import { type Clock } from '../../src/base/clock.ts';
 import { nativeVerify, privateKeyFromSeed } from '../../src/crypto/ed25519-node.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { createLogSigner } from '../../src/crypto/signer.ts';
-import { openLog, type ReplicatedLog, type LogOptions } from '../../src/consensus/embedded/replicated-log.ts';
+import {
+  ELECTION_TICKS,
+  openLog,
+  type ReplicatedLog,
+  type LogOptions,
+} from '../../src/consensus/embedded/replicated-log.ts';
 import { type Engine } from '../../src/consensus/engine.ts';
 import { QedError, type ErrorCode } from '../../src/base/errors.ts';
 import { type Added, type Proposer } from '../../src/node/write/proposer.ts';
@@ -150,7 +155,7 @@ export class Member {
   async #open(isAlive: () => boolean): Promise<void> {
     const { checks, settings, env, hooks } = this.cluster;
     const clock = this.#clock(isAlive);
-    const { recordWindow, syncBytes, segmentBytes } = settings;
+    const { recordWindow, syncBytes, segmentBytes, electionTicks = ELECTION_TICKS } = settings;
     const randomBytes = (length: number): Uint8Array => env.random.bytes(length);
     const store = openMemoryStore(this.#store);
     const opened = await openStateMachine({
@@ -170,11 +175,11 @@ export class Member {
         openWal({ directory: '/log', disk: this.#slowDisk(clock), random: randomBytes, segmentBytes, clock }),
       network: {
         send: (m) => isAlive() && this.#send(m),
-        isConnected: (id) => this.#isConnected(id),
+        isConnected: (id) => this.#admission?.directory.isMember(id) !== false && this.#isConnected(id),
       },
       clock,
       random: randomBytes,
-      onTick: () => undefined,
+      onTick: () => this.#admission?.directory.tick(),
       onMembers: () => env.count('members known'),
       onRaftEvent: (event) => this.#note(() => JSON.stringify(event)),
       watcher: this.cluster.watcher,
@@ -182,7 +187,14 @@ export class Member {
     this.#log = log;
     if (this.cluster.hasAdmission) {
       const peer = (id: number) => this.cluster.members.get(id)?.admission;
-      this.#admission = new Admission({ record: this.record, log, clock, isNew: this.#lives === 1, peer });
+      this.#admission = new Admission({
+        record: this.record,
+        log,
+        clock,
+        electionTicks,
+        isNew: this.#lives === 1,
+        peer,
+      });
     }
     await log.start();
     const peers = (): Peer[] => this.#peers(clock);
@@ -325,7 +337,8 @@ export class Member {
   #send(m: Message): boolean {
     const { hooks, env, members } = this.cluster;
     const admission = this.#admission;
-    if (admission && !(admission.participates && admission.connect(m.to)?.participates)) return false;
+    if (admission && !(admission.participates && admission.directory.maySend(m) && admission.connect(m.to)))
+      return false;
     const sent = hooks.send?.(this, m) ?? m;
     const what = (): string => describeMessage(sent);
     env.send(this.id, sent.to, what, () => members.get(sent.to)?.receive(sent));
@@ -335,14 +348,19 @@ export class Member {
   receive(m: Message): void {
     const { hooks, env } = this.cluster;
     if (m.type === 'MsgSnap') env.count('Raft snapshot received');
-    this.#whenAwake(() => this.#log?.receive(hooks.receive?.(this, m) ?? m));
+    this.#whenAwake(() => {
+      const admission = this.#admission;
+      if (admission && !(admission.directory.receive(m) && admission.participates)) return;
+      if (admission?.directory.isMember(m.from) === false) env.count(`${m.type} from a guest`);
+      this.#log?.receive(hooks.receive?.(this, m) ?? m);
+    });
   }
 
   /** All other members, starting with a random one. */
   #peers(clock: Clock): Peer[] {
     const { members, env, hooks } = this.cluster;
     const others = [...members.values()].filter(
-      ({ id }) => id !== this.id && (!this.#admission || this.#admission.connect(id)),
+      ({ id }) => id !== this.id && (!this.#admission || this.#admission.mayFetchFrom(id)),
     );
     const from = env.random.below(others.length + 1);
     return [...others.slice(from), ...others.slice(0, from)].map((other) => ({

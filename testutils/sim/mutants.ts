@@ -45,7 +45,7 @@ export const mutants: readonly Mutant[] = [
   // Peer admission
   bug(
     'admits only the members that it or its peers know',
-    () => ({ patch: () => replaceMethod(PeerDirectory.prototype, 'addCertified', () => undefined) }),
+    () => ({ patch: () => replaceMethod(PeerDirectory.prototype, 'addCertified', () => 'refused' as const) }),
     2,
     changeMembers,
   ),

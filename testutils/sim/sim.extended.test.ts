@@ -24,10 +24,14 @@ describe('a simulated cluster', () => {
   });
 
   it('elects a leader with any majority after membership changes', async () => {
+    const runs: Outcome[] = [];
     for (let seed = 1; seed <= BATCH; seed += 1) {
       const outcome = await simulate(seed, {}, false, changeMembers);
       if (outcome.failure !== undefined) throw new Error(await describeFailure(outcome));
+      runs.push(outcome);
     }
+    const fromGuests = ['MsgVote', 'MsgApp', 'MsgSnap'].map((type) => `${type} from a guest`);
+    expect(fromGuests.filter((what) => !sumUp(runs).has(what))).toEqual([]);
   });
 
   it('exercises every kind of event', () => {

@@ -1,13 +1,15 @@
 // The embedded engine: combines the replicated log, the peer transport and admin commands. A single
-// node runs the same code. Only members can connect, authenticated by their node keys.
+// node runs the same code. peer-directory.ts decides who may connect, and who is given data.
 import { randomBytes, type KeyObject, type X509Certificate } from 'node:crypto';
 import { nodeClock } from '../../base/clock.ts';
 import { publicKeyOf } from '../../crypto/ed25519-node.ts';
 import { encodeHex } from '../../crypto/encoding.ts';
 import { QedError } from '../../base/errors.ts';
+import { logThrottled } from '../../base/logger.ts';
 import { certifiedMember, createCredentials } from '../peers/mutual-tls.ts';
 import {
   checkNode,
+  knownMembers,
   memberByKey,
   parseMemberState,
   sameRecord,
@@ -17,6 +19,7 @@ import {
 import { decodeMessage, encodeMessage } from '../peers/message-codec.ts';
 import { type Peer } from '../peers/peer.ts';
 import { PeerDirectory } from '../peers/peer-directory.ts';
+import { Strangers } from '../peers/strangers.ts';
 import { openTransport, type Transport } from '../peers/transport.ts';
 import { watchRaft } from '../trace/raft-events.ts';
 import { nodeDisk, type Disk } from '../../storage/disk.ts';
@@ -62,6 +65,8 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
   const pingTicks = Math.ceil(PING_MS / tickMs);
   /** Earliest tick for the next address announcement. */
   let announceAt = 0;
+  /** The peers that the transport was last given. */
+  let linked: readonly MemberRecord[] = [];
   let closing: Promise<void> | undefined;
   /** Ends the leadership transfer of a closing node once no peer is left to take over. */
   const alone = new AbortController();
@@ -76,18 +81,22 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
       send(m) {
         // The core relays requests under their sender's id, which `receive` rejects. Senders retry.
         if (m.from !== ownId) return false;
+        if (!directory.maySend(m)) return false;
         const bytes = encodeMessage(m);
         return bytes !== undefined && canParticipate() && transport.send(m.to, bytes);
       },
-      isConnected,
+      // Records wait until the log names the leader.
+      isConnected: (id) => directory.isMember(id) && isConnected(id),
     },
     onTick() {
+      directory.tick();
+      updatePeers();
       if (closing && !known().some(({ id }) => isConnected(id))) alone.abort();
       commands.promote();
       announce();
       if (driver.ticks % pingTicks !== 0) return;
       transport.ping();
-      if (directory.mayBeStale()) discoverMembers();
+      discoverMembers();
     },
     onMembers,
     onRaftEvent: (event) => logger.debug({ raft: event }, `raft: ${event.type}`),
@@ -95,7 +104,12 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
   });
   const { driver, memberState } = log;
   const { id: ownId } = memberState();
-  const directory = new PeerDirectory(memberState, () => driver.leader);
+  const directory: PeerDirectory = new PeerDirectory({
+    local: memberState,
+    leader: () => driver.leader,
+    electionTicks,
+  });
+  const strangers = new Strangers(clock.now);
   const commands = createAdminCommands({
     driver,
     memberState,
@@ -113,25 +127,51 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
   const known = (): readonly MemberRecord[] => directory.connectable();
 
   function updatePeers(): void {
-    if (!closing && !log.status().failure) transport.setPeers(known());
+    if (linked === known() || driver.end) return;
+    linked = known();
+    transport.setPeers(linked);
   }
 
+  /** Asks the peers for their members, if this node may have missed a change. */
   function discoverMembers(): void {
-    for (const peer of known().filter(({ id }) => id !== ownId && isConnected(id)))
-      call(transport.peer(peer), ENGINE_API.membership, {}).then(onReported, () => undefined);
+    const suspects = strangers.suspects();
+    if (driver.isLeader) reportStrangers(suspects, memberState());
+    else if (directory.mayBeStale() || suspects.length > 0)
+      for (const peer of directory.peers()) if (isConnected(peer.id)) void askForMembers(peer, suspects);
   }
 
-  function onReported(report: MembershipSnapshot | undefined): void {
+  async function askForMembers(peer: MemberRecord, suspects: readonly MemberRecord[]): Promise<void> {
+    const isLeader = peer.id === driver.leader && directory.isMember(peer.id);
+    const report = await call(transport.peer(peer), ENGINE_API.membership, {}).catch(() => undefined);
     if (!report) return;
-    directory.addReport(report);
+    directory.addReport(peer, report);
     updatePeers();
+    if (isLeader) reportStrangers(suspects, report);
   }
 
-  function onCertificate(certificate: X509Certificate): void {
-    const member = certifiedMember(certificate, logKey);
-    if (!member) return;
-    directory.addCertified(member);
+  function reportStrangers(suspects: readonly MemberRecord[], { table }: MembershipSnapshot): void {
+    for (const { address } of strangers.judge(suspects, table))
+      logThrottled(
+        logger,
+        'error',
+        `a peer at ${address} holds the log key, but is not a member: run qed status`,
+      );
+  }
+
+  function onCertificate(certificate: X509Certificate, address: string): void {
+    const record = certifiedMember(certificate, logKey);
+    if (!record) return;
+    const outcome = directory.addCertified(record);
     updatePeers();
+    if (outcome === 'known') return;
+    const wasAdmitted = outcome === 'admitted';
+    strangers.addSuspect(record, { address, wasAdmitted });
+    if (wasAdmitted)
+      logThrottled(
+        logger,
+        'warn',
+        `admitted an unknown peer at ${address} for an election: it holds the log key`,
+      );
   }
 
   function nameOf(id: number): string {
@@ -178,7 +218,9 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
 
   function receive(from: number, bytes: Uint8Array): boolean {
     const m = decodeMessage(bytes);
-    return m?.from === from && m.to === ownId && (!canParticipate() || log.receive(m));
+    if (m?.from !== from || m.to !== ownId) return false;
+    const isIgnored = !directory.receive(m) || !canParticipate();
+    return isIgnored || log.receive(m);
   }
 
   /** A request, as for a cosignature, may make the peer wait for what this node has applied. */
@@ -219,7 +261,9 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
     logger,
     onConnected: log.refreshStatus,
     onUnreachable: (id) => driver.withNode((node) => node.reportUnreachable(id)),
-    onRemoved,
+    onRemoved(reporter) {
+      if (directory.isMember(reporter)) onRemoved();
+    },
   }).catch(async (error: unknown) => {
     await log.close();
     throw error;
@@ -241,13 +285,23 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
     ownId,
     ...log,
     resign,
-    peers: () => directory.peers().map(peerOf),
+    peers: () =>
+      directory
+        .peers()
+        .filter(({ id }) => directory.isMember(id))
+        .map(peerOf),
+    guests: () =>
+      directory
+        .peers()
+        .filter(({ id }) => !directory.isMember(id))
+        .map(peerOf),
     voters: () => directory.voters(),
     close: () => (closing ??= close()),
     leader: () => known().find(({ id }) => id === driver.leader),
     members,
     quorumPeers: () => memberState().membership.voters.length >> 1,
-    isStandalone: () => known().length === 1,
+    isStandalone: () => knownMembers(memberState()).length === 1,
+    strangers: () => strangers.list(memberState().table),
     ...commands,
     transferLeadership: commands.transfer,
     setFault: transport.setFault,

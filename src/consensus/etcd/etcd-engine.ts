@@ -96,7 +96,7 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
     callersOf: (key) =>
       known()
         .filter(({ nodeKey: other }) => equalBytes(other, key))
-        .map(({ id }) => ({ id, isRemoved: false })),
+        .map(({ id }) => ({ id, role: 'member' })),
     onMessage: () => false,
     onCommand: () =>
       Promise.reject(new QedError('not-found', 'the etcd engine does not accept forwarded commands')),
@@ -132,6 +132,7 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
       if (session.status().isLeader) await commands.transferLeadership(undefined, signal);
     },
     peers: members.peers,
+    guests: () => [],
     leader: () => known().find(({ nodeId }) => nodeId === members.leaderName()),
     members: () => members.statuses(records.applied),
     voters: members.voters,

@@ -4,6 +4,12 @@ import { U64_BYTES } from '../../crypto/encoding.ts';
 import { formatMemberState, parseMemberState } from './members.ts';
 import { declareCall, U64 } from './peer-call.ts';
 
+/**
+ * The name of the only call that a guest may make, because no node votes before its handshakes. The
+ * node answers it. The first parameter is the caller's id, and the response holds nothing private.
+ */
+export const HANDSHAKE_CALL = 'handshake';
+
 export const ENGINE_API = {
   membership: declareCall({
     name: 'membership',

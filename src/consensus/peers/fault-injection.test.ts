@@ -62,7 +62,7 @@ describe('two nodes', () => {
           callersOf: (key) =>
             members
               .filter(({ nodeKey }) => Buffer.from(nodeKey).equals(key))
-              .map(({ id: caller }) => ({ id: caller, isRemoved: false })),
+              .map(({ id: caller }) => ({ id: caller, role: 'member' })),
           onMessage: (from) => Boolean(seen.push(`message ${from} to ${id}`)),
           onCommand: () => Promise.resolve('done'),
           onFetch: () => Promise.resolve(new Uint8Array(1)),

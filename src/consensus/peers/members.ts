@@ -56,12 +56,18 @@ export function checkMemberConflict({ members }: MemberTable, record: NodeRecord
   }
 }
 
-/** The members, plus the seeds until a new node has replayed its own addition. */
+/**
+ * The members, or the seeds until a new node has replayed its own addition. Before that, its table
+ * has old addresses, and members that have long been removed.
+ */
 export function knownMembers({ id: ownId, table, seeds }: MembershipSnapshot): readonly MemberRecord[] {
-  const { members, removed } = table;
-  if ([...members, ...removed].some(({ id }) => id === ownId)) return members;
-  // The table predates this node's join, so the seeds have newer addresses.
-  return [...seeds, ...members.filter((member) => !seeds.some(({ id }) => id === member.id))];
+  return ownId < table.nextId ? table.members : seeds;
+}
+
+type MemberIdentity = Pick<MemberRecord, 'id' | 'nodeKey'>;
+
+export function isSameMember(a: MemberIdentity, b: MemberIdentity): boolean {
+  return a.id === b.id && equalBytes(a.nodeKey, b.nodeKey);
 }
 
 export function memberByKey(

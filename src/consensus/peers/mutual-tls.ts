@@ -1,6 +1,6 @@
 // Peer authentication with mutual TLS 1.3. TLS proves possession of the node key, which is compared
 // with the pinned one. With the embedded engine, the log key signs the certificate, whose subject
-// is the member record. That identifies a member to peers that have missed its join.
+// is the member record. Peers that have missed its join may then admit it as a guest.
 import { createPublicKey, type KeyObject, type X509Certificate } from 'node:crypto';
 import {
   connect,

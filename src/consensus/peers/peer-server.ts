@@ -1,10 +1,10 @@
-// The HTTPS server for peers. It accepts only connections authenticated with a member's node key.
+// The HTTPS server for peers. It accepts only connections with the node key of a `Caller`.
 //
 //   GET  /stream        upgrades the connection to frames: messages and pings in, pongs out
 //   POST /order         admin command for the leader, in JSON
 //   GET  /fetch/<path>  a call (peer-call.ts)
 //
-// Non-members are disconnected after the TLS handshake, before any HTTP is parsed. Protocol
+// All others are disconnected after the TLS handshake, before any HTTP is parsed. Protocol
 // violations also close the connection. Connections, headers, bodies, frames, handshake time and
 // idle time are all limited. Unauthenticated connections are evicted first, so they cannot
 // starve members.
@@ -28,6 +28,7 @@ import {
   PONG_FRAME,
   type Frame,
 } from './frames.ts';
+import { HANDSHAKE_CALL } from './engine-api.ts';
 import { createDelayQueue, type Fault } from './fault-injection.ts';
 import { VERSION_MISMATCH, nodeKeyOf, tlsOptions, type Credentials } from './mutual-tls.ts';
 import { formatError, toQedError } from './peer-error.ts';
@@ -37,8 +38,15 @@ import { RANK } from '../../http/connections/fair-pool.ts';
 import { boundPort, tryParseAddress } from '../../base/address.ts';
 import { type Logger, logThrottled } from '../../base/logger.ts';
 
-/** An authenticated member. A removed member may connect but only receives 410 Gone. */
-export type Caller = { readonly id: number; readonly isRemoved: boolean };
+/** An authenticated peer. */
+export interface Caller {
+  readonly id: number;
+  /**
+   * A member may make any request. A guest (peer-directory.ts) may only open a stream and make its
+   * own handshake call. A removed member only receives 410 Gone.
+   */
+  readonly role: 'member' | 'guest' | 'removed';
+}
 
 export interface PeerServerOptions {
   readonly credentials: Credentials;
@@ -49,8 +57,8 @@ export interface PeerServerOptions {
   readonly handshakeMs?: number;
   readonly idleTimeoutMs?: number;
   /** Called for each connection, before `callersOf`. The peer holds the certificate's key. */
-  readonly onCertificate?: (certificate: X509Certificate) => void;
-  /** All current or removed members with this key. */
+  readonly onCertificate?: (certificate: X509Certificate, remoteAddress: string) => void;
+  /** All callers with this key. */
   readonly callersOf: (nodeKey: Uint8Array) => readonly Caller[];
   /** Returns false on a protocol violation. */
   readonly onMessage: (from: number, message: Uint8Array) => boolean;
@@ -113,8 +121,7 @@ export async function openPeerServer(options: PeerServerOptions) {
   server.on('error', (error) => logThrottled(logger, 'warn', 'cannot accept a peer connection', error));
 
   function disconnect(socket: Socket, reason: string): void {
-    const remote = socket.remoteAddress ?? 'an unknown address';
-    logThrottled(logger, 'warn', `a connection from ${remote} was rejected: ${reason}`);
+    logThrottled(logger, 'warn', `a connection from ${remoteAddressOf(socket)} was rejected: ${reason}`);
     socket.destroy();
   }
 
@@ -127,7 +134,7 @@ export async function openPeerServer(options: PeerServerOptions) {
       socket.destroy();
       return;
     }
-    if (certificate) options.onCertificate?.(certificate);
+    if (certificate) options.onCertificate?.(certificate, remoteAddressOf(socket));
     if (!key || callersOf(key).length === 0) {
       disconnect(socket, key ? 'key does not belong to a member' : 'no node key presented');
       return;
@@ -143,18 +150,21 @@ export async function openPeerServer(options: PeerServerOptions) {
   }
 
   /** Identifies the sender. The claimed member id must belong to the connection's key. */
-  function callerOf(request: IncomingMessage): Caller | undefined {
-    const { socket } = request;
+  function callerOf({ socket, headers }: IncomingMessage): Caller | undefined {
+    const claimed = decodeDecimal(String(headers['x-qed-member'] ?? ''));
+    return callersOn(socket).find(({ id }) => id === claimed);
+  }
+
+  function callersOn(socket: Socket): readonly Caller[] {
     const key = socket instanceof TLSSocket ? keys.get(socket) : undefined;
-    const claimed = decodeDecimal(String(request.headers['x-qed-member'] ?? ''));
-    return key && callersOf(key).find(({ id }) => id === claimed);
+    return key ? callersOf(key) : [];
   }
 
   async function handleRequest(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const caller = callerOf(request);
     request.on('error', () => undefined);
     try {
-      if (!caller || caller.isRemoved) rejectRequest(request, response, caller ? 410 : 403);
+      if (!caller || !mayRequest(caller, request)) rejectRequest(request, response, refusalOf(caller));
       else if (faultOf(caller.id).cutFrom) request.socket.destroy();
       else await handleUnary(caller.id, request, response);
     } catch (error) {
@@ -184,7 +194,7 @@ export async function openPeerServer(options: PeerServerOptions) {
     const caller = callerOf(request);
     const refuse = (status: number): void =>
       void socket.end(responseHead(status, 'connection: close'), () => socket.destroy());
-    if (!caller || caller.isRemoved) refuse(caller ? 410 : 403);
+    if (!caller || caller.role === 'removed') refuse(refusalOf(caller));
     else if (faultOf(caller.id).cutFrom) socket.destroy();
     else if (url !== '/stream' || headers.upgrade !== FRAMES_PROTOCOL) refuse(404);
     else {
@@ -233,6 +243,12 @@ export async function openPeerServer(options: PeerServerOptions) {
       new QedError('body-too-large', `admin command exceeds ${COMMAND_BYTES_MAX} bytes`);
     const command = decodeJson(await readLimited(request, COMMAND_BYTES_MAX, tooLong));
     if (command === undefined) throw new QedError('bad-request', 'admin command is not valid JSON');
+    // A member could otherwise hold back the body of a join until after its own removal.
+    const caller = callerOf(request);
+    if (caller?.role !== 'member') {
+      rejectRequest(request, response, refusalOf(caller));
+      return;
+    }
     const result = await options.onCommand(from, command, closing.signal);
     response.writeHead(200, { 'content-type': 'application/json' }).end(JSON.stringify(result));
   }
@@ -253,13 +269,14 @@ export async function openPeerServer(options: PeerServerOptions) {
 
   return {
     port: boundPort(server) ?? 0,
-    /** Disconnects peers that are no longer members. */
+    /** Disconnects peers that are no longer admitted. */
     recheck: () => {
-      for (const socket of sockets) {
-        const key = keys.get(socket);
-        if (awaitingResponse.has(socket)) continue;
-        if (!key || callersOf(key).every(({ isRemoved }) => isRemoved)) socket.destroy();
-      }
+      const admittedOn = (socket: Socket) => callersOn(socket).filter(({ role }) => role !== 'removed');
+      for (const socket of sockets)
+        if (!awaitingResponse.has(socket) && admittedOn(socket).length === 0) socket.destroy();
+      // The id that a guest has claimed may now belong to a member with another key.
+      for (const [from, socket] of streams)
+        if (!admittedOn(socket).some(({ id }) => id === from)) socket.destroy();
     },
     close: async () => {
       closing.abort();
@@ -268,6 +285,18 @@ export async function openPeerServer(options: PeerServerOptions) {
       await closed;
     },
   };
+}
+
+function mayRequest({ id, role }: Caller, { url = '' }: IncomingMessage): boolean {
+  return role === 'member' || (role === 'guest' && url.startsWith(`/fetch/${HANDSHAKE_CALL}/${id}/`));
+}
+
+function refusalOf(caller: Caller | undefined): number {
+  return caller?.role === 'removed' ? 410 : 403;
+}
+
+function remoteAddressOf(socket: Socket): string {
+  return socket.remoteAddress ?? 'an unknown address';
 }
 
 function responseHead(status: number, headers: string): string {

@@ -1,5 +1,6 @@
 // Non-members and misbehaving peers are rejected without affecting the cluster.
 import { generateKeyPairSync } from 'node:crypto';
+import { once } from 'node:events';
 import { request } from 'node:http';
 import { connect as connectPlain, type AddressInfo, type Socket } from 'node:net';
 import { connect, createServer, type TLSSocket } from 'node:tls';
@@ -19,7 +20,7 @@ import { message, type Message, type MessageType } from '../raft/message.ts';
 import { createFrameReader, formatFrame, MESSAGE_FRAME, PING_FRAME } from './frames.ts';
 import { connectTo, createCredentials, tlsOptions, type Credentials } from './mutual-tls.ts';
 import { decodeMessage, encodeMessage } from './message-codec.ts';
-import { openPeerServer, type PeerServerOptions } from './peer-server.ts';
+import { openPeerServer, type Caller, type PeerServerOptions } from './peer-server.ts';
 import { tryParseAddress } from '../../base/address.ts';
 
 const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text));
@@ -153,6 +154,10 @@ describe('peer authentication', () => {
       expect((await sendRequest(a, b, '/fetch/state/1', 'GET', id)).status).toBe(403);
   });
 
+  it('refuses its own node key', async () => {
+    await expect(sendRequest(nodes[0]!, nodes[0]!, '/fetch/state/1')).rejects.toBeDefined();
+  });
+
   it('rejects a server with an unexpected key', async () => {
     const [a, b] = nodes as [TestNode, TestNode];
     const target = { raftAddr: a.address, nodeKey: publicKeyOf(b.nodeKey) };
@@ -203,14 +208,14 @@ describe('peer authentication', () => {
 describe('peer server', () => {
   async function withServer(
     more: Partial<PeerServerOptions>,
-    work: (port: number, key: Credentials) => Promise<void>,
+    work: (port: number, key: Credentials, recheck: () => void) => Promise<void>,
   ): Promise<void> {
     const member = newKey();
     const memberKey = publicKeyOf(member);
     const server = await openPeerServer({
       credentials: createCredentials(newKey()),
       address: '127.0.0.1:0',
-      callersOf: (key) => (Buffer.from(key).equals(memberKey) ? [{ id: 2, isRemoved: false }] : []),
+      callersOf: (key) => (Buffer.from(key).equals(memberKey) ? [{ id: 2, role: 'member' }] : []),
       onMessage: () => true,
       onCommand: () => Promise.resolve({}),
       onFetch: () => Promise.resolve(new Uint8Array(3)),
@@ -219,8 +224,7 @@ describe('peer server', () => {
       logger: silent,
       ...more,
     });
-    await work(server.port, createCredentials(member));
-    await server.close();
+    await work(server.port, createCredentials(member), server.recheck).finally(server.close);
   }
 
   it('times out handshakes, headers and idle streams', async () => {
@@ -239,7 +243,7 @@ describe('peer server', () => {
   });
 
   it('opens a stream only for the member that holds the key, and not after its removal', async () => {
-    const callersOf = () => [2, 3].map((id) => ({ id, isRemoved: id === 3 }));
+    const callersOf = () => [2, 3].map((id) => ({ id, role: id === 3 ? 'removed' : 'member' }) as const);
     let messages = 0;
     const onMessage = () => ++messages > 0;
     await withServer({ callersOf, onMessage }, async (port, member) => {
@@ -252,6 +256,35 @@ describe('peer server', () => {
         socket.write(Buffer.concat([bytes(request), formatFrame(MESSAGE_FRAME, bytes('a'))]));
         expect(await drain(socket)).toContain(`HTTP/1.1 ${status}`);
       }
+    });
+    expect(messages).toBe(0);
+  });
+
+  it('refuses a command whose body arrives after the removal of its member', async () => {
+    let role: Caller['role'] = 'member';
+    await withServer({ callersOf: () => [{ id: 2, role }] }, async (port, member, recheck) => {
+      const socket = tlsTo(port, member);
+      const headers = 'x-qed-member: 2\r\ncontent-length: 2\r\nexpect: 100-continue\r\nconnection: close';
+      socket.write(`POST /order HTTP/1.1\r\nhost: x\r\n${headers}\r\n\r\n`);
+      await once(socket, 'data');
+      role = 'removed';
+      recheck();
+      socket.write('{}');
+      expect(await drain(socket)).toContain('HTTP/1.1 410');
+    });
+  });
+
+  it('closes the stream of an id that a guest has lost, although it keeps another', async () => {
+    let ids = [4, 5];
+    let messages = 0;
+    const callersOf = () => ids.map((id): Caller => ({ id, role: 'guest' }));
+    await withServer({ callersOf, onMessage: () => ++messages > 0 }, async (port, guest, recheck) => {
+      const socket = tlsTo(port, guest);
+      socket.write(streamRequest(4));
+      await once(socket, 'data');
+      ids = [5];
+      recheck();
+      await drain(socket.end(formatFrame(MESSAGE_FRAME, bytes('a'))));
     });
     expect(messages).toBe(0);
   });

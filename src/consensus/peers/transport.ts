@@ -8,7 +8,7 @@ import { readLimited } from '../../base/http/read-limited.ts';
 import { QedError } from '../../base/errors.ts';
 import { type Fault } from './fault-injection.ts';
 import { connectTo, type Credentials } from './mutual-tls.ts';
-import { type MemberRecord } from './members.ts';
+import { isSameMember, type MemberRecord } from './members.ts';
 import { type FetchOptions, type Peer } from './peer.ts';
 import { parseError } from './peer-error.ts';
 import { openPeerServer, type PeerServerOptions } from './peer-server.ts';
@@ -16,10 +16,12 @@ import { openPeerStream, type PeerStream, type PeerStreamOptions } from './peer-
 import { Reachability } from './reachability.ts';
 
 export interface TransportOptions
-  extends Omit<PeerServerOptions, 'faultOf'>, Pick<PeerStreamOptions, 'onConnected' | 'onRemoved'> {
+  extends Omit<PeerServerOptions, 'faultOf'>, Pick<PeerStreamOptions, 'onConnected'> {
   readonly ownId: number;
   readonly tickMs: number;
   readonly onUnreachable?: (id: number) => void;
+  /** Called when a peer reports that this node was removed from the cluster. */
+  readonly onRemoved?: (reporter: number) => void;
 }
 
 export interface Transport {
@@ -72,7 +74,9 @@ export async function openTransport(options: TransportOptions): Promise<Transpor
   const closing = new AbortController();
   // Each request and each connection attempt adds a listener to this signal.
   setMaxListeners(0, closing.signal);
-  const server = await openPeerServer({ ...options, faultOf });
+  // A node never calls itself, so such a caller has a copy of its node key.
+  const callersOf = (key: Uint8Array) => options.callersOf(key).filter(({ id }) => id !== ownId);
+  const server = await openPeerServer({ ...options, callersOf, faultOf });
 
   /** For frequent requests, where the TLS handshake would dominate the cost. */
   function openPool(to: MemberRecord): Agent {
@@ -94,6 +98,7 @@ export async function openTransport(options: TransportOptions): Promise<Transpor
       connectMs,
       retryMs: Math.max(10, tickMs / 4),
       fault: () => faultOf(id),
+      onRemoved: () => options.onRemoved?.(id),
       onConnected() {
         reachability.connected();
         options.onConnected?.();
@@ -130,7 +135,10 @@ export async function openTransport(options: TransportOptions): Promise<Transpor
   return {
     setPeers(peers: readonly MemberRecord[]) {
       const wanted = new Map(peers.filter(({ id }) => id !== ownId).map((record) => [record.id, record]));
-      for (const [id, { record }] of links) if (wanted.get(id)?.raftAddr !== record.raftAddr) closeLink(id);
+      for (const [id, { record }] of links) {
+        const next = wanted.get(id);
+        if (next?.raftAddr !== record.raftAddr || !isSameMember(next, record)) closeLink(id);
+      }
       for (const [id, record] of wanted) if (!links.has(id)) links.set(id, openLink(record));
       server.recheck();
     },

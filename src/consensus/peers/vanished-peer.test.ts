@@ -27,7 +27,7 @@ async function openMember(id: number) {
     now: () => performance.now(),
     tickMs: 2_000,
     handshakeMs: NEVER_MS,
-    callersOf: () => [1, 2].map((caller) => ({ id: caller, isRemoved: false })),
+    callersOf: () => [1, 2].map((caller) => ({ id: caller, role: 'member' })),
     onMessage: () => true,
     onCommand: () => Promise.resolve(null),
     onFetch: (path) => new Promise(() => void received.push(path)),

@@ -102,7 +102,12 @@ export function diagnose(responses: Responses, agentsReport: AgentsReport | Faul
     nodes,
     problems: all,
     ...agents,
-    warnings: [...nodes.flatMap(lossWarnings), ...expiryWarnings(status), ...agents.warnings],
+    warnings: [
+      ...nodes.flatMap(strangerWarnings),
+      ...nodes.flatMap(lossWarnings),
+      ...expiryWarnings(status),
+      ...agents.warnings,
+    ],
   };
 }
 
@@ -115,6 +120,29 @@ function lossWarnings({ nodeId, status }: NodeSummary): Finding[] {
   ];
   const next = `The loss was accepted. If you find a backup, run qed archive repair --from BACKUP on ${nodeId}.`;
   return losses.map((message) => ({ code: 'events-lost', message: `${nodeId}: ${message}`, next }));
+}
+
+const STRANGER_HINT =
+  'Let only members reach --raft-addr. Unless the peer is a node of your own, replace the log key: see docs/guides/recovery.md. This report ends an hour after the last connection.';
+
+/** A refused stranger has changed nothing, and must not be able to block a rolling restart. */
+function strangerWarnings({ nodeId, status }: NodeSummary): Finding[] {
+  const refused = status?.strangers?.filter(({ wasAdmitted }) => !wasAdmitted) ?? [];
+  if (refused.length === 0) return [];
+  const message = `${nodeId}: refused ${describeStrangers(refused)}`;
+  return [{ code: 'stranger-refused', message, next: STRANGER_HINT }];
+}
+
+function strangerFaults({ strangers = [] }: NodeStatus): Fault[] {
+  const admitted = strangers.filter(({ wasAdmitted }) => wasAdmitted);
+  if (admitted.length === 0) return [];
+  const message = `admitted for an election, and then dropped, ${describeStrangers(admitted)}`;
+  return [{ code: 'stranger-admitted', message, hint: `Check that you know every member. ${STRANGER_HINT}` }];
+}
+
+function describeStrangers(strangers: NonNullable<NodeStatus['strangers']>): string {
+  const addresses = new Set(strangers.map(({ address }) => address));
+  return `a peer at ${[...addresses].join(', ')} that holds the log key but is not a member`;
 }
 
 function expiryWarnings({ expiringKeys = [] }: NodeStatus): Finding[] {
@@ -184,7 +212,7 @@ function faultsOf(node: NodeSummary | undefined, response: Report | Fault): read
   else if (error) faults.push(error);
   if (disk && disk.free < disk.total * DISK_FREE_MIN && error?.code !== 'store-full')
     faults.push({ code: 'disk-low', message: `less than ${DISK_FREE_MIN * 100}% of the disk is free` });
-  return [...faults, ...warnings];
+  return [...faults, ...strangerFaults(response.status), ...warnings];
 }
 
 function nextStep(nodeId: string, { code, hint }: Fault, isAvailable: boolean, isLearner: boolean): string {
