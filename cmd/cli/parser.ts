@@ -30,6 +30,8 @@ export function createParser(given: readonly string[]): Argv {
         checkNotEmpty(flags, string);
         const scalars = [...string, ...number].filter((name) => !array.includes(name));
         checkNotRepeated(args, flags, scalars, alias);
+        // A list may be repeated as a flag, but yargs would drop one of two variables.
+        checkNotRepeated([], {}, array, alias);
         checkFiles(args, flags);
         return true;
       })

@@ -113,6 +113,7 @@ it('says of a single export that the old key signed it, and that the log has dec
 it.each([
   ['@old @old', 0, 'All files show the log at the same moment'],
   ['@old @old --tenant globex', 1, 'for another tenant'],
+  ['@new @old', 1, 'the last file is not the newest'],
   ['@old @0', 2, 'not an export'],
   ['@old @absent', 64, 'absent cannot be read'],
   ['@old /dev/null', 64, 'not a regular file'],
@@ -122,4 +123,15 @@ it.each([
   ['@old --trust @0', 64, '--trust is given more than once'],
 ])('verify %s exits with %d', async (line, exitCode, text) => {
   expect(await verify(await disputeOf('a longer rebuilt log'), line)).toMatchObject(saying(exitCode, text));
+});
+
+it('does not choose between two variables with a key', async () => {
+  const dispute = await disputeOf('a longer rebuilt log');
+  Object.assign(process.env, { QED_TRUST: dispute.keys[0], QED_VKEY: dispute.keys[0] });
+  try {
+    expect(await verify({ ...dispute, keys: [] })).toMatchObject(saying(64, 'given more than once'));
+  } finally {
+    delete process.env['QED_TRUST'];
+    delete process.env['QED_VKEY'];
+  }
 });

@@ -46,7 +46,12 @@ export async function verifyExports(
   const text = describeComparison(comparison);
   context.exit(VERDICT_EXIT_CODES[comparison.status]);
   if (flags.json) context.out(formatJson(comparisonJson(comparison, text)));
-  else print(text, flags, context);
+  else {
+    print(text, flags, context);
+    const { status, isReordered } = comparison;
+    const caveats = isReordered ? ['the last file is not the newest: check the order'] : [];
+    context.err(formatVerdict({ status, checks: [], notChecked: [] }, { headline: text.title, caveats }));
+  }
   if (flags.report !== undefined)
     await writeReport(flags.report, comparisonReport(comparison, context.now()), context);
 }
@@ -88,7 +93,7 @@ function sourcesOf(paths: readonly string[], context: ProcessContext): readonly 
 }
 
 function print(text: ComparisonText, flags: OutputFlags, context: ProcessContext): void {
-  const { status, title, sections, paragraphs, files, limits } = text;
+  const { title, sections, paragraphs, files, limits } = text;
   const blocks = [
     [title],
     ...sections.map((section) => sectionLines(section, flags)),
@@ -102,7 +107,6 @@ function print(text: ComparisonText, flags: OutputFlags, context: ProcessContext
       .map((lines) => lines.join('\n'))
       .join('\n\n'),
   );
-  context.err(formatVerdict({ status, checks: [], notChecked: [] }, { headline: title }));
 }
 
 function sectionLines({ title, explanation, count, events }: EventSection, flags: OutputFlags): string[] {
@@ -112,7 +116,8 @@ function sectionLines({ title, explanation, count, events }: EventSection, flags
   const [head, ...lines] = formatTable(table).split('\n');
   const advice = shown.length < events.length ? 'use --show-events' : '--json has all their versions';
   return [
-    wrap(`${title}: ${explanation}`),
+    `${title}:`,
+    wrap(`  ${explanation}`),
     `  ${head}`,
     ...shown.flatMap(({ event, note }, at) => [
       `  ${lines[at]}`,

@@ -20,7 +20,7 @@ export function briefOf({ content, verdict, concernsStoredHead }: ComparedFile):
   const isRewritten = verdict.checks.some(({ name, status }) => name === 'comparison' && status === 'failed');
   if (isRewritten) return { headline: `the log contradicts ${subject}`, caveats: [] };
   if (verdict.checks.some(({ name, code }) => name === 'signature' && code === 'history-lost'))
-    return { headline: 'the old key signed this file, but the log has declared a loss', caveats: [] };
+    return { headline: 'signed by the old key, but since declared lost', caveats: [] };
   if (!hasPassed(verdict.status))
     return {
       headline:

@@ -200,6 +200,11 @@ describe('keys', () => {
     }
   });
 
+  it('does not tell the reader of a report to trust a revoked key', async () => {
+    const report = comparisonReport(await compareTexts([older, exportOf('acd')], [KEY, revoked]), NOW);
+    expect(report).toContain('<pre>qed verify file0 file1 --trust TRUST_FILE</pre>');
+  });
+
   it('takes a proof from the key of an anchor only if that covers the file', async () => {
     const anchor = (version: number) =>
       formatLine({

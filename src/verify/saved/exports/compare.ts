@@ -24,6 +24,8 @@ export interface ComparedExport {
   readonly vkey: string;
   /** False if the key is not a given one, but only named in the file. */
   readonly isConfirmed: boolean;
+  /** False if the file was read under a trust file that says more than this key. */
+  readonly isKeyEnough: boolean;
   /** What the file states. The time of its snapshot is the file's signed time. */
   readonly content: ExportContent;
   /** The checks of the file by itself. */
@@ -85,10 +87,11 @@ export async function compareSources(
   return {
     status,
     isProof: pairs.some((pair) => statusOf(pair) === 'failed'),
-    files: files.map(({ source, head, isConfirmed, content, checks }) => ({
+    files: files.map(({ source, head, isConfirmed, context: { trust }, content, checks }) => ({
       name: source.name,
       vkey: formatVkey(head.key),
       isConfirmed,
+      isKeyEnough: keysOf(trust).length === 1 && !trust.policy,
       content,
       checks,
     })),

@@ -43,10 +43,14 @@ function fileSection({ name, summary, problems, facts }: FileText, at: number): 
   return factsSection(`File ${at + 1}`, [['Name', name], ['Content', summary], ...notes, ...facts]);
 }
 
-/** The command omits unconfirmed keys, which it would otherwise turn into trusted ones. */
+/** The command names no unconfirmed or revoked key, which it would turn into a trusted one. */
 function repeatSection({ files }: ExportComparison, text: ComparisonText): string {
   const names = text.files.map(({ name }) => shellQuote(name.replace(/^-/, './-')));
-  const keys = new Set(files.filter(({ isConfirmed }) => isConfirmed).map(({ vkey }) => vkey));
+  const keys = new Set(
+    files
+      .filter(({ isConfirmed }) => isConfirmed)
+      .map(({ vkey, isKeyEnough }) => (isKeyEnough ? vkey : 'TRUST_FILE')),
+  );
   const command = ['qed verify', ...names, ...[...keys].map((vkey) => `--trust ${shellQuote(vkey)}`)];
   return `<h2>Repeat this check</h2>
 <section>
