@@ -7,7 +7,7 @@
 import { createPrivateKey, type KeyObject } from 'node:crypto';
 import { ByteReader } from '../base/bytes.ts';
 import { QedError } from '../base/errors.ts';
-import { shellQuote } from '../base/shell-quote.ts';
+import { shellQuote } from './shell-quote.ts';
 import { decodeBase64, decodeUtf8, encodeUtf8, equalBytes } from './encoding.ts';
 import { privateKeyFromSeed, publicKeyOf, SEED_BYTES } from './ed25519-node.ts';
 

@@ -7,6 +7,7 @@ import { checkCosignatures, notExtended, type Primitives } from '../../protocol/
 import { checkConsistency } from '../../trees/history/verify.ts';
 import { type Check } from '../checks.ts';
 import { openHead, pastOf, type Head } from '../head.ts';
+import { cutOf, isRevoked } from '../relate.ts';
 import { openSnapshot } from '../snapshot-head.ts';
 import { type TreeHead, type TrustRoot } from '../trust.ts';
 
@@ -64,8 +65,8 @@ export class FileHistory {
    */
   declaredLoss(): Check | undefined {
     for (const head of [this.head, ...this.#used]) {
-      const cut = pastOf(this.#trust, head);
-      if (!cut || head.size <= cut.size) continue;
+      const cut = cutOf(this.#trust, head);
+      if (!cut) continue;
       const versions = describeVersions(cut.size, head.size - 1);
       const thief = cut.isRevoked ? ', and revoked that key, which a thief may have used' : '';
       const message = `the old key of ${head.origin} signed these events, but the log has since declared ${versions} lost in a recovery${thief}. Keep the file`;
@@ -81,7 +82,7 @@ export class FileHistory {
   authenticate(): { readonly by: Head; readonly quorumTime: number | null } {
     this.checkPastLines();
     const trusted = [...new Set([this.head, this.#largest, ...this.#anchors])]
-      .filter((head) => pastOf(this.#trust, head)?.isRevoked !== true)
+      .filter((head) => !isRevoked(this.#trust, head))
       .flatMap((head) => unless('cosignatures-missing', () => this.#checkQuorum(head)) ?? []);
     // Without a trusted head, checking the largest again throws the reason.
     const { head: by } =

@@ -4,6 +4,7 @@ import { formatVkey } from '../../crypto/vkey.ts';
 import { type Primitives } from '../../protocol/proofs/verify.ts';
 import { needsQuorum } from '../checks.ts';
 import { listedKey, openHead, pastOf, type Head } from '../head.ts';
+import { cutOf, isRevoked } from '../relate.ts';
 import { type TrustRoot } from '../trust.ts';
 import { declaredVkey, startsProof } from './format.ts';
 import { readHeader } from './replay.ts';
@@ -27,13 +28,17 @@ export function selectTrust(
 
 /** Each condition outweighs all that follow it. */
 function strictnessOf(trust: TrustRoot, head: Head): number {
-  const past = pastOf(trust, head);
-  const conditions = [past?.isRevoked, past && head.size > past.size, needsQuorum(trust.policy), past];
+  const conditions = [
+    isRevoked(trust, head),
+    cutOf(trust, head),
+    needsQuorum(trust.policy),
+    pastOf(trust, head),
+  ];
   return conditions.reduce((rank: number, holds) => 2 * rank + (holds ? 1 : 0), 0);
 }
 
 /** True if a trust file lists the key of this head, and none has revoked it. */
 export function isUnrevoked(trusts: readonly TrustRoot[], head: Head): boolean {
   const listing = trusts.filter((trust) => listedKey(trust, formatVkey(head.key)));
-  return listing.length > 0 && listing.every((trust) => pastOf(trust, head)?.isRevoked !== true);
+  return listing.length > 0 && listing.every((trust) => !isRevoked(trust, head));
 }

@@ -4,7 +4,7 @@
 // difference is called: a rebuilt log shifts every later event, and one removal must read as one.
 import { formatVkey } from '../../../crypto/vkey.ts';
 import { type PayloadStatus } from '../../../protocol/proofs/payloads.ts';
-import { equalBytes } from '../../../crypto/encoding.ts';
+import { ONE_KEY, relate } from '../../relate.ts';
 import { joinSorted, joinVersions, type Column } from './event-digests.ts';
 import { type ReadExport } from './read-export.ts';
 import { haveOtherTenants } from './selection.ts';
@@ -81,7 +81,7 @@ export function comparePair(olderFile: ReadExport, newerFile: ReadExport, sink: 
     if (isSameEntry) pair(row, partner, 'unchanged');
     else isReplaced[row] = 1;
   });
-  const relation = relate(older, newer, isReplaced.includes(1));
+  const relation = relateFiles(older, newer, isReplaced.includes(1));
   // Within one history and tenant, the same content at another version is another event.
   if (relation.isContradictory || relation.hasOtherTenant)
     for (const column of ['payload', 'digest'] as const)
@@ -103,19 +103,20 @@ export function comparePair(olderFile: ReadExport, newerFile: ReadExport, sink: 
 }
 
 /** Call this while only identical entries are paired. */
-function relate(older: Side, newer: Side, hasOtherEntry: boolean): PairRelation {
+function relateFiles(older: Side, newer: Side, hasOtherEntry: boolean): PairRelation {
   const before = older.file.head;
   const after = newer.file.head;
   const hasOtherKey = formatVkey(before.key) !== formatVkey(after.key);
   const hasOtherTenant = haveOtherTenants(older.file.selection, newer.file.selection);
-  const hasOtherRoot = !hasOtherKey && before.size === after.size && !equalBytes(before.root, after.root);
+  // Across keys, only events count. `sharedKey` accounts for a revocation.
+  const heads = hasOtherKey ? undefined : relate(ONE_KEY, before, after).kind;
   const lacksEvent = !hasOtherTenant && (isAnyAbsent(older, newer.file) || isAnyAbsent(newer, older.file));
   return {
-    isContradictory: hasOtherEntry || hasOtherRoot || lacksEvent,
+    isContradictory: hasOtherEntry || heads === 'forked' || lacksEvent,
     sharedKey: older.file.signers.find((vkey) => newer.file.signers.includes(vkey)),
     hasOtherKey,
     hasOtherTenant,
-    hasShrunk: !hasOtherKey && after.size < before.size,
+    hasShrunk: heads === 'shorter',
   };
 }
 

@@ -1,4 +1,5 @@
 // Each row of the specification's table for a comparison of exports.
+import { verifyFile } from '../../../client/verify-file.ts';
 import { createCosigner } from '../../../crypto/signer.ts';
 import { describeComparison } from '../../../web/verifier/comparison/describe.ts';
 import { comparisonReport } from '../../../web/verifier/comparison/report.ts';
@@ -220,6 +221,14 @@ describe('keys', () => {
     const recovered = logOf('ab', secondKey());
     const trust = trustAfter(KEY, recovered, 2);
     expect(await compare([labelExport(recovered), older], [KEY, trust])).toBe('incomplete, missing c');
+  });
+
+  it.each([false, true])('keeps a single lost export genuine; revoked: %s', async (isRevoked) => {
+    const trust = trustAfter(KEY, continued, 2, isRevoked);
+    const { verdict } = await verifyFile(older, { allowIncomplete: true }, trust, NATIVE);
+    expect(verdict.status).toBe('incomplete');
+    expect(verdict.checks[0]!.message).toMatch(/old key .* signed these events, .* declared version 2 lost/);
+    expect(verdict.checks[0]!.message.includes('thief')).toBe(isRevoked);
   });
 
   it('keeps the proof under the old key if the operator then declares a recovery', async () => {

@@ -1,6 +1,6 @@
 // A comparison of exports as one HTML page, for a third party. The page proves nothing: it says how
 // to repeat the comparison from the files and the keys.
-import { shellQuote } from '../../../base/shell-quote.ts';
+import { shellQuote } from '../../../crypto/shell-quote.ts';
 import { type ExportComparison } from '../../../verify/saved/exports/compare.ts';
 import { formatNumber } from '../../console/format.ts';
 import { dateOf } from '../../report/date-of.ts';
