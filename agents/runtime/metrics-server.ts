@@ -4,7 +4,7 @@
 // has not succeeded recently.
 import { type Registry } from 'prom-client';
 import { createApp, type App, type AppOptions } from '../../src/http/create-server.ts';
-import { livenessRoute, metricsRoute } from '../../src/http/monitoring-routes.ts';
+import { livenessRoute, metricsRoute, PROBE } from '../../src/http/monitoring-routes.ts';
 import { type Readiness } from './readiness.ts';
 import { gauge } from '../../src/base/metrics.ts';
 
@@ -29,8 +29,8 @@ export async function buildMetricsServer(
   livenessRoute(app);
   // Independent of health: an agent that has evidence must stay reachable, and so must a witness,
   // which a node may need in order to start.
-  app.get('/readyz', { config }, () => ({ status: 'ready' }));
-  app.get('/healthcheck', { config }, (_request, reply) => {
+  app.get('/readyz', { config: PROBE }, () => ({ status: 'ready' }));
+  app.get('/healthcheck', { config: PROBE }, (_request, reply) => {
     const current = health();
     return reply.code(statusOfHealth[current]).send({ status: current, unmet: unmet?.() });
   });

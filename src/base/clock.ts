@@ -11,6 +11,9 @@ export interface Clock {
   readonly soon: (run: () => void) => void;
 }
 
+/** Lets other work use the thread. A loop whose length has no limit awaits it in each round. */
+export type Pause = () => Promise<void>;
+
 export const nodeClock: Clock = {
   now: () => performance.now(),
   after: startTimer,

@@ -5,13 +5,12 @@ import { Registry } from 'prom-client';
 import { QedError } from '../base/errors.ts';
 import { encodeHex } from '../crypto/encoding.ts';
 import { createApp, type App, type AppOptions } from '../http/create-server.ts';
-import { livenessRoute, metricsRoute } from '../http/monitoring-routes.ts';
+import { livenessRoute, metricsRoute, PROBE } from '../http/monitoring-routes.ts';
 import { requestSeconds } from '../http/metrics.ts';
 import { ingestRoute } from '../ingest/http/ingest-route.ts';
 import { bulkBodyOf, digestsOf, eventOf, requestKey } from '../ingest/http/append-request.ts';
 import { type AddPart } from '../ingest/http/shipper-requests.ts';
 import { otlpRoute } from '../ingest/http/otlp-route.ts';
-import { takeTurns } from '../ingest/http/turns.ts';
 import { readAll, readBulkBody, type Events, type ReadOptions } from '../ingest/http/append-bodies.ts';
 import { ORIGIN_HEADER } from '../protocol/origin-header.ts';
 import { DELIVERY_GRACE_MS, type Gateway, type GatewayStatus } from './gateway.ts';
@@ -19,7 +18,7 @@ import { toSpoolRequest } from './validate-events.ts';
 import { gauge as registerGauge } from '../base/metrics.ts';
 import { refuseUnknownParameters } from '../http/validation.ts';
 
-const config = { scope: 'append' } as const;
+const config = { scope: 'append', skipsTurn: 'append' } as const;
 const open = { config: { scope: 'anyone' } } as const;
 
 export async function buildGatewayApi(gateway: Gateway, options: Omit<AppOptions, 'metrics'>): Promise<App> {
@@ -27,7 +26,6 @@ export async function buildGatewayApi(gateway: Gateway, options: Omit<AppOptions
   registerMetrics(registry, gateway);
   const app = await createApp({ ...options, metrics: { requestSeconds: requestSeconds([registry]) } });
   refuseUnknownParameters(app);
-  takeTurns(app);
 
   // A verifying writer would take a 202 for a failure, and log its events again through a node.
   app.addHook('preHandler', (request, _reply, done) => {
@@ -94,8 +92,8 @@ export async function buildGatewayApi(gateway: Gateway, options: Omit<AppOptions
   app.get('/status', open, () => gateway.status());
   livenessRoute(app);
   // Applications must still be routed here while the log is unreachable.
-  app.get('/readyz', open, (_request, reply) => sendHealth(reply, Infinity));
-  app.get('/healthcheck', open, (_request, reply) => sendHealth(reply, DELIVERY_GRACE_MS));
+  app.get('/readyz', { config: PROBE }, (_request, reply) => sendHealth(reply, Infinity));
+  app.get('/healthcheck', { config: PROBE }, (_request, reply) => sendHealth(reply, DELIVERY_GRACE_MS));
   metricsRoute(app, registry);
   return app;
 }

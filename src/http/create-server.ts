@@ -1,5 +1,6 @@
 // Shared setup of all HTTP listeners: limits, error format, security headers, authorization and
-// metrics. Every route must declare its required permission in `config.scope`.
+// metrics. Every route must declare its required permission in `config.scope`. Its handler starts
+// in its owner's turn (turns.ts), unless it declares an exception in `config.skipsTurn`.
 import rateLimit, { normalizeIP } from '@fastify/rate-limit';
 import Fastify, {
   LogController,
@@ -7,6 +8,7 @@ import Fastify, {
   type FastifyInstance,
   type FastifyReply,
   type FastifyRequest,
+  type RouteHandlerMethod,
 } from 'fastify';
 import {
   createServer,
@@ -42,7 +44,12 @@ import { AuthFailures } from './auth-failures.ts';
 import { ownerOf } from './owner.ts';
 import { logRequests } from './request-log.ts';
 import { createTenantShare } from './tenant-resource-limit.ts';
-import { bodyBytesOf, createBodyMemoryLimit, type BodyMemoryLimit } from './body-memory-limit.ts';
+import {
+  bodyBytesOf,
+  createBodyMemoryLimit,
+  keepReserved,
+  type BodyMemoryLimit,
+} from './body-memory-limit.ts';
 import { limitConnections } from './connections/connection-limit.ts';
 import { allowCrossOriginReads, rejectUnknownHost, rejectCrossOrigin } from './cors.ts';
 import { JoinedRequest } from './connections/joined-request.ts';
@@ -57,6 +64,8 @@ import {
   type Consistency,
 } from './read-consistency.ts';
 import { checkExpectedBinding } from './tenant-access.ts';
+import { checkConnected } from './disconnect.ts';
+import { createTurns, needsTurn, type TurnException, type Turns } from './turns.ts';
 
 declare module 'fastify' {
   interface FastifyInstance {
@@ -65,6 +74,7 @@ declare module 'fastify' {
     /** The failed authentications of this listener. */
     authFailures: AuthFailures;
     openRequests: Pick<OpenRequests, 'watch'>;
+    turns: Turns;
   }
   interface FastifyRequest {
     credential: Credential;
@@ -74,6 +84,8 @@ declare module 'fastify' {
   interface FastifyContextConfig {
     /** The permission that a caller needs. `anyone` needs no key. */
     scope?: Permission;
+    /** Why the handler may start without a turn. Default: it may not. */
+    skipsTurn?: TurnException;
     /** Default for reads: linearizable, unless the request has `?stale=true`. */
     consistency?: Consistency | undefined;
     /** The schema of the route, for the API documents (openapi.ts). */
@@ -193,6 +205,7 @@ export async function createApp(options: AppOptions): Promise<App> {
   });
   const isReplica = options.access().barrier !== undefined;
   app.decorate('policies', new Map<string, Permission>());
+  app.decorate('turns', createTurns());
   app.decorate('authFailures', new AuthFailures(logger, limits.authFailuresMax));
   const connectionsMax = affordableConnections(limits.connectionsMax);
   const atLimit = `${connectionsMax} connections are open on one port: closing those of whoever has the most`;
@@ -222,7 +235,32 @@ export async function createApp(options: AppOptions): Promise<App> {
     const schema = consistency === 'linearizable' ? documentStale(route.schema) : route.schema;
     route.config = { ...route.config, consistency, schema };
     delete route.schema;
+    route.handler = inTurn(route.handler, route.config.skipsTurn, isWrite && scope !== 'anyone');
   });
+  function inTurn(
+    handler: RouteHandlerMethod,
+    exception: TurnException | undefined,
+    isWrite: boolean,
+  ): RouteHandlerMethod {
+    return function (request, reply) {
+      // After a disconnect, the body is no longer reserved, and may be only partly decompressed.
+      checkConnected(reply);
+      if (!needsTurn(request, exception)) return handler.call(this, request, reply);
+      const work = app.turns.start(request, async () => {
+        // Revocation does not end a pinned request, which could otherwise outwait it in the queue.
+        if (isWrite && reply.elapsedTime >= REAUTHORIZE_AFTER_MS)
+          checkAccess(
+            options.access(),
+            scopeOf(request),
+            await credentialOf(options.access(), request.headers),
+          );
+        checkConnected(reply);
+        // A handler that returns nothing answers later. Awaiting its reply waits for that.
+        return handler.call(this, request, reply) ?? reply;
+      });
+      return keepReserved(reply.raw, work);
+    };
+  }
   function pin(_request: FastifyRequest, reply: FastifyReply, done: () => void): void {
     openRequests.pin(reply);
     done();
@@ -407,13 +445,6 @@ function checkBodySize(bytes: number, bytesMax: number): void {
     hint: 'Send smaller requests. Membership queries also accept the event digest.',
   });
 }
-
-/** Call before reserving anything that the `close` event releases. */
-export function checkConnected({ raw }: FastifyReply): void {
-  if (raw.destroyed) throw disconnected();
-}
-
-export const disconnected = (): QedError => new QedError('bad-request', 'the client has disconnected');
 
 function noCompiler(): never {
   throw new QedError('bug', 'a route has a schema that fastify would check');

@@ -3,6 +3,9 @@ import { type Registry } from 'prom-client';
 import { z } from 'zod';
 import { type App } from './create-server.ts';
 
+/** The `config` of a health probe, whose handler must cost a small constant. */
+export const PROBE = { scope: 'anyone', skipsTurn: 'probe' } as const;
+
 const response = { 200: z.strictObject({ status: z.literal('alive') }) };
 
 export function metricsRoute(app: App, registry: Registry): void {
@@ -24,7 +27,7 @@ export function livenessRoute(app: App): void {
   app.get(
     '/livez',
     {
-      config: { scope: 'anyone' },
+      config: PROBE,
       schema: {
         tags: ['node'],
         operationId: 'getLiveness',

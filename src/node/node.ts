@@ -30,6 +30,7 @@ import { type Reader } from './read/reader.ts';
 import { type PeerRoute } from '../consensus/peers/peer-call.ts';
 import { type Losses } from './maintenance/repair/losses.ts';
 import { type AppendRequest } from '../state/request.ts';
+import { type Pause } from '../base/clock.ts';
 
 export interface NodeOptions {
   /** Client events per second and tenant that this node accepts. Default: no limit. */
@@ -92,11 +93,13 @@ export interface ArchiveProgress {
   /** The version below which all erasures are known to be applied to the archive. */
   readonly archivePurged?: (() => number | undefined) | undefined;
   /** The last erasure event within the range, if there is one. */
-  readonly archiveLastErasure?: ((events: VersionRange) => Promise<number | undefined>) | undefined;
+  readonly archiveLastErasure?:
+    | ((events: VersionRange, pause: Pause) => Promise<number | undefined>)
+    | undefined;
   /** How far the archive's current purge is. May ask the store. */
-  readonly archivePurgeProgress?: (() => Promise<PurgeProgress>) | undefined;
+  readonly archivePurgeProgress?: ((pause: Pause) => Promise<PurgeProgress>) | undefined;
   /** The locked objects that may still have payloads of these purged erasures. Asks the store. */
-  readonly archiveLocks?: ((erasures: VersionRange) => Promise<Locks | undefined>) | undefined;
+  readonly archiveLocks?: ((erasures: VersionRange, pause: Pause) => Promise<Locks | undefined>) | undefined;
 }
 
 /** The replicated sequence below which a manifest of the archive is a rollback. */

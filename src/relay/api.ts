@@ -2,7 +2,7 @@
 import { Counter, Registry } from 'prom-client';
 import { gauge } from '../base/metrics.ts';
 import { createApp, type App, type AppOptions } from '../http/create-server.ts';
-import { livenessRoute, metricsRoute } from '../http/monitoring-routes.ts';
+import { livenessRoute, metricsRoute, PROBE } from '../http/monitoring-routes.ts';
 import { type RelayStatus } from './relay.ts';
 
 /** A failover of the database or the log may take this long without failing the health check. */
@@ -12,7 +12,7 @@ export async function buildRelayApi(status: () => RelayStatus, logger: AppOption
   const app = await createApp({ access: () => ({ keys: [] }), allowedHosts: ['*'], logger });
   livenessRoute(app);
   for (const path of ['/readyz', '/healthcheck'])
-    app.get(path, { config: { scope: 'anyone' } }, (_request, reply) => {
+    app.get(path, { config: PROBE }, (_request, reply) => {
       const health = healthOf(status());
       return reply.code(health.status === 'ready' ? 200 : 503).send(health);
     });

@@ -2,7 +2,7 @@
 import { z } from 'zod';
 import { errorTable } from '../base/errors.ts';
 import { type App, type AppOptions } from '../http/create-server.ts';
-import { livenessRoute } from '../http/monitoring-routes.ts';
+import { livenessRoute, PROBE } from '../http/monitoring-routes.ts';
 import { validate } from '../http/validation.ts';
 import { damageWarning, incompatibilityWarning } from '../node/health.ts';
 import { type Node } from '../node/node.ts';
@@ -106,7 +106,7 @@ function readinessRoute(app: App, path: string, operationId: string, node: Node)
   app.get(
     path,
     {
-      config,
+      config: PROBE,
       schema: {
         tags: ['node'],
         operationId,

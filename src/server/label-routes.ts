@@ -152,7 +152,9 @@ export function labelRoutes(
       if (query.tenant !== sent.tenant) checkExpectedBinding(request.credential, request.headers);
       const json = await schedule(reply, async () => {
         const { proof, signed } = await node.reader.chain(query);
-        await authorizeGapProof(request.credential, query, node.reader.hasEventsWithoutRule);
+        await authorizeGapProof(request.credential, query, (name, rule) =>
+          node.reader.hasEventsWithoutRule(name, rule, app.turns.pauseFor(request)),
+        );
         app.countRead?.(request, 'reads', proof.events);
         return chainJson(proof, signed, query.encoding);
       });

@@ -14,7 +14,7 @@ import { hasValidKey, type Access, checkAccess, credentialOf, isPermitted } from
 import { ownerOf } from '../http/owner.ts';
 import { FairPool, RANK } from '../http/connections/fair-pool.ts';
 import { validate } from '../http/validation.ts';
-import { checkConnected, sendJson, type App } from '../http/create-server.ts';
+import { sendJson, type App } from '../http/create-server.ts';
 import { type Node } from '../node/node.ts';
 import { checkLeaderContact } from '../http/read-consistency.ts';
 import { listResponse, pageEncoding, byVersion, versionOf, decimal } from '../http/schemas.ts';
@@ -22,6 +22,7 @@ import { type Signed } from '../node/read/snapshot-signer.ts';
 import { listJson } from './proof-json.ts';
 import { type ScheduleRead } from './scheduled-reads.ts';
 import { sleep } from '../base/sleep.ts';
+import { checkConnected } from '../http/disconnect.ts';
 
 /** Maximum concurrent long polls. At the limit, whoever has the most loses one (fair-pool.ts). */
 const READERS_MAX = 256;

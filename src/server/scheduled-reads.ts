@@ -1,7 +1,7 @@
 // Passes the expensive reads of the API through one scheduler.
 import { type FastifyReply } from 'fastify';
 import { nodeClock } from '../base/clock.ts';
-import { checkConnected } from '../http/create-server.ts';
+import { checkConnected } from '../http/disconnect.ts';
 import { ReadScheduler, type ReadOptions } from '../node/read/read-scheduler.ts';
 import { ownerOf } from '../http/owner.ts';
 

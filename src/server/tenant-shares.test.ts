@@ -14,6 +14,7 @@ import { BOUND_RANGE_MIN } from '../features/gateway-ranges/claim-quota.ts';
 import { FAILED_REQUESTS_MAX } from '../ingest/http/shipper-requests.ts';
 import { OWNER_RUNNING_MAX } from '../node/read/read-scheduler.ts';
 import { type ApiOptions } from './api.ts';
+import { OWNER_LOOKUPS_MAX } from '../features/erasure/archive-waits.ts';
 
 interface Keys {
   readonly acme: string;
@@ -108,6 +109,27 @@ it('stops polling the archive for an erasure when the client disconnects', async
       await sleep(200);
       return polls === before;
     });
+  });
+});
+
+it("limits a tenant's lookups in the archive, and runs the rest later", async () => {
+  const stalled: (() => void)[] = [];
+  let isSlow = true;
+  async function archiveLocks({ first }: { first: number }): Promise<undefined> {
+    if (isSlow && first > 0) await new Promise<void>((resume) => stalled.push(resume));
+  }
+  await withTenants({ archivePurged: () => 100, archiveLocks }, async ({ app }, { acme, globex }) => {
+    async function isArchived(key: string, since: number): Promise<unknown> {
+      const url = `/erasures/archive?version=99&wait=60&since=${since}`;
+      return fieldOf((await app.inject({ url, headers: { 'api-key': key } })).json(), 'archived');
+    }
+    const flood = Array.from({ length: 12 }, (_, at) => isArchived(acme, at + 1));
+    await until('the lookups run', () => stalled.length >= OWNER_LOOKUPS_MAX);
+    expect(await isArchived(globex, 0)).toBe(true);
+    isSlow = false;
+    for (const resume of stalled) resume();
+    expect(new Set(await Promise.all(flood))).toEqual(new Set([true]));
+    expect(stalled).toHaveLength(OWNER_LOOKUPS_MAX);
   });
 });
 

@@ -104,7 +104,7 @@ export function rawAddRoute(app: App, node: Node): void {
   app.post(
     '/add',
     {
-      config: { scope: 'append' },
+      config: { scope: 'append', skipsTurn: 'append' },
       schema: {
         tags: ['tlog-tiles'],
         operationId: 'addRawEvent',

@@ -3,7 +3,7 @@
 import { equalBytes } from '../crypto/encoding.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
 import { HEADER_STORED_AT } from '../protocol/header.ts';
-import { erasureEvent } from '../protocol/system-events/erasure.ts';
+import { erasureEvent, type InclusiveRange } from '../protocol/system-events/erasure.ts';
 import { versionsFrom } from './payloads.ts';
 import { tenantIdIn } from './retention.ts';
 import { type ErasureScope } from './request.ts';
@@ -13,9 +13,17 @@ import { type Entries } from '../storage/segments/entries.ts';
 const LOAD_VERSIONS = 512;
 
 /** Ascending. Empty unless the event is a well-formed erasure. */
-export function namedVersions(kind: number | undefined, payload: Uint8Array | null | undefined): number[] {
+export function namedRanges(
+  kind: number | undefined,
+  payload: Uint8Array | null | undefined,
+): readonly InclusiveRange[] {
   const erasure = kind === KIND.erasure && payload ? erasureEvent.decode(payload) : undefined;
-  return erasure?.ranges.flatMap(([first, last]) => versionsFrom(first, last - first + 1)) ?? [];
+  return erasure?.ranges ?? [];
+}
+
+/** The versions in `namedRanges`. */
+export function namedVersions(kind: number | undefined, payload: Uint8Array | null | undefined): number[] {
+  return namedRanges(kind, payload).flatMap(([first, last]) => versionsFrom(first, last - first + 1));
 }
 
 /** An erasure covers the named versions that are stored client events of its own tenant. */

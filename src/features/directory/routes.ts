@@ -32,7 +32,7 @@ const response = {
 
 const UNPROVEN = 'The result is not proven and may be incomplete.';
 
-/** Runs a read in the turn of the request's tenant or key. */
+/** Runs a read in the turn of the request's owner. */
 type Schedule = (reply: FastifyReply, read: () => Promise<string[]>) => Promise<string[]>;
 
 export function directoryRoutes(app: App, node: Pick<Node, 'reader'>, schedule: Schedule): void {
@@ -75,9 +75,9 @@ export function directoryRoutes(app: App, node: Pick<Node, 'reader'>, schedule: 
         response,
       },
     },
-    async (request) => {
+    async (request, reply) => {
       const { text, limit } = jsonBody(tenantsBody, request);
-      const names = await suggestions.tenants(text, limit);
+      const names = await schedule(reply, () => suggestions.tenants(text, limit));
       if (names.length > 0) app.countRead?.(request, 'reads', '/suggestions/tenants');
       return { names };
     },

@@ -1,21 +1,18 @@
 // The routes that erase payloads. Their digests and proofs remain.
 import { type FastifyRequest } from 'fastify';
 import { z } from 'zod';
-import { waitAtMost } from '../../base/clock.ts';
 import { QedError } from '../../base/errors.ts';
 import { tenantFor } from '../../http/tenant-access.ts';
-import { keepReserved } from '../../http/body-memory-limit.ts';
-import { checkConnected, REAUTHORIZE_AFTER_MS, sendJson, type App } from '../../http/create-server.ts';
+import { REAUTHORIZE_AFTER_MS, sendJson, type App } from '../../http/create-server.ts';
 import { DEFAULT_JSON_LIMITS, jsonBody } from '../../http/request-body.ts';
 import { decimal, systemEventResponse, tenant, TEXT_EXPECTED, version } from '../../http/schemas.ts';
 import { validate } from '../../http/validation.ts';
-import { type Node, type ArchiveProgress } from '../../node/node.ts';
+import { type Node, type ArchiveProgress, type PurgeProgress } from '../../node/node.ts';
 import { withSnapshot } from '../../node/read/snapshot-signer.ts';
 import { ORIGIN_HEADER } from '../../protocol/origin-header.ts';
 import { nonceQuery, saltFor } from '../change-nonce.ts';
-import { createTurns } from '../../ingest/http/turns.ts';
+import { createArchiveWaits } from './archive-waits.ts';
 import { eraseEvents } from './service.ts';
-import { pollUntil } from '../../base/sleep.ts';
 
 const JSON_LIMITS = { ...DEFAULT_JSON_LIMITS, valuesMax: 4_000 };
 const WAIT_SECONDS = 30;
@@ -83,20 +80,21 @@ const archiveQuery = z.strictObject({
 
 export function eraseRoute(app: App, node: Node, archive: ArchiveProgress): void {
   const { archivedSize, archivePurged, archivePurgeProgress, archiveLastErasure, archiveLocks } = archive;
-  const turns = createTurns();
-  const lockLookups = new Map<string, Promise<ArchiveStatus | undefined>>();
-  let isClosing = false;
-  app.addHook('preClose', (done) => {
-    isClosing = true;
-    done();
-  });
+  const { turns } = app;
+  const waits = createArchiveWaits(app);
+  const lookUpProgress = waits.createLookup<PurgeProgress>();
+  const lookUpLocks = waits.createLookup<ArchiveStatus>();
 
   /** The status of an erasure that is not known to be complete in the archive. */
-  async function pendingStatus(version: number): Promise<ArchiveStatus> {
-    const reading = archivePurgeProgress?.().catch((err: unknown) =>
-      app.log.debug({ err }, 'cannot read the progress of the purge'),
-    );
-    const progress = reading && (await waitAtMost(STORE_MS_MIN, reading));
+  async function pendingStatus(request: FastifyRequest, version: number): Promise<ArchiveStatus> {
+    const progress = await lookUpProgress(request, String(version), STORE_MS_MIN, async (pause) => {
+      try {
+        return await archivePurgeProgress?.(pause);
+      } catch (err) {
+        app.log.debug({ err }, 'cannot read the progress of the purge');
+        return undefined;
+      }
+    });
     // `archivedSize` is a lower bound, so it cannot show that the archive lacks the erasure.
     if (!progress)
       return { archived: false, ...((archivedSize?.() ?? 0) > version && { revertible: false }) };
@@ -105,27 +103,21 @@ export function eraseRoute(app: App, node: Node, archive: ArchiveProgress): void
   }
 
   /** In a large archive this outlasts a request, so the client's next request joins it. */
-  function findLocks(first: number, end: number): Promise<ArchiveStatus | undefined> {
-    async function find(): Promise<ArchiveStatus> {
-      const locks = await archiveLocks?.({ first, end });
-      const until = locks?.until === Infinity ? null : (locks?.until ?? null);
-      return { archived: true, ...(locks && { locked: { objects: locks.objects, until } }) };
-    }
-    const key = `${first}-${end}`;
-    const finding =
-      lockLookups.get(key) ??
-      find()
-        .catch((err: unknown) => {
-          app.log.warn({ err }, 'cannot list locked objects');
-          return undefined;
-        })
-        .finally(() => lockLookups.delete(key));
-    lockLookups.set(key, finding);
-    return finding;
+  function findLocks(request: FastifyRequest, first: number, end: number, timeoutMs: number) {
+    return lookUpLocks(request, `${first}-${end}`, timeoutMs, async (pause) => {
+      try {
+        const locks = await archiveLocks?.({ first, end }, pause);
+        const until = locks?.until === Infinity ? null : (locks?.until ?? null);
+        return { archived: true, ...(locks && { locked: { objects: locks.objects, until } }) };
+      } catch (err) {
+        app.log.warn({ err }, 'cannot list locked objects');
+        return undefined;
+      }
+    });
   }
 
   async function waitForArchive(
-    { socket }: FastifyRequest,
+    request: FastifyRequest,
     since: number,
     version: number,
     seconds: number,
@@ -133,11 +125,11 @@ export function eraseRoute(app: App, node: Node, archive: ArchiveProgress): void
     if (archivePurged?.() === undefined) return { archived: null };
     const deadline = performance.now() + seconds * 1000;
     const isPurged = () => (archivePurged() ?? 0) > version;
-    await pollUntil(() => isClosing || socket.destroyed || isPurged(), seconds * 1000);
-    if (socket.destroyed) return { archived: false };
-    if (!isPurged()) return pendingStatus(version);
-    const finding = findLocks(Math.min(since, version), version + 1);
-    const status = await waitAtMost(Math.max(STORE_MS_MIN, deadline - performance.now()), finding);
+    await waits.until(request, isPurged, seconds * 1000);
+    if (request.socket.destroyed) return { archived: false };
+    if (!isPurged()) return pendingStatus(request, version);
+    const timeoutMs = Math.max(STORE_MS_MIN, deadline - performance.now());
+    const status = await findLocks(request, Math.min(since, version), version + 1, timeoutMs);
     // Without the store's answer, a copy may remain that the response would not mention.
     return status ?? { archived: false, revertible: false };
   }
@@ -164,7 +156,8 @@ export function eraseRoute(app: App, node: Node, archive: ArchiveProgress): void
       await node.reader.linearize();
       if (!archiveLastErasure || purged > version) return waitForArchive(request, since, version, wait);
       // Events after the last erasure need not be archived.
-      const last = await archiveLastErasure({ first: purged, end: version + 1 });
+      const scan = () => archiveLastErasure({ first: purged, end: version + 1 }, turns.pauseFor(request));
+      const last = await turns.exclusive(request, scan, 'last erasure');
       // A log without erasures has no locks to list, and its archive may have no manifest yet.
       if (last === undefined && purged === 0) return { archived: true };
       return waitForArchive(request, since, last ?? purged - 1, wait);
@@ -201,13 +194,12 @@ export function eraseRoute(app: App, node: Node, archive: ArchiveProgress): void
         });
       // Erasures are permanent events, so a bound key could otherwise grow the log at any rate.
       if (request.credential.tenant !== undefined) node.writer.chargeErasure(request.credential.tenant);
-      checkConnected(reply);
       // An erasure reads up to 10,000 scattered headers before it is proposed.
-      const erased = turns.exclusive(request, async () => {
+      const erase = async () => {
         if (reply.elapsedTime >= REAUTHORIZE_AFTER_MS) await request.reauthorize();
         return eraseEvents(node, { ...erasure, salt: saltFor(request) }, request.credential.name);
-      });
-      const { version, ignored } = await keepReserved(reply.raw, erased);
+      };
+      const { version, ignored } = await turns.exclusive(request, erase, 'erasure');
       const signed = node.reader.signed(version);
       const status = await waitForArchive(request, since, version, wait);
       return sendJson(reply.code(201), withSnapshot({ version, ...status, ignored }, signed));

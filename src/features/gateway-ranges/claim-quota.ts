@@ -8,13 +8,14 @@ import { type Node } from '../../node/node.ts';
 import { decodeHeader } from '../../protocol/header.ts';
 import { gatewayClaimEvent } from '../../protocol/system-events/gateway-claim.ts';
 import { Mutex } from '../../base/mutex.ts';
+import { type Pause } from '../../base/clock.ts';
 
 export const CLAIMS_MAX = 256;
 /** A bound key can claim only the first free range from here on. */
 export const BOUND_RANGE_MIN = 32_768;
 
 /** Runs `claim`, unless the key with this name has used up its quota. */
-type ClaimQuota = (name: string, claim: () => Promise<unknown>) => Promise<unknown>;
+type ClaimQuota = (name: string, pause: Pause, claim: () => Promise<unknown>) => Promise<unknown>;
 
 /** Counts logged claims, so the quota holds across nodes and restarts. */
 export function createClaimQuota(reader: Node['reader']): ClaimQuota {
@@ -22,8 +23,9 @@ export function createClaimQuota(reader: Node['reader']): ClaimQuota {
   let from = 0;
   const claims = new Mutex();
 
-  async function countNewClaims(): Promise<void> {
+  async function countNewClaims(pause: Pause): Promise<void> {
     for (;;) {
+      await pause();
       const { proof } = await reader.chain({
         kind: gatewayClaimEvent.kind,
         order: 'asc',
@@ -40,9 +42,9 @@ export function createClaimQuota(reader: Node['reader']): ClaimQuota {
   }
 
   // Serialized, or concurrent claims would all pass the check.
-  return (name, claim) =>
+  return (name, pause, claim) =>
     claims.run(async () => {
-      await countNewClaims();
+      await countNewClaims(pause);
       if ((counts.get(name) ?? 0) < CLAIMS_MAX) return claim();
       throw new QedError('forbidden', `a bound key can claim at most ${CLAIMS_MAX} gateway ranges`, {
         hint: 'Create another key, and store the spool on a persistent disk.',

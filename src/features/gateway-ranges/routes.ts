@@ -180,7 +180,9 @@ function claimRoute(app: App, { reader, writer }: Node, freeForBound: () => numb
       const { credential } = request;
       const append = () => writer.addSystemEvent(gatewayClaimEvent, claim, credential.name);
       const appendBound = () =>
-        withinQuota(credential.name, () => requireFirstFree(claim.range).then(append));
+        withinQuota(credential.name, app.turns.pauseFor(request), () =>
+          requireFirstFree(claim.range).then(append),
+        );
       try {
         // All tenants share the queue of the quota, so each has at most one claim in it.
         await (isBound(credential) ? app.turns.exclusive(request, appendBound) : append());

@@ -9,7 +9,6 @@ import { MIB } from '../../base/memory/budget.ts';
 import { singleKey } from '../../http/auth.ts';
 import { createApp } from '../../http/create-server.ts';
 import { acceptGzip } from './shipper-requests.ts';
-import { takeTurns } from './turns.ts';
 
 const TYPE = 'application/octet-stream';
 
@@ -20,7 +19,6 @@ async function serve() {
     logger: pino({ enabled: false }),
     limits: { bodiesBytesMax: MIB },
   });
-  takeTurns(app);
   acceptGzip(app);
   const seen = { received: 0, processed: 0, answered: 0 };
   let resume = (): void => undefined;

@@ -53,7 +53,11 @@ export function ingestRoute(app: App, add: AddPart): void {
   });
   app.post(
     '/ingest',
-    { config: { scope: 'append', ignoresUnknownParameters: true }, bodyLimit: SHIPPED_BYTES_MAX, schema },
+    {
+      config: { scope: 'append', skipsTurn: 'append', ignoresUnknownParameters: true },
+      bodyLimit: SHIPPED_BYTES_MAX,
+      schema,
+    },
     async (request) => {
       const { body, format } = parseRequest(request);
       const decode = () => eventsOf(body, format);

@@ -30,7 +30,7 @@ export function otlpRoute(app: App, add: AddPart): void {
   app.post(
     '/v1/logs',
     {
-      config: { scope: 'append', ignoresUnknownParameters: true },
+      config: { scope: 'append', skipsTurn: 'append', ignoresUnknownParameters: true },
       bodyLimit: SHIPPED_BYTES_MAX,
       schema: {
         tags: ['add'],

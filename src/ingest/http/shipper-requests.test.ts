@@ -1,7 +1,7 @@
 import { type FastifyRequest } from 'fastify';
 import { QedError } from '../../base/errors.ts';
 import { createAppendRecords } from './shipper-requests.ts';
-import { createTurns } from './turns.ts';
+import { createTurns } from '../../http/turns.ts';
 
 it('lets other work run while it decodes the records of one part', async () => {
   let hasRun = false;

@@ -19,7 +19,7 @@ import { checkTenantName } from '../../protocol/tenant.ts';
 import { REQUEST_KEY_BYTES } from '../../state/request.ts';
 import { readAll, type Events, type ReadOptions } from './append-bodies.ts';
 import { requestKey } from './append-request.ts';
-import { TURN_MS, type Turns } from './turns.ts';
+import { TURN_MS, type Turns } from '../../http/turns.ts';
 
 /** Also applies after decompression. Collectors send batches of 8,192 records by default. */
 export const SHIPPED_BYTES_MAX = 16 * 1024 * 1024;

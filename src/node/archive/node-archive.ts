@@ -9,7 +9,7 @@ import { openArchive } from '../../archive/open-archive.ts';
 import { ArchiveWriter } from '../../archive/publish/archive-writer.ts';
 import { createSchedule } from '../../archive/publish/schedule.ts';
 import { type Locks, type ObjectStore } from '../../archive/store/object-store.ts';
-import { waitAtMost } from '../../base/clock.ts';
+import { waitAtMost, type Pause } from '../../base/clock.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { type BackgroundTask, type Node, type NodeContext, type PurgeProgress } from '../node.ts';
 import { acceptedParts } from '../maintenance/repair/archive-repair.ts';
@@ -60,11 +60,11 @@ export interface NodeArchive {
    */
   readonly pollProgress: () => Progress;
   /** How far the current purge is. Unless this node is the writer, it asks the store. */
-  readonly purgeProgress: () => Promise<PurgeProgress>;
+  readonly purgeProgress: (pause: Pause) => Promise<PurgeProgress>;
   /** The last erasure event within the range, if there is one. */
-  readonly lastErasure: (events: VersionRange) => Promise<number | undefined>;
+  readonly lastErasure: (events: VersionRange, pause: Pause) => Promise<number | undefined>;
   /** What Object Lock retains in the segments that the erasures within the range name. */
-  readonly locks: (erasures: VersionRange) => Promise<Locks | undefined>;
+  readonly locks: (erasures: VersionRange, pause: Pause) => Promise<Locks | undefined>;
   /** A failure, or missing payloads. Undefined on followers, which do not write the archive. */
   readonly warning: () => Warning | undefined;
   /** What the archive lacks with the operator's consent. Empty on followers. */
@@ -119,10 +119,12 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
     return manifest.progress;
   }
 
-  async function lastErasure({ first, end }: VersionRange): Promise<number | undefined> {
+  async function lastErasure({ first, end }: VersionRange, pause: Pause): Promise<number | undefined> {
     let last: number | undefined;
-    for await (const { kind, version } of state.systemEvents(first, Math.min(end, state.balloon.size)))
+    for await (const { kind, version } of state.systemEvents(first, Math.min(end, state.balloon.size))) {
+      await pause();
       if (kind === KIND.erasure) last = version;
+    }
     return last;
   }
 
@@ -141,12 +143,12 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
     checkLocation: checkLocationAtStart,
     startPublishing,
     pollProgress,
-    purgeProgress: async () => ({
-      ...(await purgeProgress(state, writer.contents ?? (await openArchive(store, key)))),
+    purgeProgress: async (pause) => ({
+      ...(await purgeProgress(state, writer.contents ?? (await openArchive(store, key)), pause)),
       ...(writer.swept > 0 && { swept: writer.swept }),
     }),
     lastErasure,
-    locks: async (erasures) => findLocked(store, key, await erasedSegments(state, erasures)),
+    locks: async (erasures, pause) => findLocked(store, key, await erasedSegments(state, erasures, pause)),
     warning: () => loop?.failure() ?? missingWarning(writer.contents, store),
     acceptedLoss: () => ({
       entries: writer.contents?.lost ?? [],

@@ -71,7 +71,7 @@ export class PayloadRewriter {
     if (purged >= size) return;
     // Use one update around all rewrites, which fails if the archive is taken over in between.
     await writer.update(async () => {
-      const affected = await erasedSegments(state, { first: purged, end: size });
+      const affected = await erasedSegments(state, { first: purged, end: size }, state.sealed.codec.pause);
       let failure: { readonly error: unknown } | undefined;
       await despiteDamage(affected.groups(SWEEP_SEGMENTS), async (group) => {
         const isAffected = ({ first }: Part): boolean => group.includes(first);

@@ -14,7 +14,7 @@ import { listObjects, type ListedObject } from '../../archive/repair/discover.ts
 import { summarizeLocks, type Locks, type ObjectStore } from '../../archive/store/object-store.ts';
 import { createConcurrencyLimiter } from '../../base/concurrency-limit.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
-import { namedVersions } from '../../state/erasure-scope.ts';
+import { namedRanges } from '../../state/erasure-scope.ts';
 import { type StateReader } from '../../state/state-machine.ts';
 import { unlessDamaged } from '../../storage/sealed/damage.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
@@ -23,6 +23,7 @@ import { type NewPayload } from '../../storage/segments/types.ts';
 import { type PurgeProgress } from '../node.ts';
 import { absencesIn, payloadsOf } from './archived-objects.ts';
 import { findCopies } from './refill.ts';
+import { type Pause } from '../../base/clock.ts';
 
 const SALVAGE_BYTES = 16 * 1024 * 1024;
 /** Concurrent requests for the locks of objects, of which a large log has thousands. */
@@ -37,12 +38,24 @@ export interface ErasedSegments {
   readonly groups: (size: number) => readonly ErasedSegments[];
 }
 
-/** For the erasure events within the range. */
-export async function erasedSegments(state: StateReader, events: VersionRange): Promise<ErasedSegments> {
+interface ErasureSource extends Pick<StateReader, 'systemEvents'> {
+  readonly sealed: Pick<StateReader['sealed'], 'segmentLength'>;
+}
+
+/** For the erasure events within the range, of which a tenant can log any number. */
+export async function erasedSegments(
+  state: ErasureSource,
+  events: VersionRange,
+  pause: Pause,
+): Promise<ErasedSegments> {
   const { segmentLength } = state.sealed;
   const numbers = new Set<number>();
-  for await (const { kind, payload } of state.systemEvents(events.first, events.end))
-    for (const version of namedVersions(kind, payload)) numbers.add(Math.floor(version / segmentLength));
+  for await (const { kind, payload } of state.systemEvents(events.first, events.end)) {
+    await pause();
+    for (const [first, last] of namedRanges(kind, payload))
+      for (let number = Math.floor(first / segmentLength); number * segmentLength <= last; number++)
+        numbers.add(number);
+  }
   return segmentsOf(numbers, segmentLength);
 }
 
@@ -67,8 +80,13 @@ function segmentsOf(numbers: ReadonlySet<number>, segmentLength: number): Erased
 export async function purgeProgress(
   state: StateReader,
   { purged, size, segments }: Pick<Contents, 'purged' | 'size' | 'segments'>,
+  pause: Pause,
 ): Promise<PurgeProgress> {
-  const affected = await erasedSegments(state, { first: purged, end: Math.min(size, state.balloon.size) });
+  const affected = await erasedSegments(
+    state,
+    { first: purged, end: Math.min(size, state.balloon.size) },
+    pause,
+  );
   const due = segments.filter(({ first }) => affected.includes(first));
   const isRewritten = ({ objects }: Part): boolean =>
     objects.some((object) => object.kind === 'payloads' && object.erased > 0 && object.lastErasure >= purged);

@@ -26,7 +26,7 @@ import { REPORT_UNINDEXED_HEADER } from '../../protocol/label-rules/unindexed.ts
 
 const VERIFIED_HEADER = 'qed-verified-version';
 
-const config = { scope: 'append' } as const;
+const config = { scope: 'append', skipsTurn: 'append' } as const;
 export const receiptHeaders = z.object({
   [VERIFIED_HEADER]: z
     .string()

@@ -72,7 +72,7 @@ export function auditEventRoute(app: App, node: Recorder): void {
   app.post(
     '/audit-events',
     {
-      config: { scope: 'append' },
+      config: { scope: 'append', skipsTurn: 'append' },
       schema: {
         tags: ['audit trail'],
         operationId: 'recordEvent',

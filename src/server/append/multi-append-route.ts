@@ -70,7 +70,7 @@ export function multiAppendRoute(app: App, { reader, writer }: Node, access: () 
   app.post(
     '/events/multi',
     {
-      config: { scope: 'append' },
+      config: { scope: 'append', skipsTurn: 'append' },
       schema: {
         tags: ['add'],
         operationId: 'addIndependentEvents',
