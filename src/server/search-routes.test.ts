@@ -290,7 +290,7 @@ it.each([
   ['POST', '/search'],
   ['GET', '/search/stats'],
   ['POST', '/search/stats'],
-])("%s %s parses a query in its tenant's turn", async (method, url) => {
+])("%s %s parses a query in its owner's turn", async (method, url) => {
   await add({ event: 'a', tenant: 'acme' });
   const { token } = (await postAs(api, 'k', '/tokens', { tenant: 'acme' })).json<{ token: string }>();
   const turns = jest.spyOn(ReadScheduler.prototype, 'schedule');
@@ -299,7 +299,7 @@ it.each([
       ? api.app.inject({ url: `${url}?q=(a`, headers: { 'api-key': token } })
       : postAs(api, token, url, { q: '(a' }));
     expect(response.statusCode).toBe(400);
-    expect(turns.mock.calls.map(([owner]) => owner)).toEqual(['tenant acme']);
+    expect(turns.mock.calls.map(([owner]) => owner)).toEqual(['viewers acme']);
     await expect(turns.mock.results[0]!.value).rejects.toThrow('unmatched "("');
   } finally {
     turns.mockRestore();

@@ -36,7 +36,7 @@ export interface Attack {
 type Options = Omit<Attack, 'route' | 'name' | 'request'>;
 
 let serial = 0;
-const times = <Item>(length: number, item: (at: number) => Item): Item[] =>
+export const times = <Item>(length: number, item: (at: number) => Item): Item[] =>
   Array.from({ length }, (_, at) => item(at));
 const repeat = (count: number, bytes: Uint8Array) => Buffer.alloc(count * bytes.length, bytes);
 const scattered = (version: number): number[] => times(1_000, (at) => Math.floor((at * version) / 1_000));
@@ -245,7 +245,7 @@ const PAGE = { sort: 'time', limit: PAGE_EVENTS_MAX, proofs: true, timeoutMs: 2_
 const STATS = { top: TOP_MAX, buckets: BUCKETS_MAX, fields: true, timeoutMs: 2_000 };
 const BRACKETS = { q: `/${'['.repeat(QUERY_CHARS_MAX - 1)}` };
 
-function query(path: string, parameters: object): HttpRequest {
+export function query(path: string, parameters: object): HttpRequest {
   const pairs = Object.entries(parameters).map(
     ([name, value]) => `${name}=${encodeURIComponent(String(value))}`,
   );

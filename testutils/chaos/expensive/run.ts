@@ -3,7 +3,9 @@
 // append must succeed: those of another tenant, and those with the flooding key. Nor may the
 // lines that one tenant logs slow down the searches of another. Floods of connections run
 // first, on single nodes (connections.ts).
+// Attackers who first prepare state come last (prepared.ts).
 //
+//   npm run chaos expensive -- --routes 'prepared erasures'
 //   npm run chaos expensive -- --routes 'bulk|/v1/logs' --seconds 5
 //   npm run chaos expensive -- --routes connections
 import assert from 'node:assert/strict';
@@ -17,11 +19,12 @@ import { PRESETS } from '../../../src/features/label-rules/presets.ts';
 import { originHeader } from '../../../src/protocol/origin-header.ts';
 import { peakBytesOf, report } from '../../bench/machine.ts';
 import { API_KEY, leaderOf, startQedCluster, type Qed } from '../../bench/servers.ts';
-import { withProcesses } from '../../e2e/harness/processes.ts';
+import { withProcesses, type Processes } from '../../e2e/harness/processes.ts';
 import { openTestApi } from '../../fixtures/test-node.ts';
 import { until } from '../../fixtures/wait-until.ts';
 import { checkConnections, SETUPS } from './connections.ts';
 import { unknownRoutes } from './coverage.ts';
+import { PREPARED, type Scenario } from './prepared.ts';
 import { ATTACKS, encodeBody, preparations, wideLines, type Attack, type HttpRequest } from './requests.ts';
 
 const { values } = parseArgs({
@@ -186,19 +189,34 @@ const api = await openTestApi({});
 const unknown = unknownRoutes(api.app);
 await api.close();
 const selected = new RegExp(values.routes);
-const attacks = ATTACKS.filter((attack) => selected.test(titleOf(attack)));
+const isSelected = (attack: Attack): boolean => selected.test(titleOf(attack));
+const attacks = ATTACKS.filter(isSelected);
+const prepared = PREPARED.map((scenario) => ({
+  ...scenario,
+  attacks: scenario.attacks.filter(isSelected),
+})).filter((scenario) => scenario.attacks.length > 0);
 const setups = SETUPS.filter(({ title }) => selected.test(title));
 const needsCluster = attacks.length > 0 || selected.test(WIDE_LINES);
-assert(needsCluster || setups.length > 0, '--routes matches nothing');
+assert(needsCluster || prepared.length > 0 || setups.length > 0, '--routes matches nothing');
 
 for (const setup of setups)
   await withProcesses((processes, directory) => checkConnections(processes, join(directory, 'node'), setup));
 
-await withProcesses(async (processes, directory) => {
-  if (!needsCluster) return;
+if (needsCluster)
+  await withProcesses((processes, directory) => checkCluster(processes, directory, [{ attacks }]));
+if (prepared.length > 0)
+  await withProcesses((processes, directory) => checkCluster(processes, directory, prepared));
+
+async function checkCluster(
+  processes: Processes,
+  directory: string,
+  scenarios: readonly Scenario[],
+): Promise<void> {
+  const isPrepared = scenarios.some((scenario) => scenario.prepare);
+  const archive = { QED_ARCHIVE: join(directory, 'archive'), QED_ARCHIVE_EVERY: '1' };
   const limit = MEMORY_MIN / MIB;
   const nodes = await startQedCluster(processes, join(directory, 'node'), {
-    env: { QED_MEMORY: `${limit}M` },
+    env: { QED_MEMORY: `${limit}M`, ...(isPrepared && archive) },
   });
   const firstLeader = await leaderOf(nodes);
   const term = async () => Math.max(...(await Promise.all(nodes.map((node) => node.metric('qed_term')))));
@@ -207,16 +225,22 @@ await withProcesses(async (processes, directory) => {
     console.log(title.padEnd(48) + cells.map((cell) => String(cell).padStart(13)).join(''));
   const firstTerm = await term();
   const keys = await prepare(firstLeader);
-  if (selected.test(WIDE_LINES)) await checkWideLines(firstLeader, keys);
+  if (!isPrepared && selected.test(WIDE_LINES)) await checkWideLines(firstLeader, keys);
   const worst = { other: 0, own: 0, problems: 0 };
   printRow('flood', ['served', 'other, ms', 'same key, ms', 'peak MiB', 'elections']);
-  for (const attack of attacks) {
-    const { served, other, own, problems } = await runAttack(nodes, keys, attack);
-    printRow(titleOf(attack), [served, other, own, peak(), (await term()) - firstTerm]);
-    for (const problem of problems) console.log(`  ${problem}`);
-    worst.other = Math.max(worst.other, other);
-    worst.own = Math.max(worst.own, own);
-    worst.problems += problems.size;
+  for (const scenario of scenarios) {
+    await scenario.prepare?.({
+      asTenant: (request) => post(firstLeader, keys.flooding, request),
+      asAdministrator: (request) => post(firstLeader, API_KEY, request),
+    });
+    for (const attack of scenario.attacks) {
+      const { served, other, own, problems } = await runAttack(nodes, keys, attack);
+      printRow(titleOf(attack), [served, other, own, peak(), (await term()) - firstTerm]);
+      for (const problem of problems) console.log(`  ${problem}`);
+      worst.other = Math.max(worst.other, other);
+      worst.own = Math.max(worst.own, own);
+      worst.problems += problems.size;
+    }
   }
   const elections = (await term()) - firstTerm;
   report(`routes that requests.ts lacks: [${unknown.join(', ')}]`, 'none', unknown.length === 0);
@@ -228,4 +252,4 @@ await withProcesses(async (processes, directory) => {
     'the aim is 1 s; at most 5 s',
     Math.max(worst.other, worst.own) <= 5_000,
   );
-});
+}
