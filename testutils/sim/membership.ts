@@ -21,6 +21,7 @@ export async function changeMembers(base: Cluster): Promise<void> {
   first.start();
   await expectAppend(cluster);
   let voters: readonly Member[] = [first, await addVoter(cluster), await addVoter(cluster)];
+  voters = await replaceWhileOneIsDown(cluster, voters);
   for (let round = 0; round < ROUNDS; round++) {
     await runOnlyMajority(cluster, voters);
     for (let left = 1 + random.below(CHANGES_MAX); left > 0; left--) {
@@ -35,6 +36,27 @@ export async function changeMembers(base: Cluster): Promise<void> {
     if (random.chance(0.3)) await addLearner(cluster);
   }
   await runOnlyMajority(cluster, voters);
+}
+
+/**
+ * Replaces one of three voters, and leaves a majority of the new one and the one that has missed
+ * its join. Random changes rarely lead there.
+ */
+async function replaceWhileOneIsDown(
+  cluster: Cluster,
+  voters: readonly Member[],
+): Promise<readonly Member[]> {
+  const { random } = cluster.env;
+  const absent = random.pick(voters);
+  const present = voters.filter((voter) => voter !== absent);
+  const leaving = random.pick(present);
+  absent.crash();
+  const added = await addVoter(cluster);
+  await remove(cluster, leaving);
+  for (const voter of present) voter.crash();
+  absent.start();
+  await expectAppend(cluster);
+  return [...voters.filter((voter) => voter !== leaving), added];
 }
 
 async function runOnlyMajority(cluster: Cluster, voters: readonly Member[]): Promise<void> {

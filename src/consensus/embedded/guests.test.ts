@@ -9,8 +9,10 @@ import {
   type TestNode,
 } from '../../../testutils/fixtures/engine-cluster.ts';
 import { createThief } from '../../../testutils/fixtures/thief.ts';
+import { formatMember } from '../peers/members.ts';
 import { decodeMessage, encodeMessage } from '../peers/message-codec.ts';
 import { type Transport, type TransportOptions } from '../peers/transport.ts';
+import { encodeChange } from '../raft/conf-change-codec.ts';
 import { message, type MessageFields } from '../raft/message.ts';
 
 let nodes: TestNode[] = [];
@@ -39,7 +41,7 @@ async function poseAsLeader(more: Partial<TransportOptions>) {
     }, what);
 
   await leadUntil('a follows the thief', () => engine.status().term === 100);
-  return { engine, victim, send, leadUntil };
+  return { engine, record, victim, send, leadUntil };
 }
 
 it('sends a guest that leads neither records nor reads, and takes no command from it', async () => {
@@ -56,6 +58,24 @@ it('sends a guest that leads neither records nor reads, and takes no command fro
   expect(engine.status().term).toBe(100);
   expect(engine.peers().map(({ nodeId }) => nodeId)).toEqual(['b']);
   await expect(transport.sendCommand(victim, { kind: 'remove', nodeId: 'b' })).rejects.toThrow('status 403');
+});
+
+// A real leader sends the same messages. docs/design/security.md states this limit.
+it('serves a guest once the log names it, even by an entry of its own', async () => {
+  const { engine, record, victim, send, leadUntil } = await poseAsLeader({});
+  const fetchState = () => transport.peer(victim).fetch('state/0');
+  await expect(fetchState()).rejects.toThrow('status 403');
+  const changes = [{ type: 'learner', id: record.id }] as const;
+  const data = encodeChange({ transition: 'auto', changes, context: formatMember(record) });
+  const index = engine.status().committed;
+  const entries = [{ type: 'EntryConfChangeV2', term: 100, index: index + 1, data }] as const;
+  await leadUntil('the log names the thief', () => {
+    // The thief guesses the term of the last entry.
+    for (let logTerm = 1; logTerm < 100; logTerm++)
+      send({ type: 'MsgApp', index, logTerm, entries, commit: index + 1 });
+    return engine.members().length === 3;
+  });
+  await expect(fetchState()).resolves.toBeDefined();
 });
 
 it('does not believe a guest that says it was removed', async () => {
