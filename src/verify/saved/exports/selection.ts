@@ -6,11 +6,12 @@ import { usage } from '../../../base/errors.ts';
 import { equalBytes } from '../../../crypto/encoding.ts';
 import { type Hash } from '../../../crypto/hash.ts';
 import { KIND, kindOfChainName } from '../../../protocol/entry-kinds.ts';
+import { checkLabelText } from '../../../protocol/labels.ts';
 import { createMatcher } from '../../../protocol/proofs/chain-query.ts';
 import { type VerifiedEvent } from '../../../protocol/proofs/payloads.ts';
 import { guarded } from '../../../protocol/proofs/proof.ts';
 import { tenantIdOf, type Tenant } from '../../../protocol/tenant.ts';
-import { QueryRun, type Clauses } from '../../queries/label-run.ts';
+import { type Clauses } from '../../queries/label-run.ts';
 import { readLabelRequest } from '../../queries/label.ts';
 import { type Expected } from '../kind.ts';
 import { type ProofHeader } from '../replay.ts';
@@ -26,8 +27,8 @@ export function selectionOf({ kind, request }: ProofHeader, expected: Expected, 
   if (kind === 'matches' || kind === 'erasure') return { kind: 'none' };
   if (kind !== 'label') throw notAnExport();
   const parsed = guarded(() => readLabelRequest(hash, request, expected));
-  // A run validates the labels. An invalid one would otherwise fail the reading of another file.
-  void new QueryRun(parsed);
+  // An invalid label would otherwise fail the reading of another file.
+  parsed.clauses.flat().forEach(checkLabelText);
   return { kind: 'chains', clauses: parsed.clauses, tenant: parsed.tenant };
 }
 
