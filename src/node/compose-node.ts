@@ -5,7 +5,7 @@
 //   3. the reader, writer and guards; the caller then adds its services
 //   4. `start`: the peer router, the write pipeline, and the background tasks
 import { nodeClock } from '../base/clock.ts';
-import { nativeVerify } from '../crypto/ed25519-node.ts';
+import { nativeVerify, publicKeyOf } from '../crypto/ed25519-node.ts';
 import { QedError } from '../base/errors.ts';
 import { peersAndGuests, type ClusterEngine, type NodeHooks } from '../consensus/cluster-engine.ts';
 import { type StateMachine } from '../state/state-machine.ts';
@@ -55,6 +55,8 @@ import { logThrottled, progressLog, withHint } from '../base/logger.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
 import { createRouter, reportingErrors, type PeerRouter } from '../consensus/peers/peer-call.ts';
 import { lossesOf } from './maintenance/repair/losses.ts';
+import { createReadBarrier } from './read/read-barrier.ts';
+import { openTokenKeys } from './token-keys/token-keys.ts';
 
 export interface NodeParts {
   readonly identity: Identity;
@@ -67,6 +69,8 @@ export interface NodeParts {
   readonly tracing?: Tracing | undefined;
   /** The file in which the clock guard saves its state. */
   readonly clockPath?: string;
+  /** The file for the public keys of viewer tokens. */
+  readonly tokenKeysPath?: string;
   readonly reserve?: DiskReserve | undefined;
 }
 
@@ -136,6 +140,16 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     peers: () => engine.peers(),
     isCaughtUp: () => !!runtime.pipeline && !runtime.pipeline.applier.lagError(),
   });
+  const tokenKeys = await openTokenKeys({
+    path: parts.tokenKeysPath,
+    self: { nodeId: identity.nodeId, nodeKey: publicKeyOf(identity.nodeKey) },
+    clusterVersion: () => state.clusterVersion,
+    // These three are not called before the node has started.
+    members: () => engine.members(),
+    peers: () => engine.peers(),
+    linearize: () => barrier.current(),
+    logger,
+  });
   const engine = await parts.openLog({
     appliedIndex: state.position,
     isImporting: state.isImporting,
@@ -191,7 +205,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
   const guards = { clocks, disk, forkGuard, rollbackDetector };
   runtime.guards = guards;
   const backpressure = createBackpressure(context, nodeClock);
-  services.push(clock, cutoff, disk ?? {}, backpressure);
+  services.push(clock, cutoff, disk ?? {}, backpressure, tokenKeys);
   const node: Node = {
     identity,
     reader,
@@ -200,6 +214,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     clock,
     expiryCutoff: cutoff.request,
     archiveFloor: createArchiveFloor(context, reader),
+    tokenKeys,
     losses: () => lossesOf(context.state),
     diskSpace: parts.reserve?.space,
     writer: createWriter(context, backpressure),
@@ -208,6 +223,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     health,
     close: () => closeNode(context, guards, runtime.tasks),
   };
+  const barrier = createReadBarrier(node);
 
   async function start(added: readonly Service[]): Promise<void> {
     services.push(

@@ -65,6 +65,7 @@ export interface Node {
   /** The time up to which expired payloads without a hold may be deleted, or 0 if none may. */
   readonly expiryCutoff: (signal?: AbortSignal) => Promise<number>;
   readonly archiveFloor: ArchiveFloor;
+  readonly tokenKeys: TokenKeys;
   readonly losses?: () => Promise<Losses>;
   readonly diskSpace?: (() => DiskSpace) | undefined;
   readonly writer: Writer;
@@ -108,6 +109,27 @@ export interface ArchiveFloor {
   readonly read: () => Promise<number>;
   /** Resolves when the floor is at least `sequence`. Only the leader may call it. */
   readonly raise: (sequence: number) => Promise<void>;
+}
+
+export interface TokenSignature {
+  /** The public token key, in hex. */
+  readonly key: string;
+  /** The Ed25519 signature, in base64url. */
+  readonly value: string;
+}
+
+/** Signs viewer tokens with keys that exist only in memory, and last two hours. */
+export interface TokenKeys {
+  /**
+   * Returns a signature that all members accept until `expiresAt`, at most an hour from now, unless
+   * this node is removed. Undefined during an upgrade from a release that would reject it.
+   */
+  readonly sign: (digest: Uint8Array, expiresAt: number) => Promise<TokenSignature | undefined>;
+  /**
+   * True if a current member has signed the digest with a live key. No signature is needed until an
+   * hour after that upgrade. May ask the peers, and never rejects.
+   */
+  readonly accepts: (digest: Uint8Array, signature: TokenSignature | undefined) => Promise<boolean>;
 }
 
 /** The wall clock, protected against jumps (clock-guard.ts). */

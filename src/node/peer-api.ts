@@ -303,6 +303,24 @@ export const PEER_API = {
     summary: 'One byte: 1 if the disk is full, else 0',
   }),
 
+  // Viewer tokens (token-keys/token-keys.ts)
+  tokenKeys: declareCall({
+    name: 'token-keys',
+    parameters: {},
+    response: JSON_VALUE,
+    limits: { bytesMax: 128 * 1024, timeoutMs: 2_000, isFrequent: true },
+    since: 5,
+    summary: 'The public token keys that the node knows, as JSON',
+  }),
+  tokenKeysChanged: declareCall({
+    name: 'token-keys-changed',
+    parameters: { nodeId: TEXT },
+    response: ACK,
+    limits: { bytesMax: 0, timeoutMs: 2_000, isFrequent: true },
+    since: 5,
+    summary: 'The node fetches `token-keys` from this member, and stores them',
+  }),
+
   // The cluster
   peerVersion: declareCall({
     name: 'peer-version',

@@ -2,6 +2,7 @@
 // patched build that appends with a new record type.
 import { cpSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { decodeJwt } from 'jose';
 import { z } from 'zod';
 import { dataPath, logPath, urlOf, type Cluster, type ClusterNode } from '../../cmd/cluster/local/layout.ts';
 import { fetchJson, findLeader, untilAgree, untilSettled } from '../../cmd/cluster/local/node-status.ts';
@@ -155,6 +156,17 @@ async function upgradeFromEarlier(earlier: Cluster, leader: ClusterNode): Promis
 
   const existing = Array.from({ length: EARLIER_EVENTS }, (_, count) => `event before/${count}`);
   await clientOf(earlier, nodes).addBulk(existing);
+  const tokens: string[] = [];
+  /** Each node issues another viewer token, and accepts all so far, whichever build issued them. */
+  async function expectTokensWork(): Promise<void> {
+    for (const node of nodes) tokens.push((await clientOf(earlier, [node]).createViewerToken()).token);
+    for (const node of nodes)
+      for (const apiKey of tokens)
+        expect(await postTo({ ...earlier, apiKey }, node, '/search', { q: '"before/499"' })).toContain(
+          'event before/499',
+        );
+  }
+  await expectTokensWork();
   const load = startLoad(earlier);
   async function restart(node: ClusterNode, release: Cluster): Promise<void> {
     await stopNode(earlier, node);
@@ -163,6 +175,7 @@ async function upgradeFromEarlier(earlier: Cluster, leader: ClusterNode): Promis
     await untilSettled(earlier, LIMIT_MS);
     expect((await statusOf(node)).peerVersion).toBe(release === earlier ? earlierVersion : PEER_VERSION);
     await load.expectProgress();
+    await expectTokensWork();
     // Each build must apply what the other proposes.
     for (const one of nodes) {
       const event = `event through/${existing.length}`;
@@ -186,7 +199,8 @@ async function upgradeFromEarlier(earlier: Cluster, leader: ClusterNode): Promis
     await restart(leader, current);
     await untilClusterVersion(PEER_VERSION);
     existing.push(await appendOnceThroughAll(current));
-    await load.expectProgress();
+    await restart(first, current);
+    expect(decodeJwt(tokens.at(-1)!)).toHaveProperty('sig');
   } finally {
     await load.stop();
   }

@@ -11,7 +11,7 @@ import { type LabelQuery } from '../../verify/queries/label-run.ts';
 import { parseViewerLink } from '../../client/viewer-token.ts';
 import { nativeDigest } from '../../crypto/hash-node.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
-import { macKey, signToken } from './token.ts';
+import { macKey, signToken, verifyToken } from './token.ts';
 
 const access = administrators('root', 'other');
 const withLog = (work: (api: TestApi) => Promise<void>) =>
@@ -208,6 +208,9 @@ it("rejects a tenant's token in a copy of the log that has another tenant secret
     withLog(async (restored) => {
       const { createViewerToken } = clientOf(api, { apiKey: 'root' });
       const [named, unnamed] = [await createViewerToken({ tenant: 'acme' }), await createViewerToken()];
+      // A copy does not know the token key either.
+      expect(await statusOf(restored, unnamed.token, {})).toBe(401);
+      jest.spyOn(restored.node.tokenKeys, 'accepts').mockResolvedValue(true);
       expect(await statusOf(restored, unnamed.token, {})).toBe(200);
       expect(await statusOf(restored, named.token, {})).toBe(401);
     }),
@@ -252,6 +255,18 @@ it.each(['rotate', 'revoke'])('inherits the tenant of its parent key, and ends w
   }),
 );
 
+it('rejects a token whose parent key is rotated while its signature is checked', () =>
+  withLog(async (api) => {
+    const token = await tokenOf(api, await keyFrom(api, '/keys', { name: 'app', scopes: ['read'] }));
+    const { keyHash } = api.node.reader.view.credentials.get('app')!;
+    const parent = { name: 'app', scopes: [], digest: keyHash! };
+    const keyNamed = jest
+      .fn(() => ({ ...parent, digest: nativeDigest('rotated') }))
+      .mockReturnValueOnce(parent);
+    expect(await verifyToken(api.node, token, () => parent)).toMatchObject({ name: 'app' });
+    expect(await verifyToken(api.node, token, keyNamed)).toBeUndefined();
+  }));
+
 it('rejects other algorithms, keys, types, claims and lifetimes', () =>
   withLog(async (api) => {
     const token = await tokenOf(api, 'root');
@@ -283,10 +298,10 @@ it('rejects other algorithms, keys, types, claims and lifetimes', () =>
       keyHash: await sign({}, {}, nativeDigest('root')),
       type: await sign({}, { typ: 'JWT' }),
       otherParent: await sign({ sub: 'local:other' }),
-      noParent: await sign({ sub: 'missing' }, {}, macKey(api.node, new Uint8Array(32))),
-      expired: await sign({ exp: now }),
+      noParent: await signToken(api.node, new Uint8Array(32), { sub: 'missing', exp: now + 60 }),
+      expired: await signToken(api.node, nativeDigest('root'), { sub: claims.sub!, exp: now }),
       unlimited: await sign({ exp: undefined }),
-      tooLong: await sign({ exp: now + 7200 }),
+      tooLong: await signToken(api.node, nativeDigest('root'), { sub: claims.sub!, exp: now + 7000 }),
     };
     for (const [name, one] of Object.entries(forged))
       expect([name, await statusOf(api, one)]).toEqual([name, 401]);
@@ -300,7 +315,7 @@ it('grants an authentic token no more than its parent key has', () =>
     };
     async function readAs(sub: keyof typeof keys, tenant?: string) {
       const exp = Math.floor(Date.now() / 1000) + 60;
-      const token = await signToken(macKey(api.node, nativeDigest(keys[sub]), tenant), { sub, tenant, exp });
+      const token = await signToken(api.node, nativeDigest(keys[sub]), { sub, tenant, exp });
       return (await postAs(api, token, '/proofs/label', {})).json<unknown>();
     }
     const invalid = { code: 'unauthorized', message: 'the token is invalid or has expired' };

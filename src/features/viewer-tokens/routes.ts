@@ -14,7 +14,7 @@ import { kindOfChainName } from '../../protocol/entry-kinds.ts';
 import { checkLabelText } from '../../protocol/labels.ts';
 import { TOKEN_SECONDS_MAX } from '../../protocol/limits.ts';
 import { checkTenantName, tenantFromSecret } from '../../protocol/tenant.ts';
-import { macKey, signToken } from './token.ts';
+import { signToken } from './token.ts';
 
 /** Keeps a token within the size limit of request headers. */
 const LABEL_CHARS_MAX = 1_024;
@@ -86,7 +86,6 @@ export function tokenRoute(app: App, node: Node): void {
       if (tenant !== undefined) checkTenantName(tenant);
       if (label !== undefined) checkLabelText(label);
       if (tenant !== undefined) await node.writer.ensureTenantSecret(credential.name);
-      const key = macKey(node, parent, tenant);
       const { tenantSecret, credentials } = node.reader.view;
       const keyExpiresAt = credentials.get(credential.name)?.expiresAt ?? Infinity;
       const exp = Math.floor(Math.min(Date.now() + ttlSeconds * 1000, keyExpiresAt) / 1000);
@@ -95,7 +94,7 @@ export function tokenRoute(app: App, node: Node): void {
           ? undefined
           : tenantFromSecret(nativeHash, tenantSecret, tenant);
       const tenantId = bound && encodeHex(bound.id);
-      const token = await signToken(key, { sub: credential.name, tenant, tenantId, label, exp });
+      const token = await signToken(node, parent, { sub: credential.name, tenant, tenantId, label, exp });
       const { vkey } = node.identity.signer;
       const link =
         consoleUrl &&

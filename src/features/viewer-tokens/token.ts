@@ -1,23 +1,25 @@
-// Viewer tokens are stateless JWTs. Their MAC key depends on the log key, the origin and the hash
-// of the parent key, so every node accepts them, and rotating that key invalidates them. For a
-// named tenant it also depends on the tenant secret, which a restore can lose.
+// Viewer tokens are JWTs with two layers of authentication.
+//
+// The MAC key depends on the signing key, the origin and the hash of the parent key, so rotating
+// that key ends its tokens. For a named tenant it also depends on the tenant secret, which a restore
+// can lose. A former administrator may know all of these, so the claim `sig` adds a signature by a
+// short-lived token key. The MAC is checked first, so that strangers cause no calls to peers.
 import { createHmac, type KeyObject } from 'node:crypto';
 import { JOSEError } from 'jose/errors';
 import { decodeJwt } from 'jose/jwt/decode';
 import { SignJWT } from 'jose/jwt/sign';
 import { jwtVerify } from 'jose/jwt/verify';
 import { z } from 'zod';
+import { equalBytes } from '../../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
 import { type Node } from '../../node/node.ts';
-import { TOKEN_SECONDS_MAX } from '../../protocol/limits.ts';
+import { TOKEN_MS_MAX, TOKEN_SKEW_MS } from '../../node/token-keys/key-list.ts';
 import { type ApiKey } from '../../http/auth.ts';
 
 const ALGORITHM = 'HS256';
 const TYPE = 'qed-viewer+jwt';
 const HEADER = { alg: ALGORITHM, typ: TYPE };
 const ENCODED_HEADER = Buffer.from(JSON.stringify(HEADER)).toString('base64url');
-/** How far the clock of the issuing node may be ahead. */
-const SKEW_SECONDS = 60;
 const NO_PARENT = new Uint8Array(DIGEST_BYTES);
 
 const claimsSchema = z.strictObject({
@@ -28,7 +30,10 @@ const claimsSchema = z.strictObject({
   tenantId: z.string().optional(),
   label: z.string().optional(),
   exp: z.int(),
+  sig: z.strictObject({ key: z.string().length(64), value: z.string().length(86) }).optional(),
 });
+
+type Claims = Omit<z.output<typeof claimsSchema>, 'sig'>;
 
 /** Exporting a key is too slow to repeat for every request. */
 const exportedKeys = new WeakMap<KeyObject, Uint8Array>();
@@ -45,8 +50,17 @@ export function macKey({ identity, reader }: Node, parentHash: Uint8Array, tenan
   return (tenant !== undefined && tenantSecret ? mac.update(tenantSecret) : mac).digest();
 }
 
-export function signToken(key: Uint8Array, claims: z.output<typeof claimsSchema>): Promise<string> {
-  return new SignJWT(claims).setProtectedHeader(HEADER).sign(key);
+/** What a token key signs. Including the MAC key keeps a signature from outlasting a rotation. */
+function digestOf(key: Uint8Array, { sub, tenant, tenantId, label, exp }: Claims): Uint8Array {
+  return createHmac('sha256', key)
+    .update(JSON.stringify([sub, tenant, tenantId, label, exp]))
+    .digest();
+}
+
+export async function signToken(node: Node, parentHash: Uint8Array, claims: Claims): Promise<string> {
+  const key = macKey(node, parentHash, claims.tenant);
+  const sig = await node.tokenKeys.sign(digestOf(key, claims), claims.exp * 1000);
+  return new SignJWT({ ...claims, sig }).setProtectedHeader(HEADER).sign(key);
 }
 
 /** Tells viewer tokens from other JWTs, without verifying them. */
@@ -61,14 +75,19 @@ export function isViewerToken(token: string): boolean {
 export async function verifyToken(node: Node, token: string, keyNamed: (name: string) => ApiKey | undefined) {
   try {
     const claims = claimsSchema.safeParse(decodeJwt(token)).data;
-    if (!claims || claims.exp > Date.now() / 1000 + TOKEN_SECONDS_MAX + SKEW_SECONDS) return undefined;
+    if (!claims || claims.exp * 1000 > Date.now() + TOKEN_MS_MAX + TOKEN_SKEW_MS) return undefined;
     const parent = keyNamed(claims.sub);
     // An unknown parent takes the same work, so that latency does not reveal key names.
-    await jwtVerify(token, macKey(node, parent?.digest ?? NO_PARENT, claims.tenant), {
+    const parentHash = parent?.digest ?? NO_PARENT;
+    const key = macKey(node, parentHash, claims.tenant);
+    await jwtVerify(token, key, {
       algorithms: [ALGORITHM],
       typ: TYPE,
       currentDate: new Date(Date.now()),
     });
+    if (!(await node.tokenKeys.accepts(digestOf(key, claims), claims.sig))) return undefined;
+    // The parent key may have been rotated while this node asked its peers.
+    if (!equalBytes(keyNamed(claims.sub)?.digest ?? NO_PARENT, parentHash)) return undefined;
     return parent && { name: parent.name, tenant: claims.tenant, label: claims.label };
   } catch (error) {
     if (error instanceof JOSEError) return undefined;

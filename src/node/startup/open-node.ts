@@ -207,6 +207,7 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenedNode> {
       handshakes,
       reserve,
       clockPath: join(path, 'clock.json'),
+      tokenKeysPath: join(path, 'token_keys.json'),
       isReadOnly,
     };
     const opened = await startNode(parts, context, options);

@@ -19,6 +19,7 @@ export const SECURITY_CODE = [
   'src/features/viewer-tokens',
   'src/http/auth.ts',
   'src/http/tenant-access.ts',
+  'src/node/token-keys',
   'src/protocol',
   'src/replay',
   'src/search/verify',

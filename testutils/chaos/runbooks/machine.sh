@@ -4,10 +4,15 @@
 # Maps host names and ports to local addresses.
 here() { printf %s "$1" | sed -E -f "$ROOT/hosts.sed"; }
 
+# Writes the configuration with this host's paths and addresses.
+localize() { sed -E -f "$ROOT/paths.sed" -f "$ROOT/hosts.sed" "$ROOT/etc/qed/qed.json" > "$ROOT/config.json"; }
+
 qed() {
   i=$#
   while [ "$i" -gt 0 ]; do
-    arg=$(here "$1"); shift; set -- "$@" "$arg"; i=$((i - 1))
+    arg=$(here "$1")
+    if [ "$arg" = "$ROOT/etc/qed/qed.json" ]; then localize; arg=$ROOT/config.json; fi
+    shift; set -- "$@" "$arg"; i=$((i - 1))
   done
   node "$QED" "$@"
 }
@@ -36,7 +41,7 @@ is_running() { [ -e "/proc/$1" ] && ! grep -q '^State:.Z' "/proc/$1/status"; }
 systemctl() {
   case "$1" in
     enable | start)
-      sed -E -f "$ROOT/paths.sed" -f "$ROOT/hosts.sed" "$ROOT/etc/qed/qed.json" > "$ROOT/config.json"
+      localize
       run=$(sed -n 's/^ExecStart=//p' "$ROOT/units/qed.service" |
         sed "s#/usr/bin/env qed#node $QED#; s#/etc/qed/qed.json#$ROOT/config.json#")
       secrets=$(cat "$ROOT/etc/qed/secrets")

@@ -223,6 +223,7 @@ function nodeOf(served: ServedState): Node {
     clock: { now: Date.now, expiryTime: () => undefined, error: () => undefined, confirm: none },
     expiryCutoff: () => Promise.resolve(0),
     archiveFloor: { read: none, raise: none },
+    tokenKeys: { sign: () => Promise.resolve(undefined), accepts: () => Promise.resolve(true) },
     identity: {
       origin: 'example.org/log',
       nodeId: 'liar',
