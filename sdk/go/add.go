@@ -135,7 +135,7 @@ func (c *Client) AddAll(ctx context.Context, events []Event, options ...AddOptio
 	var added []Added
 	first := int64(-1)
 	err = c.readLatest(ctx, func(since int64, _ bool) error {
-		value, err := c.sendAppend(ctx, req)
+		value, err := c.sendWithOrigin(ctx, req)
 		if err != nil {
 			return err
 		}
@@ -163,8 +163,8 @@ func (c *Client) AddAll(ctx context.Context, events []Event, options ...AddOptio
 	return nil, err
 }
 
-// sendAppend follows the log to its standby key, but only after the head has moved there.
-func (c *Client) sendAppend(ctx context.Context, req request) (any, error) {
+// sendWithOrigin follows the log to its standby key, but only after the head has moved there.
+func (c *Client) sendWithOrigin(ctx context.Context, req request) (any, error) {
 	req.origin = c.head.key().name
 	if version := c.head.version(); version >= 0 {
 		req.verifiedVersion = decimal(version)
@@ -176,7 +176,7 @@ func (c *Client) sendAppend(ctx context.Context, req request) (any, error) {
 	if err := c.advanceHead(ctx); err != nil || c.head.key().name == req.origin {
 		return nil, cmp.Or(err, rejection)
 	}
-	return c.sendAppend(ctx, req)
+	return c.sendWithOrigin(ctx, req)
 }
 
 // apply returns validated copies of the events with their effective labels and tenants.

@@ -133,7 +133,8 @@ func (c *Client) CreateViewerToken(ctx context.Context, options ViewerTokenOptio
 	if options.TTL != 0 {
 		body["ttlSeconds"] = int64(options.TTL / time.Second)
 	}
-	response, err := c.caller.call(ctx, post("/tokens", body))
+	// The link needs the current public key, which may have become the standby key.
+	response, err := c.sendWithOrigin(ctx, post("/tokens", body))
 	if err != nil {
 		return nil, err
 	}

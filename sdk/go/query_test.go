@@ -266,7 +266,7 @@ func TestErasureBetweenPages(t *testing.T) {
 	const reason = "\"<é>\"\\\n\x01\u2028"
 	config.HTTPClient = rewrite("/proofs/label", func(body []byte) []byte {
 		ranges := [][]int64{{added[0].Version, added[0].Version}}
-		_, err := admin.sendAppend(ctx, post("/erasures", map[string]any{"ranges": ranges, "reason": reason, "tenant": "go-late"}))
+		_, err := admin.sendWithOrigin(ctx, post("/erasures", map[string]any{"ranges": ranges, "reason": reason, "tenant": "go-late"}))
 		must(t, err)
 		return body
 	})

@@ -124,6 +124,16 @@ func TestAppendsAfterRecovery(t *testing.T) {
 	}
 }
 
+func TestViewerTokenFollowsStandbyKey(t *testing.T) {
+	log, config := readRecovered(t)
+	config.Trust = []byte("log " + log.Old.VKey + "\nnext " + log.VKey + "\nquorum none\n")
+	client := connect(t, config)
+	// This log has no API keys, so it refuses the token once the origin is right.
+	_, err := client.CreateViewerToken(context.Background(), ViewerTokenOptions{})
+	wantCode(t, err, "unauthorized")
+	equal(t, client.head.key().String(), log.VKey)
+}
+
 func TestReportsLostHistoryOnce(t *testing.T) {
 	log, config := readRecovered(t)
 	ctx := context.Background()

@@ -7,7 +7,7 @@ import { formatVkey } from '../crypto/vkey.ts';
 import { formatViewerLink } from '../protocol/credential-text.ts';
 import { TOKEN_PREFIX } from '../protocol/tenant.ts';
 import { formatBoundCredential, tokenClaims } from '../verify/live/bound-credential.ts';
-import { type Session } from './session.ts';
+import { withOrigin, type Session } from './session.ts';
 import { deadline, tenantName, type TenantOption } from '../verify/live/session.ts';
 import { postJson } from '../verify/live/caller.ts';
 
@@ -53,7 +53,12 @@ export async function createViewerToken(
   if (!session.head) throw new QedError('vkey-unknown', 'cannot create a viewer token without verification');
   const name = tenantName(options.tenant ?? session.tenant);
   const request = postJson('/tokens', { tenant: name, label, ttlSeconds });
-  const { token: jwt, expiresAt } = fieldsOf(await session.caller.callJson(request, deadline(session)));
+  const until = deadline(session);
+  // The link needs the current public key, which may have become the standby key.
+  const response = await withOrigin(session, until, (origin) =>
+    session.caller.callJson({ ...request, headers: { ...request.headers, ...origin } }, until),
+  );
+  const { token: jwt, expiresAt } = fieldsOf(response);
   if (typeof jwt !== 'string' || !TOKEN.test(jwt) || typeof expiresAt !== 'number')
     throw new QedError('server-failed', 'malformed response: expected a token and its expiry');
   // Resolve the tenant after the request, which logs the tenant secret of a new log.

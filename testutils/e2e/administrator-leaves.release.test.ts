@@ -41,7 +41,7 @@ function stepsOf(section: string, page = 'docs/guides/administrator-leaves.md'):
 /** Leaves out the steps that involve a machine which the deployment lacks. */
 async function follow({ hosts, machines }: Scene, steps: readonly Step[]): Promise<void> {
   for (const step of steps)
-    if (machines.length > 1 || !/node[23]/.test(JSON.stringify(step))) await hosts.run(step);
+    if (machines.length > 1 || !/"node[23]"|rsync/.test(JSON.stringify(step))) await hosts.run(step);
 }
 
 async function setUp(scene: Scene, settings: object): Promise<void> {
@@ -182,7 +182,6 @@ async function leave(scene: Scene): Promise<void> {
 
   for (const machine of machines) await hosts.run(stepsOf('Install the new signing key')[0]!, machine);
   await follow(scene, stepsOf(isCluster ? 'Three nodes: recover' : 'One node: recover'));
-  await send();
   viewer = await openViewer();
   await expectAllWork();
   await expectStolenToGet(401);

@@ -161,7 +161,8 @@ class Client:
         tenant_name = wanted.name if isinstance(wanted, Tenant) else wanted
         fields = {"tenant": tenant_name, "label": only, "ttlSeconds": ttl_seconds}
         body = {name: value for name, value in fields.items() if value is not None}
-        response = self._pool.call(post("/tokens", body), deadline)
+        # The link needs the current public key, which may have become the standby key.
+        response = self._session.write(post("/tokens", body), deadline)
         # After the request, which logs the tenant secret of a new log.
         resolved = self._resolve(wanted, deadline, refetch=True)
         url = console_url or self._console_url

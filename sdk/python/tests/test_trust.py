@@ -131,6 +131,12 @@ class RecoveredTest(unittest.TestCase):
         self.assert_not_logged(self.connect(trust, "lostHead"), "trust-outdated")
         self.connect(trust, "keptHead").add("after")
 
+    def test_a_viewer_token_follows_the_standby_key(self) -> None:
+        trust = f"log {LOG['old']['vkey']}\nnext {LOG['vkey']}\nquorum none\n"
+        # This log has no API keys, so it refuses the token once the origin is right.
+        for head, code in ("lostHead", "trust-outdated"), ("keptHead", "unauthorized"):
+            self.assertEqual(code_of(self.connect(trust, head).create_viewer_token), code)
+
     def test_saved_proofs(self) -> None:
         past, revoked = Verifier(trust=LOG["trust"]), Verifier(trust=LOG["revoked"])
         self.assertTrue(past.membership(LOG["kept"], "kept").exists)

@@ -193,6 +193,16 @@ it('rejects the token if a proxy changes the tenant or label of the request', ()
     }
   }));
 
+it('puts the standby key in the link once the log has moved to it, and never an outdated key', () =>
+  withLog(async (api) => {
+    const { vkey } = api.node.identity.signer;
+    const earlier = testDisks('node0', keyOfSeed(2), 'example.org/earlier').identity.signer.vkey;
+    const create = (trust: string) => clientOf(api, { apiKey: 'root', trust }).createViewerToken();
+    const { link } = await create(`log ${earlier}\nnext ${vkey}\nquorum none\n`);
+    expect(parseViewerLink(new URL(link).hash)).toMatchObject({ vkey });
+    await expect(create(earlier)).rejects.toMatchObject({ code: 'trust-outdated' });
+  }));
+
 it('does not take an API key with two dots for a token', () =>
   withLog(async (api) => {
     const bytes = Buffer.from(JSON.stringify({ token: 'prod.audit.secret', expiresAt: 1 }));

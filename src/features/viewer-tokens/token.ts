@@ -1,9 +1,9 @@
 // Viewer tokens are JWTs with two layers of authentication.
 //
 // The MAC key depends on the signing key, the origin and the hash of the parent key, so rotating
-// that key ends its tokens. For a named tenant it also depends on the tenant secret, which a restore
-// can lose. A former administrator may know all of these, so the claim `sig` adds a signature by a
-// short-lived token key. The MAC is checked first, so that strangers cause no calls to peers.
+// that key ends its tokens. For a named tenant it also depends on the tenant secret, which a
+// restore can lose. A former administrator may know all of these, so the claim `sig` adds a
+// signature by a short-lived token key. The MAC is checked first, so strangers cause no peer calls.
 import { createHmac, type KeyObject } from 'node:crypto';
 import { JOSEError } from 'jose/errors';
 import { decodeJwt } from 'jose/jwt/decode';

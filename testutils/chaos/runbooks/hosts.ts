@@ -95,7 +95,7 @@ export async function createHosts(directory: string, machines: readonly string[]
         ROOT: root,
         MACHINE: where,
         QED: programPath('qed'),
-        QED_ENDPOINT: addressOf(where, 8800),
+        QED_ENDPOINT: `https://${addressOf(where, 8800)}`,
         QED_MGMT_ENDPOINT: management,
         QED_TLS_CA: join(root, 'etc/qed/ca.pem'),
         ...secretsOf(where),
