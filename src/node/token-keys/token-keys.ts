@@ -126,7 +126,7 @@ export async function openTokenKeys(options: TokenKeysOptions): Promise<TokenKey
     if (condition()) return true;
     const fetches = isEarlierVersion() ? [] : peers().map(sharedFetch);
     const all = Promise.all(fetches);
-    await Promise.race([all, ...fetches.map((one) => one.then(() => condition() || all))]);
+    await Promise.race([all, ...fetches.map((one) => one.then(() => (condition() ? undefined : all)))]);
     return condition();
   }
 
