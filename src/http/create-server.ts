@@ -14,7 +14,6 @@ import {
   createServer,
   STATUS_CODES,
   type OutgoingHttpHeaders,
-  type RequestListener,
   type Server,
   type ServerResponse,
 } from 'node:http';
@@ -55,6 +54,7 @@ import { allowCrossOriginReads, rejectUnknownHost, rejectCrossOrigin } from './c
 import { JoinedRequest } from './connections/joined-request.ts';
 import { type Metrics } from './metrics.ts';
 import { trackOpenRequests, type OpenRequests } from './connections/open-requests.ts';
+import { paceConnections } from './connections/pacing.ts';
 import { oneAtATime } from './connections/pipelining.ts';
 import {
   consistencyOf,
@@ -188,8 +188,10 @@ export type App = FastifyInstance;
 export async function createApp(options: AppOptions): Promise<App> {
   const limits = { ...defaultLimits(), ...options.limits };
   const { logger, metrics } = options;
+  const server = createListener(options.tls, limits);
+  const pacing = paceConnections(server);
   const app = Fastify({
-    serverFactory: (listener) => createListener(oneAtATime(listener), options.tls, limits),
+    serverFactory: (listener) => server.on('request', oneAtATime(listener, pacing)),
     loggerInstance: logger,
     logController: new LogController({ disableRequestLogging: true }),
     // A child logger per request is too expensive, so log lines identify the request explicitly.
@@ -212,7 +214,7 @@ export async function createApp(options: AppOptions): Promise<App> {
   const connections = limitConnections(app.server, connectionsMax, () =>
     logThrottled(logger, 'warn', atLimit),
   );
-  const openRequests = trackOpenRequests(connections, options.access, limits);
+  const openRequests = trackOpenRequests(connections, pacing, options.access, limits);
   app.decorate('openRequests', openRequests);
   app.addHook('onClose', (_app, done) => {
     openRequests.close();
@@ -450,7 +452,7 @@ function noCompiler(): never {
   throw new QedError('bug', 'a route has a schema that fastify would check');
 }
 
-function createListener(listener: RequestListener, tls: Tls | undefined, limits: HttpLimits): Server {
+function createListener(tls: Tls | undefined, limits: HttpLimits): Server {
   const settings = {
     IncomingMessage: JoinedRequest,
     maxHeaderSize: 16 * 1024,
@@ -460,8 +462,8 @@ function createListener(listener: RequestListener, tls: Tls | undefined, limits:
     keepAliveTimeout: 72_000,
   };
   return tls
-    ? createHttpsServer({ ...settings, handshakeTimeout: limits.headersMs, ...tls }, listener)
-    : createServer(settings, listener);
+    ? createHttpsServer({ ...settings, handshakeTimeout: limits.headersMs, ...tls })
+    : createServer(settings);
 }
 
 /** Sends JSON that is already serialized. */

@@ -5,6 +5,7 @@ import { createServer as createHttpsServer } from 'node:https';
 import { errorTable, QedError } from '../base/errors.ts';
 import { affordableConnections } from '../base/file-descriptors.ts';
 import { limitConnections } from './connections/connection-limit.ts';
+import { paceConnections } from './connections/pacing.ts';
 import { errorBody, plainHeaders, type Tls } from './create-server.ts';
 
 const CONNECTIONS_MAX = 1_024;
@@ -22,6 +23,7 @@ export function createStartingServer(tls: Tls | undefined): Server {
     ? createHttpsServer({ ...settings, handshakeTimeout: TIMEOUT_MS, ...tls }, respond)
     : createServer(settings, respond);
   limitConnections(server, affordableConnections(CONNECTIONS_MAX));
+  paceConnections(server);
   return server;
 }
 

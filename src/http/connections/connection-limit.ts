@@ -2,20 +2,16 @@
 // instead drop each new connection, whoever holds the others.
 //
 // A connection counts from when it is accepted, so a TLS handshake counts as unauthenticated.
+// Unauthenticated connections are evicted in the order of their arrival, which no request changes.
+// A new one therefore stays until at least the pool's whole reserve has arrived after it.
 import { type Server, type Socket } from 'node:net';
 import { FairPool, RANK, type Owner, type Rank } from './fair-pool.ts';
 
 export interface Connections {
-  /** Charges a connection to an owner, and marks it as just used. Ignores a closed one. */
+  /** Charges an open connection to an owner, and marks it as just used. Without one, does nothing. */
   readonly charge: (socket: Socket, owner: Owner, rank: Rank) => void;
   readonly canPin: (owner: Owner) => boolean;
 }
-
-/**
- * All unauthenticated connections have this rank. If idle ones went first, unfinished requests
- * could make every new connection the next to be evicted.
- */
-const UNAUTHENTICATED = RANK.idle;
 
 export function limitConnections(server: Server, max: number, onEvict?: () => void): Connections {
   const pool = new FairPool<Socket>(max);
@@ -31,7 +27,7 @@ export function limitConnections(server: Server, max: number, onEvict?: () => vo
       pool.delete(socket);
       if (accepted.get(key) === socket) accepted.delete(key);
     });
-    const evicted = pool.add(socket, undefined, UNAUTHENTICATED);
+    const evicted = pool.add(socket, undefined, RANK.idle);
     if (!evicted) return;
     evicted.destroy();
     onEvict?.();
@@ -42,8 +38,9 @@ export function limitConnections(server: Server, max: number, onEvict?: () => vo
   });
 
   return {
-    charge: (socket, owner, rank) =>
-      pool.update(rawSockets.get(socket) ?? socket, owner, owner === undefined ? UNAUTHENTICATED : rank),
+    charge(socket, owner, rank) {
+      if (owner !== undefined) pool.update(rawSockets.get(socket) ?? socket, owner, rank);
+    },
     canPin: (owner) => pool.canPin(owner),
   };
 }

@@ -1,14 +1,18 @@
 // No tenant can take the connections of another, and open requests end with their credential.
 import { once } from 'node:events';
 import { connect, type Server, type Socket } from 'node:net';
+import { setImmediate as nextIteration } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
 import { pino } from 'pino';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
 import { boundPort } from '../../base/address.ts';
+import { nodeClock } from '../../base/clock.ts';
 import { INVALID, singleKey, type Credential } from '../auth.ts';
 import { makeCertificates } from '../certificates.ts';
 import { createApp, type App, type HttpLimits, type Tls } from '../create-server.ts';
 import { createStartingServer } from '../starting-server.ts';
+import { ITERATION_MS } from './pacer.ts';
+import { controlReads } from './socket-reads.ts';
 
 /** Two of these connections are reserved for unauthenticated clients, and four can be pinned. */
 const MAX = 8;
@@ -152,6 +156,104 @@ describe.each(['HTTP', 'TLS'])('over %s', (protocol) => {
     await read(await open());
     await repeat(MAX - 1, () => open(true));
     expect(closed()).toEqual([1, 2, 3]);
+  });
+
+  it('keeps a new connection, whatever strangers send on older ones', async () => {
+    await serve();
+    revoked.add('key.wrong');
+    await repeat(MAX, () => open());
+    await repeat(MAX - 1, (at) => read(clients[at]!, at % 2 ? 'key.wrong' : undefined));
+    await repeat(MAX - 1, () => open(true));
+    expect(closed()).toEqual([0, 1, 2, 3, 4, 5, 6]);
+  });
+
+  it('keeps a new connection while the credentials on older ones are being checked', async () => {
+    await serve();
+    await repeat(MAX - 1, async () => read(await open(), 'key.acme'));
+    await open(true);
+    for (const { socket } of clients.slice(0, -1)) socket.write(head('GET /read', 'slow.acme'));
+    await until('the credentials are being checked', () => waiting.length === MAX - 1);
+    await open(true);
+    expect(closed()).toHaveLength(1);
+    expect(closed()).not.toContain(MAX - 1);
+  });
+
+  describe('beside busy connections', () => {
+    const BUSY = 2 * ITERATION_MS;
+    const responses = () => clients.flatMap(({ statuses }) => statuses()).length;
+
+    /** Every read and every start of a request seems to take at least a millisecond. */
+    beforeEach(async () => {
+      await serve({ connectionsMax: BUSY });
+      await repeat(BUSY, () => open());
+      let now = nodeClock.now();
+      jest.spyOn(nodeClock, 'now').mockImplementation(() => (now += 1));
+    });
+    afterEach(() => jest.restoreAllMocks());
+
+    /** Waits until a counter has grown by `total`. Returns its largest growth in one iteration. */
+    async function mostPerIteration(count: () => number, total: number): Promise<number> {
+      const end = count() + total;
+      let most = 0;
+      while (count() < end) {
+        const before = count();
+        await nextIteration();
+        most = Math.max(most, count() - before);
+      }
+      return most;
+    }
+
+    it('runs timers between their requests, answers all, and closes none', async () => {
+      revoked.add('key.wrong');
+      const floods: ((at: number) => string)[] = [
+        () => head('GET /read'),
+        () => head('GET /missing'),
+        () => head('POST /append', 'key.wrong'),
+        // Node answers an unknown expectation by itself.
+        () => 'GET /read HTTP/1.1\r\nhost: localhost\r\nexpect: more\r\n\r\n',
+        (at) => head('GET /read', `key.tenant${at}`),
+        () => head('GET /read'),
+      ];
+      for (const request of floods) {
+        clients.forEach(({ socket }, at) => socket.write(request(at)));
+        expect(await mostPerIteration(responses, BUSY)).toBeLessThan(BUSY * 0.75);
+      }
+      expect(closed()).toEqual([]);
+    });
+
+    it('runs timers between pipelined requests that can all start at once', async () => {
+      for (const { socket } of clients) socket.write(head('GET /slow') + head('GET /read').repeat(2));
+      await until('the handlers wait', () => waiting.length === BUSY);
+      release();
+      expect(await mostPerIteration(() => seen.requests, 2 * BUSY)).toBeLessThan(ITERATION_MS);
+    });
+
+    it('serves another owner before most of them', async () => {
+      await repeat(BUSY, (at) => read(clients[at]!, at === BUSY - 1 ? 'key.acme' : undefined));
+      for (const { socket } of clients) socket.write(head('GET /read'));
+      await once(clients.at(-1)!.socket, 'data');
+      expect(responses() - BUSY).toBeLessThan(BUSY / 2);
+    });
+  });
+
+  it('reads a socket only while neither pacing nor backpressure suspends it', async () => {
+    await serve();
+    const connected = once(app.server, protocol === 'TLS' ? 'secureConnection' : 'connection');
+    const client = await read(await open());
+    const [socket] = (await connected) as [Socket];
+    const onRead = jest.fn();
+    const reads = controlReads(socket, onRead);
+    const pause = () => socket.pause();
+    const resume = () => socket.resume();
+    client.socket.write('GET /');
+    for (const change of [reads.suspend, pause, resume, pause, reads.resume]) {
+      change();
+      await repeat(3, () => nextIteration());
+      expect(onRead).not.toHaveBeenCalled();
+    }
+    resume();
+    await until('the input is read', () => onRead.mock.calls.length > 0);
+    expect(onRead).toHaveBeenCalledWith(5);
   });
 
   it('charges the connection of a proxy to its latest tenant', async () => {

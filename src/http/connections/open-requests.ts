@@ -10,6 +10,7 @@ import { credentialOf, hasValidKey, type Access } from '../auth.ts';
 import { ownerOf } from '../owner.ts';
 import { type Connections } from './connection-limit.ts';
 import { RANK, type Owner } from './fair-pool.ts';
+import { type Pacing } from './pacing.ts';
 
 /** How a request is checked while it is open. */
 export interface Watch {
@@ -20,7 +21,7 @@ export interface Watch {
 
 export interface OpenRequests {
   /**
-   * Call while a credential is being resolved. The connection then counts as a new one, because
+   * Call while a credential is being resolved. The connection then leaves its owner, because
    * the request may not come from the tenant of the previous one.
    */
   readonly identifying: (request: FastifyRequest) => void;
@@ -54,9 +55,15 @@ export interface OpenRequestLimits {
 const CHECKS_MAX = 512;
 /** The owner of writes to a listener that has no API keys. */
 const KEYLESS_WRITERS = 'writers';
+/**
+ * The owner of authenticated connections whose next credential is being resolved. As unauthenticated
+ * ones, they would push new connections out of the reserve.
+ */
+const BETWEEN_OWNERS = 'between owners';
 
 export function trackOpenRequests(
   connections: Connections,
+  pacing: Pick<Pacing, 'assign'>,
   access: () => Access,
   limits: OpenRequestLimits,
 ): OpenRequests {
@@ -66,14 +73,15 @@ export function trackOpenRequests(
   /** Runs only while requests are open. */
   let timer: NodeJS.Timeout | undefined;
 
-  function identifying(request: FastifyRequest): void {
-    connections.charge(request.socket, undefined, RANK.active);
+  function identifying({ socket }: FastifyRequest): void {
+    if (owners.has(socket)) connections.charge(socket, BETWEEN_OWNERS, RANK.active);
   }
 
   function begin(reply: FastifyReply): void {
     const { socket, credential } = reply.request;
     if (hasValidKey(credential)) owners.set(socket, ownerOf(credential));
     connections.charge(socket, owners.get(socket), RANK.active);
+    pacing.assign(socket, owners.get(socket));
     open.set(reply, { state: 'new', isPinned: false, watch: undefined });
     timer ??= setInterval(sweep, limits.recheckMs).unref();
     // A response closes before the next pipelined request begins (pipelining.ts).

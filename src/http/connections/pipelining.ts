@@ -3,11 +3,12 @@
 // it had reserved would stay reserved.
 import { type RequestListener } from 'node:http';
 import { type Socket } from 'node:net';
+import { type Pacing } from './pacing.ts';
 
 /** A connection with more waiting requests is closed, because Node keeps reading them. */
 export const PIPELINED_MAX = 32;
 
-export function oneAtATime(listener: RequestListener): RequestListener {
+export function oneAtATime(listener: RequestListener, pacing: Pick<Pacing, 'start'>): RequestListener {
   const waiting = new WeakMap<Socket, number>();
   return (request, response) => {
     if (response.socket) {
@@ -23,6 +24,6 @@ export function oneAtATime(listener: RequestListener): RequestListener {
       if (!socket.destroyed) listener(request, response);
     };
     // Node finishes attaching the response after this event.
-    response.once('socket', () => queueMicrotask(start));
+    response.once('socket', () => queueMicrotask(() => pacing.start(socket, start)));
   };
 }
