@@ -22,6 +22,7 @@ const TOOLS = {
     pages: 'bench/pages.ts',
     reads: 'bench/reads.ts',
     relay: 'bench/relay.ts',
+    requests: 'bench/requests.ts',
     restart: 'bench/restart.ts',
     search: 'bench/search.ts',
     storage: 'bench/storage.ts',

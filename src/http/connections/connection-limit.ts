@@ -5,7 +5,9 @@
 // Unauthenticated connections are evicted in the order of their arrival, which no request changes.
 // A new one therefore stays until at least the pool's whole reserve has arrived after it.
 import { type Server, type Socket } from 'node:net';
+import { Server as TlsServer } from 'node:tls';
 import { FairPool, RANK, type Owner, type Rank } from './fair-pool.ts';
+import { Handshakes } from './handshakes.ts';
 
 export interface Connections {
   /** Charges an open connection to an owner, and marks it as just used. Without one, does nothing. */
@@ -19,11 +21,14 @@ export function limitConnections(server: Server, max: number, onEvict?: () => vo
   // two are matched by their addresses.
   const accepted = new Map<string, Socket>();
   const rawSockets = new WeakMap<Socket, Socket>();
+  const handshakes = new Handshakes();
 
   server.on('connection', (socket: Socket) => {
     const key = connectionKey(socket);
     accepted.set(key, socket);
+    if (server instanceof TlsServer) handshakes.add(socket);
     socket.once('close', () => {
+ handshakes.delete(socket);
       pool.delete(socket);
       if (accepted.get(key) === socket) accepted.delete(key);
     });
@@ -34,7 +39,9 @@ export function limitConnections(server: Server, max: number, onEvict?: () => vo
   });
   server.prependListener('secureConnection', (socket: Socket) => {
     const plain = accepted.get(connectionKey(socket));
-    if (plain) rawSockets.set(socket, plain);
+    if (!plain) return;
+ rawSockets.set(socket, plain);
+ handshakes.delete(plain);
   });
 
   return {

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { connect, type Server, type Socket } from 'node:net';
 import { setImmediate as nextIteration } from 'node:timers/promises';
-import { connect as connectTls } from 'node:tls';
+import { connect as connectTls, createSecureContext, createServer as createTlsServer } from 'node:tls';
 import { pino } from 'pino';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
 import { boundPort } from '../../base/address.ts';
@@ -11,8 +11,10 @@ import { INVALID, singleKey, type Credential } from '../auth.ts';
 import { makeCertificates } from '../certificates.ts';
 import { createApp, type App, type HttpLimits, type Tls } from '../create-server.ts';
 import { createStartingServer } from '../starting-server.ts';
+import { limitConnections } from './connection-limit.ts';
+import { HANDSHAKES_MAX } from './handshakes.ts';
 import { ITERATION_MS } from './pacer.ts';
-import { controlReads } from './socket-reads.ts';
+import { observeReads, readsOf } from './socket-reads.ts';
 
 /** Two of these connections are reserved for unauthenticated clients, and four can be pinned. */
 const MAX = 8;
@@ -22,6 +24,18 @@ interface Client {
   /** The statuses of the responses so far. */
   readonly statuses: () => number[];
 }
+
+    /** Waits until a counter has grown by `total`. Returns its largest growth in one iteration. */
+    async function mostPerIteration(count: () => number, total: number): Promise<number> {
+      const end = count() + total;
+      let most = 0;
+      while (count() < end) {
+        const before = count();
+        await nextIteration();
+        most = Math.max(most, count() - before);
+      }
+      return most;
+    }
 
 let certificate: Tls;
 beforeAll(async () => {
@@ -191,18 +205,6 @@ describe.each(['HTTP', 'TLS'])('over %s', (protocol) => {
     });
     afterEach(() => jest.restoreAllMocks());
 
-    /** Waits until a counter has grown by `total`. Returns its largest growth in one iteration. */
-    async function mostPerIteration(count: () => number, total: number): Promise<number> {
-      const end = count() + total;
-      let most = 0;
-      while (count() < end) {
-        const before = count();
-        await nextIteration();
-        most = Math.max(most, count() - before);
-      }
-      return most;
-    }
-
     it('runs timers between their requests, answers all, and closes none', async () => {
       revoked.add('key.wrong');
       const floods: ((at: number) => string)[] = [
@@ -242,7 +244,8 @@ describe.each(['HTTP', 'TLS'])('over %s', (protocol) => {
     const client = await read(await open());
     const [socket] = (await connected) as [Socket];
     const onRead = jest.fn();
-    const reads = controlReads(socket, onRead);
+    const reads = readsOf(socket);
+ observeReads(socket, onRead);
     const pause = () => socket.pause();
     const resume = () => socket.resume();
     client.socket.write('GET /');
@@ -329,4 +332,25 @@ describe.each(['HTTP', 'TLS'])('over %s', (protocol) => {
       server.close();
     }
   });
+});
+
+it('runs timers between TLS handshakes that begin at once, and completes all', async () => {
+  const count = HANDSHAKES_MAX + 20;
+  const server = createTlsServer(certificate, (socket) => socket.on('error', () => undefined).end());
+  limitConnections(server, count);
+  const accepted: Socket[] = [];
+  server.on('connection', (socket: Socket) => accepted.push(socket));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const sockets = Array.from({ length: count }, () => connect(boundPort(server)!, '127.0.0.1'));
+  try {
+    await until('all are connected', () => accepted.length === count);
+    const options = { secureContext: createSecureContext(), rejectUnauthorized: false };
+    const ends = sockets.map((socket) => once(connectTls({ ...options, socket }).resume(), 'close'));
+    const most = await mostPerIteration(() => accepted.filter(({ bytesRead }) => bytesRead > 0).length, count);
+    await Promise.all(ends);
+    expect(most).toBeLessThanOrEqual(HANDSHAKES_MAX);
+  } finally {
+    for (const socket of sockets) socket.destroy();
+    await once(server.close(), 'close');
+  }
 });

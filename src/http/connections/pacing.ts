@@ -5,7 +5,7 @@ import { Server as TlsServer } from 'node:tls';
 import { nodeClock } from '../../base/clock.ts';
 import { type Owner } from './fair-pool.ts';
 import { Pacer } from './pacer.ts';
-import { controlReads, type SocketReads } from './socket-reads.ts';
+import { observeReads, readsOf, type SocketReads } from './socket-reads.ts';
 
 export interface Pacing {
   /** Charges a connection's input to an owner from now on. Without one, nothing changes. */
@@ -18,7 +18,8 @@ export function paceConnections(server: Server): Pacing {
   const pacer = new Pacer(nodeClock);
   const connections = new WeakMap<Socket, SocketReads>();
   server.on(server instanceof TlsServer ? 'secureConnection' : 'connection', (socket: Socket) => {
-    const connection = controlReads(socket, (bytes) => pacer.recordRead(connection, bytes));
+    const connection = readsOf(socket);
+ observeReads(socket, (bytes) => pacer.recordRead(connection, bytes));
     connections.set(socket, connection);
     pacer.add(connection);
     socket.once('close', () => pacer.delete(connection));

@@ -22,19 +22,20 @@ interface HttpSocket extends Socket {
 const READ_BYTES_MAX = 64 * 1024;
 
 /** Calls `onRead` after each read is parsed. The server must have attached its parser. */
-export function controlReads(socket: Socket, onRead: (bytes: number) => void): SocketReads {
-  const internals = socket as HttpSocket;
-  const { parser } = internals;
+export function observeReads(socket: Socket, onRead: (bytes: number) => void): void {
+  const { parser } = socket as HttpSocket;
   const { kOnExecute } = parser.constructor;
   const afterParsing = parser[kOnExecute]!;
   parser[kOnExecute] = (parsed) => {
     afterParsing(parsed);
     onRead(typeof parsed === 'number' ? parsed : READ_BYTES_MAX);
   };
+}
 
+export function readsOf(socket: Socket): SocketReads {
   let isSuspended = false;
   function apply(): void {
-    const { _handle: handle } = internals;
+    const { _handle: handle } = socket as HttpSocket;
     if (isSuspended) handle?.readStop();
     else if (handle?.reading && socket.readable) handle.readStart();
   }

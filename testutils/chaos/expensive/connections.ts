@@ -33,13 +33,13 @@ export const SETUPS: readonly Setup[] = [
 
 const HOST = '127.0.0.1';
 const QED = join(import.meta.dirname, '../../../dist/bin/qed');
-const NODE_CONNECTIONS_MAX = 4_096;
+export const NODE_CONNECTIONS_MAX = 4_096;
 /** How many connections a flood opens at once. */
 const BURST = 100;
 /** The pause between the appends of one connection. Together they keep the node busy. */
 const REPEAT_MS = 4_000;
 /** The longest wait of a request over a connection that is already open. */
-const WAIT_MS_MAX = 5_000;
+export const WAIT_MS_MAX = 5_000;
 /** A new connection also waits in the kernel's accept queue, behind those of the flood. */
 const CONNECT_MS_MAX = 15_000;
 const REVOCATION_MS_MAX = 20_000;
@@ -61,7 +61,7 @@ interface Flood {
   readonly isUnfinished?: boolean;
 }
 
-function rawRequest(route: string, key: string, body = '', bytes = body.length): string {
+export function rawRequest(route: string, key: string, body = '', bytes = body.length): string {
   const headers = `host: localhost\r\napi-key: ${key}\r\ncontent-type: application/json`;
   return `${route} HTTP/1.1\r\n${headers}\r\ncontent-length: ${bytes}\r\n\r\n${body}`;
 }
@@ -82,7 +82,7 @@ function floodsOf(key: string, tokens: readonly string[]): Flood[] {
 }
 
 /** Rejects unless the request succeeds. */
-async function call(target: Target, path: string, key?: string, body?: object): Promise<string> {
+export async function call(target: Target, path: string, key?: string, body?: object): Promise<string> {
   const { port, isTls, agent = false } = target;
   const headers = { 'content-type': 'application/json', ...(key && { 'api-key': key }) };
   const options = { host: HOST, port, path, headers, agent, rejectUnauthorized: false };
@@ -137,7 +137,7 @@ async function openConnections({ port, isTls }: Target, flood: Flood, count: num
 }
 
 /** Repeats the probes until `work` ends, and once more. Returns the longest wait and the errors. */
-async function probeDuring(work: Promise<unknown>, probes: readonly (() => Promise<unknown>)[]) {
+export async function probeDuring(work: Promise<unknown>, probes: readonly (() => Promise<unknown>)[]) {
   const ended = work.then(() => pause(1_000, true));
   const result = { longestMs: 0, errors: new Set<string>() };
   async function probe(send: () => Promise<unknown>): Promise<void> {

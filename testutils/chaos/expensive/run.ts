@@ -2,7 +2,7 @@
 // have the minimum memory. There must be no election, no node may exceed --memory, and every small
 // append must succeed: those of another tenant, and those with the flooding key. Nor may the
 // lines that one tenant logs slow down the searches of another. Floods of connections run
-// first, on single nodes (connections.ts).
+// first, on single nodes (connections.ts) and on a cluster of their own (busy-connections.ts).
 // Attackers who first prepare state come last (prepared.ts).
 //
 //   npm run chaos expensive -- --routes 'prepared erasures'
@@ -22,6 +22,7 @@ import { API_KEY, leaderOf, startQedCluster, type Qed } from '../../bench/server
 import { withProcesses, type Processes } from '../../e2e/harness/processes.ts';
 import { openTestApi } from '../../fixtures/test-node.ts';
 import { until } from '../../fixtures/wait-until.ts';
+import { BUSY_ATTACKS, checkBusyConnections } from './busy-connections.ts';
 import { checkConnections, SETUPS } from './connections.ts';
 import { unknownRoutes } from './coverage.ts';
 import { PREPARED, type Scenario } from './prepared.ts';
@@ -196,11 +197,13 @@ const prepared = PREPARED.map((scenario) => ({
   attacks: scenario.attacks.filter(isSelected),
 })).filter((scenario) => scenario.attacks.length > 0);
 const setups = SETUPS.filter(({ title }) => selected.test(title));
+const busy = BUSY_ATTACKS.filter(({ title }) => selected.test(title));
 const needsCluster = attacks.length > 0 || selected.test(WIDE_LINES);
-assert(needsCluster || prepared.length > 0 || setups.length > 0, '--routes matches nothing');
+assert(needsCluster || prepared.length + setups.length + busy.length > 0, '--routes matches nothing');
 
 for (const setup of setups)
   await withProcesses((processes, directory) => checkConnections(processes, join(directory, 'node'), setup));
+if (busy.length > 0) await withProcesses((processes, directory) => checkBusyConnections(processes, join(directory, 'node'), busy));
 
 if (needsCluster)
   await withProcesses((processes, directory) => checkCluster(processes, directory, [{ attacks }]));
