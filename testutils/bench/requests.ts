@@ -25,7 +25,11 @@ const { values } = parseArgs({
   },
 });
 const { baseline, pairs, seconds } = z
-  .object({ baseline: z.string(), pairs: z.coerce.number().int().min(1), seconds: z.coerce.number().positive() })
+  .object({
+    baseline: z.string(),
+    pairs: z.coerce.number().int().min(1),
+    seconds: z.coerce.number().positive(),
+  })
   .parse(values);
 
 interface Side {

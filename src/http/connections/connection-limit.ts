@@ -28,7 +28,7 @@ export function limitConnections(server: Server, max: number, onEvict?: () => vo
     accepted.set(key, socket);
     if (server instanceof TlsServer) handshakes.add(socket);
     socket.once('close', () => {
- handshakes.delete(socket);
+      handshakes.delete(socket);
       pool.delete(socket);
       if (accepted.get(key) === socket) accepted.delete(key);
     });
@@ -40,8 +40,8 @@ export function limitConnections(server: Server, max: number, onEvict?: () => vo
   server.prependListener('secureConnection', (socket: Socket) => {
     const plain = accepted.get(connectionKey(socket));
     if (!plain) return;
- rawSockets.set(socket, plain);
- handshakes.delete(plain);
+    rawSockets.set(socket, plain);
+    handshakes.delete(plain);
   });
 
   return {

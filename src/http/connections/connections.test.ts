@@ -25,17 +25,17 @@ interface Client {
   readonly statuses: () => number[];
 }
 
-    /** Waits until a counter has grown by `total`. Returns its largest growth in one iteration. */
-    async function mostPerIteration(count: () => number, total: number): Promise<number> {
-      const end = count() + total;
-      let most = 0;
-      while (count() < end) {
-        const before = count();
-        await nextIteration();
-        most = Math.max(most, count() - before);
-      }
-      return most;
-    }
+/** Waits until a counter has grown by `total`. Returns its largest growth in one iteration. */
+async function mostPerIteration(count: () => number, total: number): Promise<number> {
+  const end = count() + total;
+  let most = 0;
+  while (count() < end) {
+    const before = count();
+    await nextIteration();
+    most = Math.max(most, count() - before);
+  }
+  return most;
+}
 
 let certificate: Tls;
 beforeAll(async () => {
@@ -245,7 +245,7 @@ describe.each(['HTTP', 'TLS'])('over %s', (protocol) => {
     const [socket] = (await connected) as [Socket];
     const onRead = jest.fn();
     const reads = readsOf(socket);
- observeReads(socket, onRead);
+    observeReads(socket, onRead);
     const pause = () => socket.pause();
     const resume = () => socket.resume();
     client.socket.write('GET /');
@@ -346,7 +346,10 @@ it('runs timers between TLS handshakes that begin at once, and completes all', a
     await until('all are connected', () => accepted.length === count);
     const options = { secureContext: createSecureContext(), rejectUnauthorized: false };
     const ends = sockets.map((socket) => once(connectTls({ ...options, socket }).resume(), 'close'));
-    const most = await mostPerIteration(() => accepted.filter(({ bytesRead }) => bytesRead > 0).length, count);
+    const most = await mostPerIteration(
+      () => accepted.filter(({ bytesRead }) => bytesRead > 0).length,
+      count,
+    );
     await Promise.all(ends);
     expect(most).toBeLessThanOrEqual(HANDSHAKES_MAX);
   } finally {

@@ -19,7 +19,7 @@ export function paceConnections(server: Server): Pacing {
   const connections = new WeakMap<Socket, SocketReads>();
   server.on(server instanceof TlsServer ? 'secureConnection' : 'connection', (socket: Socket) => {
     const connection = readsOf(socket);
- observeReads(socket, (bytes) => pacer.recordRead(connection, bytes));
+    observeReads(socket, (bytes) => pacer.recordRead(connection, bytes));
     connections.set(socket, connection);
     pacer.add(connection);
     socket.once('close', () => pacer.delete(connection));

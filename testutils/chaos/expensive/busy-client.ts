@@ -1,5 +1,5 @@
-// The flooding process of busy-connections.ts. It opens all connections, makes them busy at once,
-// and tells its parent. It answers the next message with its counts.
+// The flooding process of busy-connections.ts. It answers three messages: the first opens all
+// connections, the second makes them busy at once, and the third asks for the counts.
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 
@@ -52,6 +52,8 @@ while (sockets.length < flood.connections) {
   const length = Math.min(BURST, flood.connections - sockets.length);
   sockets.push(...(await Promise.all(Array.from({ length }, open))));
 }
+process.send!('open');
+await once(process, 'message');
 sockets.forEach((socket, at) => keepBusy(socket, flood.texts[at % flood.texts.length]!));
 process.once('message', () => process.send!(counts));
 process.send!('busy');

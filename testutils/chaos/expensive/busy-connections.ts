@@ -57,18 +57,23 @@ async function createKey(leader: Qed, tenant: string): Promise<string> {
 }
 
 /** Floods from another process, whose busy event loop cannot add to the measured waits. */
-async function runFlood(flood: BusyFlood): Promise<BusyCounts> {
+async function runFlood(flood: BusyFlood, probes: Record<'kept' | 'fresh', () => Promise<unknown>>) {
   const child = fork(join(import.meta.dirname, 'busy-client.ts'));
   const exited = once(child, 'exit');
-  async function ask(message: object): Promise<unknown> {
+  async function ask(message: BusyFlood | 'begin' | 'count'): Promise<unknown> {
     child.send(message);
     const failed = exited.then(() => assert.fail('the flooding process has exited'));
     return (await Promise.race([once(child, 'message'), failed]))[0];
   }
   try {
     await ask(flood);
-    await pause(FLOOD_MS);
-    return (await ask({})) as BusyCounts;
+    await probes.kept();
+    const flooding = ask('begin').then(() => pause(FLOOD_MS));
+    const [kept, fresh] = await Promise.all([
+      probeDuring(flooding, [probes.kept]),
+      probeDuring(flooding, [probes.fresh]),
+    ]);
+    return { kept, fresh, ...((await ask('count')) as BusyCounts) };
   } finally {
     child.kill('SIGKILL');
     await exited;
@@ -94,12 +99,11 @@ export async function checkBusyConnections(
     const firstTerm = await term();
     const target = targetOf(leader);
     const agent = new Agent({ keepAlive: true });
-    const flooding = runFlood({ ...rest, port: target.port, connections, texts: keys.map(text) });
-    const [{ responses, closed }, kept, fresh] = await Promise.all([
-      flooding,
-      probeDuring(flooding, [() => call({ ...target, agent }, '/events', other, { event: 'a' })]),
-      probeDuring(flooding, [() => call(target, '/events', other, { event: 'a' })]),
-    ]);
+    const flood = { ...rest, port: target.port, connections, texts: keys.map(text) };
+    const { kept, fresh, responses, closed } = await runFlood(flood, {
+      kept: () => call({ ...target, agent }, '/events', other, { event: 'a' }),
+      fresh: () => call(target, '/events', other, { event: 'a' }),
+    });
     agent.destroy();
     await untilIdle(leader.pid(), 0.1);
     const errors = [...kept.errors, ...fresh.errors];

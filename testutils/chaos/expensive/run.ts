@@ -203,7 +203,10 @@ assert(needsCluster || prepared.length + setups.length + busy.length > 0, '--rou
 
 for (const setup of setups)
   await withProcesses((processes, directory) => checkConnections(processes, join(directory, 'node'), setup));
-if (busy.length > 0) await withProcesses((processes, directory) => checkBusyConnections(processes, join(directory, 'node'), busy));
+if (busy.length > 0)
+  await withProcesses((processes, directory) =>
+    checkBusyConnections(processes, join(directory, 'node'), busy),
+  );
 
 if (needsCluster)
   await withProcesses((processes, directory) => checkCluster(processes, directory, [{ attacks }]));
