@@ -36,7 +36,8 @@ export class Handshakes {
       this.#waiting.set(oldest, itsReads);
       itsReads.suspend();
     }
-    if (this.#waiting.size > 0) this.#timer ??= setTimeout(() => this.#rotate(), TURN_MS).unref();
+    if (this.#waiting.size > 0 && !this.#timer)
+      this.#timer = setTimeout(() => this.#rotate(), TURN_MS).unref();
   }
 
   /** Replaces half of the sockets, so that one accepted just now is polled before its turn ends. */

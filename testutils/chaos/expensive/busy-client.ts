@@ -8,8 +8,8 @@ export interface BusyFlood {
   readonly connections: number;
   /** The connections take these texts in turn. Each sends its text again once it is answered. */
   readonly texts: readonly string[];
-  /** If given, a connection sends its text once, and then this without end. */
-  readonly stream?: string;
+  /** A request body that is sent only after the response, so that the node discards it. */
+  readonly lateBody?: string;
 }
 
 export interface BusyCounts {
@@ -32,7 +32,7 @@ function open(): Promise<Socket> {
 }
 
 function keepBusy(socket: Socket, text: string): void {
-  const { stream } = flood;
+  const { lateBody = '' } = flood;
   const requests = messagesIn(text);
   let answered = 0;
   socket.write(text);
@@ -40,10 +40,8 @@ function keepBusy(socket: Socket, text: string): void {
     const responses = messagesIn(data);
     counts.responses += responses;
     answered += responses;
-    if (stream === undefined && responses > 0 && answered % requests === 0) socket.write(text);
+    if (responses > 0 && answered % requests === 0) socket.write(lateBody + text);
   });
-  // The pauses limit the kernel's memory for unread input.
-  if (stream !== undefined) setInterval(() => socket.writableLength === 0 && socket.write(stream), 500);
 }
 
 process.once('disconnect', () => process.exit());

@@ -15,7 +15,7 @@ import { type Processes } from '../../e2e/harness/processes.ts';
 import { type BusyCounts, type BusyFlood } from './busy-client.ts';
 import { call, NODE_CONNECTIONS_MAX, probeDuring, rawRequest, WAIT_MS_MAX } from './connections.ts';
 
-export interface BusyAttack extends Pick<BusyFlood, 'stream'> {
+export interface BusyAttack extends Pick<BusyFlood, 'lateBody'> {
   readonly title: string;
   /** What a connection sends, given the API key of one of the flooding tenants. */
   readonly text: (key: string) => string;
@@ -36,7 +36,7 @@ export const BUSY_ATTACKS: readonly BusyAttack[] = [
   {
     title: 'busy connections: discarded bodies',
     text: () => anonymous('POST /events', 'transfer-encoding: chunked\r\n'),
-    stream: '1\r\na\r\n'.repeat(1_000),
+    lateBody: `${'1\r\na\r\n'.repeat(1_000)}0\r\n\r\n`,
   },
   { title: 'busy connections: many tenants', text: (key) => rawRequest('GET /snapshots/latest', key) },
   {
@@ -105,7 +105,8 @@ export async function checkBusyConnections(
       fresh: () => call(target, '/events', other, { event: 'a' }),
     });
     agent.destroy();
-    await untilIdle(leader.pid(), 0.1);
+    // The leader still reads what the flood has left in the kernel.
+    await untilIdle(leader.pid(), 0.2);
     const errors = [...kept.errors, ...fresh.errors];
     const elections = (await term()) - firstTerm;
     const peak = Math.ceil((peakBytesOf(leader.pid()) ?? Infinity) / MIB);
