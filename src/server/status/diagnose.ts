@@ -123,7 +123,7 @@ function lossWarnings({ nodeId, status }: NodeSummary): Finding[] {
 }
 
 const STRANGER_HINT =
-  'Let only members reach --raft-addr. Unless the peer is a node of your own, replace the log key: see docs/guides/recovery.md. This report ends an hour after the last connection.';
+  'Let only members reach --raft-addr. Unless the peer is a node of your own, replace the log key: see docs/guides/recovery.md. This report ends an hour after the last connection, or when the node restarts.';
 
 /** A refused stranger has changed nothing, and must not be able to block a rolling restart. */
 function strangerWarnings({ nodeId, status }: NodeSummary): Finding[] {
