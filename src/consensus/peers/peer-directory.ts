@@ -80,7 +80,7 @@ export class PeerDirectory {
     return hasId(FROM_GUEST.includes(type) ? all : members, from);
   }
 
-  /** Notes the certified record of a peer. `admitted` means on the word of the certificate alone. */
+  /** Notes the certified record of a peer. `admitted` means by the certificate alone. */
   addCertified(record: MemberRecord): 'known' | 'admitted' | 'refused' {
     const { known, nextId } = this.#admitted();
     const isKnown = includes(known, record);
@@ -134,7 +134,7 @@ export class PeerDirectory {
     return this.connectable().filter(({ id }) => id !== ownId);
   }
 
-  /** The voters of the newest membership, which a guest may have reported. Raft does not use them. */
+  /** The voters of the newest membership, which a guest may have reported. Raft ignores them. */
   voters(): readonly MemberRecord[] {
     const { table, membership } = this.#newestOf(this.connectable());
     return table.members.filter(({ id }) => membership.voters.includes(id));
