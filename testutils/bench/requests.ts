@@ -1,4 +1,4 @@
-// `npm run bench requests -- --baseline ROOT [--pairs N] [--seconds N]`: the cost of small requests,
+// `npm run bench requests -- --baseline ROOT [--pairs N] [--seconds N]`: small requests,
 // in this build and in another built checkout. The runs are paired and alternate their order. Exits
 // with 1 if the median ratio misses a target.
 import assert from 'node:assert/strict';

@@ -10,7 +10,7 @@ import { FairPool, RANK, type Owner, type Rank } from './fair-pool.ts';
 import { Handshakes } from './handshakes.ts';
 
 export interface Connections {
-  /** Charges an open connection to an owner, and marks it as just used. Without one, does nothing. */
+  /** Charges an open connection to an owner, if there is one, and marks it as just used. */
   readonly charge: (socket: Socket, owner: Owner, rank: Rank) => void;
   readonly canPin: (owner: Owner) => boolean;
 }

@@ -56,7 +56,7 @@ const CHECKS_MAX = 512;
 /** The owner of writes to a listener that has no API keys. */
 const KEYLESS_WRITERS = 'writers';
 /**
- * The owner of authenticated connections whose next credential is being resolved. As unauthenticated
+ * The owner of known connections whose next credential is being resolved. As unauthenticated
  * ones, they would push new connections out of the reserve.
  */
 const BETWEEN_OWNERS = 'between owners';

@@ -33,7 +33,7 @@ interface Lane {
   /** `interrupted` lasts until the next iteration, and `spent` until the next round. */
   state: 'open' | 'interrupted' | 'spent';
   readonly reading: Set<SocketReads>;
-  /** Connections whose turn has come. Each stays until it is read, or a whole poll finds it idle. */
+  /** Connections whose turn has come. Each stays until it is read, or a poll finds it idle. */
   readonly batch: Set<SocketReads>;
   /** Suspended connections, longest wait first. */
   readonly waiting: Set<SocketReads>;

@@ -1,4 +1,4 @@
-// Strangers or tenants keep all connections of a leader busy. Another tenant must still append, over
+// A flood keeps all connections of a leader busy. Another tenant must still append, over
 // a kept connection and over new ones. There must be no election, and no node may exceed --memory.
 import assert from 'node:assert/strict';
 import { fork } from 'node:child_process';
