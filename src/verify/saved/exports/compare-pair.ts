@@ -41,7 +41,7 @@ export interface PairRelation {
   readonly sharedKey: string | undefined;
   readonly hasOtherKey: boolean;
   readonly hasOtherTenant: boolean;
-  /** True if one key has signed both, and the smaller tree at the later time. */
+  /** True if the smaller tree has the later time, under one key or under the earlier of two. */
   readonly hasShrunk: boolean;
 }
 
@@ -111,12 +111,15 @@ function relateFiles(older: Side, newer: Side, hasOtherEntry: boolean): PairRela
   // Across keys, only events count. `sharedKey` accounts for a revocation.
   const heads = hasOtherKey ? undefined : relate(ONE_KEY, before, after).kind;
   const lacksEvent = !hasOtherTenant && (isAnyAbsent(older, newer.file) || isAnyAbsent(newer, older.file));
+  // The operator's trust file can put a shortened log first, by calling its key the earlier one.
+  const isMisordered =
+    before.size < after.size && older.file.content.snapshot.time > newer.file.content.snapshot.time;
   return {
     isContradictory: hasOtherEntry || heads === 'forked' || lacksEvent,
     sharedKey: older.file.signers.find((vkey) => newer.file.signers.includes(vkey)),
     hasOtherKey,
     hasOtherTenant,
-    hasShrunk: heads === 'shorter',
+    hasShrunk: heads === 'shorter' || isMisordered,
   };
 }
 

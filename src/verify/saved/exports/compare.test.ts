@@ -1,4 +1,5 @@
 // Each row of the specification's table for a comparison of exports.
+import { salted } from '../../../client/audit-event.ts';
 import { verifyFile } from '../../../client/verify-file.ts';
 import { createCosigner } from '../../../crypto/signer.ts';
 import { describeComparison } from '../../../web/verifier/comparison/describe.ts';
@@ -96,6 +97,33 @@ describe('under one key', () => {
 
   it('names the event if the rebuilt log is backdated', async () => {
     expect(await compare([exportOf('abcd'), exportOf('acd')])).toBe('failed, inserted b');
+  });
+
+  it('names the last event if a backdated log of the same size has a decoy', async () => {
+    const original = logOf('ab');
+    original.append([{ payload: 'c' }], LATER);
+    expect(await compare([labelExport(original), exportOf('xab')])).toBe('failed, removed x, added c');
+  });
+
+  it('reads one removal as one if the other events were recorded again, with new salts', async () => {
+    function recorded(...events: string[]): ReferenceLog {
+      const log = new ReferenceLog();
+      for (const [action, target] of events)
+        log.append([{ payload: JSON.stringify({ ...salted({ action }), target }) }]);
+      return log;
+    }
+    const { title, sections } = await describeTexts(
+      labelExport(recorded('ax', 'ay', 'bx', 'by')),
+      labelExport(later(recorded('ay', 'bx', 'by'))),
+    );
+    expect(title).toBe('1 event was removed');
+    expect(sections[0]!.events[0]!.event.version).toBe(0);
+  });
+
+  it('does not ignore other content in a field named salt', async () => {
+    const logWith = (letter: string) => logOf('a', undefined, { payload: `{"salt":"${letter.repeat(32)}"}` });
+    const { title } = await describeTexts(labelExport(logWith('x')), labelExport(logWith('y')));
+    expect(title).toBe('1 event was removed; 1 event was inserted');
   });
 
   it('warns, and lists the later events, if the last file is a prefix of another', async () => {
@@ -223,6 +251,23 @@ describe('keys', () => {
     expect(await compare([labelExport(recovered), older], [KEY, trust])).toBe('incomplete, missing c');
   });
 
+  it('does not pass a shorter, later log whose key the trust file lists as the earlier one', async () => {
+    const original = logOf('c', logOf('xy', logOf('ab'), { tenant: 'other' }));
+    const shortened = later(logOf('ab', secondKey()));
+    const trust = trustAfter(shortened.signer.vkey, original, 4);
+    expect(await compare([labelExport(shortened), labelExport(original)], [trust])).toBe(
+      'incomplete, added c',
+    );
+  });
+
+  it('warns of an unconfirmed key, also if a damaged file fails the comparison', async () => {
+    const forged = logOf('abc', secondKey());
+    forged.erase(0);
+    const { status, paragraphs } = await describeTexts(older, labelExport(forged), older.slice(0, -9));
+    expect(status).toBe('failed');
+    expect(paragraphs.join()).toContain('Anyone can make a file');
+  });
+
   it.each([false, true])('keeps a single lost export genuine; revoked: %s', async (isRevoked) => {
     const trust = trustAfter(KEY, continued, 2, isRevoked);
     const { verdict } = await verifyFile(older, { allowIncomplete: true }, trust, NATIVE);
@@ -258,6 +303,16 @@ describe('several files', () => {
     [['ab', 'axb', 'axbc'], 'failed, inserted x'],
   ])('%j is %s', async (logs, expected) => {
     expect(await compare(logs.map(exportOf))).toBe(expected);
+  });
+
+  it('does not call a genuine file damaged if another tenant was expected', async () => {
+    const text = describeComparison(await compareTexts(['a', 'ab'].map(exportOf), [KEY], { tenant: 'typo' }));
+    expect(text).toMatchObject({ status: 'failed', title: '2 files do not match the query' });
+    expect(text.files[0]!.summary).toBe('Does not match the query');
+  });
+
+  it('suggests that the same file was chosen twice', async () => {
+    expect((await describeTexts(exportOf('a'), exportOf('a'))).paragraphs[0]).toContain('one export twice');
   });
 
   it('counts each event once, and needs only the newest file to cover it', async () => {

@@ -2,6 +2,7 @@
 // holder of the files is trusted: docs/reference/spec.md, "Comparison of exports".
 import { usage } from '../../../base/errors.ts';
 import { decideVerdict, hasPassed, type CheckResult, type VerdictStatus } from '../../../base/verdict.ts';
+import { equalBytes } from '../../../crypto/encoding.ts';
 import { formatVkey } from '../../../crypto/vkey.ts';
 import { keysOf, type TrustRoot } from '../../trust.ts';
 import { OUTCOMES } from './compare-pair.ts';
@@ -74,7 +75,7 @@ export async function compareSources(
         .map((one) => ({ name: 'events', status: OUTCOMES[one], message: one })),
     ],
   );
-  const isReordered = files.at(-1)?.head.size !== given.at(-1)?.head.size;
+  const isReordered = files.length > 0 && !equalBytes(files.at(-1)!.head.root, given.at(-1)!.head.root);
   // Shifted and later events would bury the one that is missing. If none is, they are the answer.
   const isExplained = found.some((one) =>
     ['removed', 'replaced', 'missing', 'inserted', 'extra'].includes(one),

@@ -1,5 +1,7 @@
 // What a comparison keeps of each event of an export: about 100 bytes, whatever its payload.
+import { concat, decodeUtf8, encodeUtf8 } from '../../../crypto/encoding.ts';
 import { DIGEST_BYTES, type Hash } from '../../../crypto/hash.ts';
+import { PAYLOAD_SALT_BYTES } from '../../../protocol/audit-event.ts';
 import { type PayloadStatus, type VerifiedEvent } from '../../../protocol/proofs/payloads.ts';
 import { ENTRY_BYTES, writeEntry } from '../../../trees/history/entry.ts';
 import { asLogged, type LoggedEvent } from '../../logged-event.ts';
@@ -11,7 +13,7 @@ import { asLogged, type LoggedEvent } from '../../logged-event.ts';
 const COLUMNS = {
   /** The hash of the entry, which commits to the payload, the header and the time. */
   entry: { start: 0, end: 32 },
-  /** The hash of the payload, if the file has it. It is the same under every tenant key. */
+  /** The hash of the payload without its salt, if the file has it. No tenant key changes it. */
   payload: { start: 32, end: 48 },
   /** The logged digest of the payload, which outlives an erasure. */
   digest: { start: 48, end: 64 },
@@ -50,7 +52,7 @@ export class EventDigests {
       this.#blockOf(row).set(bytes.subarray(0, end - start), offsetOf(row) + start);
     };
     write('entry', this.#digestOf(writeEntry(entry, event)));
-    if (event.payload) write('payload', this.#digestOf(event.payload));
+    if (event.payload) write('payload', this.#digestOf(withoutSalt(event.payload)));
     write('digest', event.eventDigest);
     this.versions.push(event.version);
     this.statuses.push(event.status);
@@ -87,6 +89,27 @@ export class EventDigests {
     this.#hash.digestTo(bytes, digest, 0);
     return digest;
   }
+}
+
+const SALT_START = encodeUtf8('"salt":"');
+
+/**
+ * Cuts the value of the last `salt` field out of a payload. Recording an event again gives it a new
+ * salt, so every event of a log that was rebuilt in that way would read as removed.
+ */
+function withoutSalt(payload: Uint8Array): Uint8Array {
+  for (let end = payload.length; end >= SALT_START.length + 2 * PAYLOAD_SALT_BYTES; end--) {
+    const start = end - 2 * PAYLOAD_SALT_BYTES;
+    let matched = 0;
+    while (
+      matched < SALT_START.length &&
+      payload[start - SALT_START.length + matched] === SALT_START[matched]
+    )
+      matched++;
+    if (matched === SALT_START.length && /^[0-9a-f]+$/.test(decodeUtf8(payload.subarray(start, end)) ?? ''))
+      return concat(payload.subarray(0, start), payload.subarray(end));
+  }
+  return payload;
 }
 
 const offsetOf = (row: number): number => (row % BLOCK_ROWS) * ROW_BYTES;

@@ -106,13 +106,17 @@ const countOf = ({ differences }: ExportComparison, kind: DifferenceKind): numbe
 
 const eventsAre = (count: number): string => formatCount(count, 'event is', 'events are');
 const eventsWere = (count: number): string => formatCount(count, 'event was', 'events were');
-const isDamaged = ({ check }: RejectedFile): boolean => check.status === 'failed';
+/** Such a file can be genuine, as when the reader has mistyped the expected tenant. */
+const isMismatched = ({ check }: RejectedFile): boolean => check.code === 'query-mismatch';
+const isDamaged = (file: RejectedFile): boolean => file.check.status === 'failed' && !isMismatched(file);
 
 function titleOf(comparison: ExportComparison): string {
   const { status, isProof, rejected, unchanged, files } = comparison;
   const clauses = differenceClauses(comparison);
   const damaged = rejected.filter(isDamaged).length;
   if (damaged > 0) clauses.push(`${formatCount(damaged, 'file is', 'files are')} damaged or altered`);
+  const mismatched = rejected.filter(isMismatched).length;
+  if (mismatched > 0) clauses.push(`${formatCount(mismatched, 'file does', 'files do')} not match the query`);
   if (clauses.length > 0) return clauses.join('; ');
   if (isProof) return 'The log has signed two different histories';
   if (files.length < 2) return 'The files could not be compared';
@@ -146,7 +150,7 @@ const isListed = ({ differences }: ExportComparison, kind: DifferenceKind): bool
   differences.some((one) => one.kind === kind && one.events.length > 0);
 
 function paragraphsOf(comparison: ExportComparison): readonly string[] {
-  const { files, rejected, isReordered, status, isProof } = comparison;
+  const { files, rejected, isReordered, isProof } = comparison;
   const names = rejected.map(({ name }) => name).join(', ');
   const leftOut = rejected.length > 0 ? [`Not compared: ${names}. That says nothing about the log.`] : [];
   if (files.length < 2) return leftOut;
@@ -156,14 +160,14 @@ function paragraphsOf(comparison: ExportComparison): readonly string[] {
   return [
     describeRelation(comparison),
     ...leftOut,
-    status === 'incomplete' &&
+    !isProof &&
       files.some(({ isConfirmed }) => !isConfirmed) &&
       'Anyone can make a file under a key of their own, so nothing here is certain until every key is confirmed.',
     isReordered &&
       !isProof &&
       `Check the order: by the signed times, ${newest.name} is the newest file. If you exported another one after it, the log was set back, and has lost the later events.`,
     isOneMoment &&
-      'All files show the log at the same moment. If events were recorded between the exports, you were shown an old copy.',
+      'All files show the log at the same moment. If events were recorded between the exports, you chose one export twice, or were shown an old copy.',
     describeRest(comparison),
   ].filter((text) => typeof text === 'string');
 }
@@ -274,9 +278,10 @@ const PROBLEMS: Readonly<Partial<Record<NonNullable<CheckResult['code']>, string
 const problemOf = ({ code, message }: CheckResult): string => (code && PROBLEMS[code]) ?? sentence(message);
 
 function describeRejected(file: RejectedFile): FileText {
+  const summary = isMismatched(file) ? 'Does not match the query' : 'Could not be verified';
   return {
     name: oneLine(file.name),
-    summary: isDamaged(file) ? 'Damaged or altered: do not trust this file' : 'Could not be verified',
+    summary: isDamaged(file) ? 'Damaged or altered: do not trust this file' : summary,
     problems: [oneLine(sentence(file.check.message))],
     unconfirmedKey: undefined,
     facts: [],
