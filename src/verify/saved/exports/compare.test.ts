@@ -126,6 +126,11 @@ describe('under one key', () => {
     expect(title).toBe('1 event was removed; 1 event was inserted');
   });
 
+  it('gives the reader of a report a command that also lists the later events', async () => {
+    const report = comparisonReport(await compareTexts([exportOf('abc'), exportOf('ab')], [KEY]), NOW);
+    expect(report).toContain('qed verify file0 file1 ');
+  });
+
   it('warns, and lists the later events, if the last file is a prefix of another', async () => {
     const files = [exportOf('abc'), exportOf('ab')];
     expect(await compare(files)).toBe('verified, added c');

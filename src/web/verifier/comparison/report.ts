@@ -44,8 +44,10 @@ function fileSection({ name, summary, problems, facts }: FileText, at: number): 
 }
 
 /** The command names no unconfirmed or revoked key, which it would turn into a trusted one. */
-function repeatSection({ files }: ExportComparison, text: ComparisonText): string {
+function repeatSection({ files, isReordered }: ExportComparison, text: ComparisonText): string {
   const names = text.files.map(({ name }) => shellQuote(name.replace(/^-/, './-')));
+  // With the newest file last, the command would omit the warning and the later events.
+  if (isReordered) names.reverse();
   const keys = new Set(
     files
       .filter(({ isConfirmed }) => isConfirmed)
