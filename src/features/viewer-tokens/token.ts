@@ -4,11 +4,10 @@
 // that key ends its tokens. For a named tenant it also depends on the tenant secret, which a
 // restore can lose. A former administrator may know all of these, so the claim `sig` adds a
 // signature by a short-lived token key. The MAC is checked first, so strangers cause no peer calls.
-import { createHmac, type KeyObject } from 'node:crypto';
+import { createHmac, timingSafeEqual, type KeyObject } from 'node:crypto';
 import { JOSEError } from 'jose/errors';
 import { decodeJwt } from 'jose/jwt/decode';
 import { SignJWT } from 'jose/jwt/sign';
-import { jwtVerify } from 'jose/jwt/verify';
 import { z } from 'zod';
 import { equalBytes } from '../../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
@@ -69,6 +68,17 @@ export function isViewerToken(token: string): boolean {
 }
 
 /**
+ * True if the token is exactly what `signToken` makes of its claims, so no header is interpreted.
+ * jose verifies through WebCrypto's thread pool, which would take 15 times the CPU on each request.
+ */
+function hasValidMac(token: string, key: Uint8Array): boolean {
+  const signed = `${ENCODED_HEADER}.${token.split('.')[1]}`;
+  const expected = Buffer.from(`${signed}.${createHmac('sha256', key).update(signed).digest('base64url')}`);
+  const given = Buffer.from(token);
+  return given.length === expected.length && timingSafeEqual(given, expected);
+}
+
+/**
  * Returns the claims of an authentic, unexpired token; `name` is its parent key. The caller checks
  * the status, scopes and tenant of that key.
  */
@@ -76,15 +86,12 @@ export async function verifyToken(node: Node, token: string, keyNamed: (name: st
   try {
     const claims = claimsSchema.safeParse(decodeJwt(token)).data;
     if (!claims || claims.exp * 1000 > Date.now() + TOKEN_MS_MAX + TOKEN_SKEW_MS) return undefined;
+    if (claims.exp * 1000 <= Date.now()) return undefined;
     const parent = keyNamed(claims.sub);
     // An unknown parent takes the same work, so that latency does not reveal key names.
     const parentHash = parent?.digest ?? NO_PARENT;
     const key = macKey(node, parentHash, claims.tenant);
-    await jwtVerify(token, key, {
-      algorithms: [ALGORITHM],
-      typ: TYPE,
-      currentDate: new Date(Date.now()),
-    });
+    if (!hasValidMac(token, key)) return undefined;
     if (!(await node.tokenKeys.accepts(digestOf(key, claims), claims.sig))) return undefined;
     // The parent key may have been rotated while this node asked its peers.
     if (!equalBytes(keyNamed(claims.sub)?.digest ?? NO_PARENT, parentHash)) return undefined;
