@@ -370,12 +370,15 @@ describe('at the timeout', () => {
   });
 
   it('says so if the node is still building columns', async () => {
+    // The node's own maintenance would race the search.
+    const resumeBuilds = replaceMethod(api.state.columns.builder, 'buildSealed', () => Promise.resolve());
     await add(...many(300, (i) => `n${i}`));
     await api.state.flush();
     await api.state.sealed.seal();
     const stalled = stall(() => true);
     const count = () => timeOut(stalled, (timeoutMs) => get(`/search/stats?timeoutMs=${timeoutMs}`));
     expect((await count()).body).toMatch(/still building its search columns.*another node/);
+    resumeBuilds();
     await buildColumns(api);
     expect((await count()).body).toContain('"hint":"Narrow');
   });
