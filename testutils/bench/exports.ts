@@ -23,7 +23,10 @@ const { values } = parseArgs({
 const count = z.coerce.number().int().min(2).parse(values.events);
 
 function bulk(texts: readonly string[]): Buffer {
-  return qedPost('/events/bulk', JSON.stringify({ events: texts.map((event) => ({ event, tenant: 'acme' })) }));
+  return qedPost(
+    '/events/bulk',
+    JSON.stringify({ events: texts.map((event) => ({ event, tenant: 'acme' })) }),
+  );
 }
 
 await withProcesses(async (processes, directory) => {
