@@ -85,10 +85,12 @@ it('learns a key from any peer while its issuer hangs, with one call for all req
 it('issues tokens although its file is corrupt or cannot be written', () =>
   withTempDir(async (directory) => {
     writeFileSync(join(directory, 'corrupt'), '{"keys":[');
+    const warn = jest.spyOn(silent, 'warn');
     for (const name of ['corrupt', 'missing/file']) {
       const a = await clusterOf('a').open('a', { path: join(directory, name) });
       expect(await a.accepts(DIGEST, await a.sign(DIGEST, now + HOUR))).toBe(true);
     }
+    expect(warn.mock.calls.map((logged) => logged.at(-1))).toEqual([expect.stringContaining('cannot write')]);
   }));
 
 it('keeps the newest keys that fit a response, and lets no peer prolong one', () => {
@@ -143,5 +145,33 @@ describe('a token without a signature', () => {
     cluster.version = 4;
     expect(await cutOff.accepts(DIGEST, undefined)).toBe(false);
     expect(await behind.accepts(DIGEST, undefined)).toBe(false);
+  });
+
+  it('stays rejected when a member starts with a state from before the upgrade', async () => {
+    const cluster = clusterOf('a', 'b');
+    const current = await cluster.open('a');
+    let applied = 4;
+    const behind = await cluster.open('b', {
+      clusterVersion: () => applied,
+      linearize: () => Promise.resolve(void (applied = 5)),
+    });
+    const task = behind.start!();
+    const whileBehind = await behind.accepts(DIGEST, undefined);
+    applied = 5;
+    await task.close();
+    expect(await current.accepts(DIGEST, undefined)).toBe(false);
+    expect(await behind.accepts(DIGEST, undefined)).toBe(false);
+    expect(whileBehind).toBe(false);
+  });
+
+  it('works on every member at once after an upgrade during which no token was used', async () => {
+    const cluster = clusterOf('a', 'b');
+    cluster.version = 4;
+    const task = (await cluster.open('a')).start!();
+    await new Promise(setImmediate);
+    cluster.version = 5;
+    const isAccepted = await (await cluster.open('b')).accepts(DIGEST, undefined);
+    await task.close();
+    expect(isAccepted).toBe(true);
   });
 });

@@ -57,7 +57,6 @@ interface OwnKey extends TokenKey {
 const POLL_MS = 1_000;
 const CHECKED_SIGNATURES_MAX = 2_048;
 
-/** Call before the node applies records, which may raise the stored cluster version. */
 export async function openTokenKeys(options: TokenKeysOptions): Promise<TokenKeys & Service> {
   const { path, self, members, peers, clusterVersion, logger } = options;
   const saving = new Mutex();
@@ -71,12 +70,18 @@ export async function openTokenKeys(options: TokenKeysOptions): Promise<TokenKey
 
   const isEarlierVersion = (): boolean => clusterVersion() < PEER_API.tokenKeys.since;
   // A new or restored log has the lowest version, and no tokens from an earlier release.
-  let isUpgrading = isEarlierVersion() && clusterVersion() > PEER_VERSION_MIN;
+  const ranEarlierRelease = (): boolean => isEarlierVersion() && clusterVersion() > PEER_VERSION_MIN;
+  /** Set once the whole log, and not only this node's copy, is known to have an earlier version. */
+  let isUpgrading = false;
 
-  /** True if a member may run a release that neither makes nor accepts signatures. */
+  /** True if a member may run a release that has no signatures. Also sets `isUpgrading`. */
   async function isMixedCluster(): Promise<boolean> {
-    if (!isEarlierVersion() || peers().length === 0) return false;
-    // A new member passes through the earlier versions while it replays the log.
+    if (!isEarlierVersion()) return false;
+    if (peers().length === 0) {
+      isUpgrading ||= ranEarlierRelease();
+      return false;
+    }
+    // A member passes through the earlier versions while it replays the log, and may restart there.
     if (!isUpgrading) await options.linearize();
     isUpgrading ||= isEarlierVersion();
     return isEarlierVersion();
@@ -168,7 +173,10 @@ export async function openTokenKeys(options: TokenKeysOptions): Promise<TokenKey
       })).isValid;
     },
     routes: [
-      route(PEER_API.tokenKeys, () => list),
+      route(PEER_API.tokenKeys, async () => {
+        await finishUpgrade();
+        return list;
+      }),
       route(PEER_API.tokenKeysChanged, async ({ nodeId }) => {
         const peer = peers().find((one) => one.nodeId === nodeId);
         // A running fetch may predate the new key, so this one is not shared.
@@ -178,6 +186,8 @@ export async function openTokenKeys(options: TokenKeysOptions): Promise<TokenKey
     ],
     start() {
       const stop = repeat(POLL_MS, async () => {
+        // Not awaited, so that a missing leader does not delay a shutdown.
+        if (ranEarlierRelease()) isMixedCluster().catch(() => undefined);
         await finishUpgrade();
         fetchMissed();
       });
