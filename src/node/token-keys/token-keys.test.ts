@@ -61,6 +61,11 @@ it('accepts each signature until its token expires, and no key for more than two
   expect(new Set(issued.map(({ signature }) => signature!.key)).size).toBe(4);
 });
 
+it('signs without a leader once the cluster is upgraded', async () => {
+  const a = await clusterOf('a', 'b').open('a', { linearize: () => Promise.reject(new Error('no leader')) });
+  expect(await a.accepts(DIGEST, await a.sign(DIGEST, now + HOUR))).toBe(true);
+});
+
 it('drops a key that was drawn while the clock was ahead', async () => {
   const a = await clusterOf('a').open('a');
   const early = await a.sign(DIGEST, now + HOUR);
