@@ -162,7 +162,7 @@ describe('the audit after one that stopped in its second segment', () => {
     withTempDir(async (statePath) => {
       await interrupt(files, { statePath, publicOnly });
       const { checks } = await auditFiles(filesOfLog(log, batches.length - 1), { statePath, publicOnly });
-      expect(checks.at(-1)).toMatchObject({ status: 'failed', code: 'head-rollback' });
+      expect(checks.at(-1)).toMatchObject({ status: 'incomplete', code: 'head-rollback' });
     }));
 
   it.each([

@@ -298,7 +298,8 @@ describe('coalescing', () => {
         'rejects a forged',
         ({ incremental }) => incremental?.hashes.fill('0'.repeat(64)),
         'consistency-mismatch',
-        2,
+        // The third request looks for evidence of a fork.
+        3,
       ],
       ['fetches an omitted', (json) => delete json.incremental, 'verified', 3],
     ])('%s consistency proof', async (_name, change, outcome, requests) => {
