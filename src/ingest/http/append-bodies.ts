@@ -91,6 +91,14 @@ export interface BulkBody extends ReadOptions {
   readonly isNdjson: boolean;
 }
 
+/**
+ * A parsing thread's result. A refusal is a result too: the main thread would otherwise parse an
+ * invalid body again, which can take long enough to cause an election.
+ */
+export type ParsedBulk =
+  | { readonly encoded: Uint8Array }
+  | { readonly refusal: Pick<QedError, 'code' | 'message' | 'hint'> };
+
 export function readBulkBody(body: BulkBody): Events {
   return body.isNdjson ? readLines(body.bytes, body) : readBulk(parseJson(body.bytes, BULK_LIMITS), body);
 }

@@ -17,6 +17,7 @@ import {
   readEvent,
   type BulkBody,
   type Events,
+  type ParsedBulk,
   type ReadEvent,
   type ReadOptions,
 } from './append-bodies.ts';
@@ -30,7 +31,7 @@ const POOLED_BYTES_MIN = 64 * 1024;
 const PARSER_BYTES = 80 * 1024 * 1024;
 
 /** Two threads parse faster than one node can append. */
-const parsers = createPool<BulkBody, Uint8Array>(
+const parsers = createPool<BulkBody, ParsedBulk>(
   () => affordableThreads(poolSize(2), PARSER_BYTES),
   () => startWorker('parsing-thread', import.meta.url, { resourceLimits: { maxYoungGenerationSizeMb: 12 } }),
 );
@@ -54,9 +55,11 @@ export function bulkBodyOf(request: FastifyRequest, { keepsEvents }: ReadOptions
 export async function bulkOf(request: FastifyRequest, options: ReadOptions): Promise<Events> {
   const body = bulkBodyOf(request, options);
   if (body.bytes.length < POOLED_BYTES_MIN) return readBulkBody(body);
-  const encoded = await parsers(body, body.bytes.length);
-  if (encoded) return markChecked(decodeEvents(encoded));
-  return request.server.turns.step(request, () => readBulkBody(body));
+  const parsed = await parsers(body, body.bytes.length);
+  if (!parsed) return request.server.turns.step(request, () => readBulkBody(body));
+  if ('encoded' in parsed) return markChecked(decodeEvents(parsed.encoded));
+  const { code, message, hint } = parsed.refusal;
+  throw new QedError(code, message, { hint });
 }
 
 export function digestsOf(request: FastifyRequest): Events {
