@@ -230,6 +230,13 @@ describe.each(['HTTP', 'TLS'])('over %s', (protocol) => {
       expect(await mostPerIteration(() => seen.requests, 2 * BUSY)).toBeLessThan(ITERATION_MS);
     });
 
+    it('runs timers while they all disconnect, which aborts their pipelined requests', async () => {
+      for (const { socket } of clients) socket.write(head('GET /slow').repeat(2));
+      await until('the handlers wait', () => waiting.length === BUSY);
+      for (const { socket } of clients) socket.destroy();
+      expect(await mostPerIteration(() => closed().length, BUSY)).toBeLessThan(ITERATION_MS);
+    });
+
     it('serves another owner before most of them', async () => {
       await repeat(BUSY, (at) => read(clients[at]!, at === BUSY - 1 ? 'key.acme' : undefined));
       for (const { socket } of clients) socket.write(head('GET /read'));

@@ -22,6 +22,12 @@ export const BATCH_CONNECTIONS = 256;
  */
 const costMsMax = (bytes: number): number => 1 + bytes / 1024;
 
+/**
+ * The cost of closing a connection that has the most pipelined requests. Node aborts those only
+ * after the poll, when it is too late to measure them.
+ */
+const CLOSE_MS = 1;
+
 /** Connections that were never read have a lane of their own, to present a credential promptly. */
 const NEW = Symbol('new');
 const UNAUTHENTICATED = Symbol('unauthenticated');
@@ -86,6 +92,12 @@ export class Pacer {
     this.#charge(lane, bytes);
   }
 
+  /** Call when a read has found that the client closed or reset a connection. */
+  recordEnd(connection: SocketReads): void {
+    const lane = this.#laneOf.get(connection);
+    if (lane) this.#spend(lane, CLOSE_MS);
+  }
+
   /** Starts a request that was read earlier: at once if its lane has time left. */
   start(connection: SocketReads, start: () => void): void {
     const lane = this.#laneOf.get(connection);
@@ -117,8 +129,12 @@ export class Pacer {
   #charge(lane: Lane, bytes: number): void {
     const now = this.#clock.now();
     const costMs = Math.min(now - (this.#chargedAt ?? now), costMsMax(bytes));
-    const usedMs = (this.#roundMs.get(lane) ?? 0) + costMs;
     this.#chargedAt = now;
+    this.#spend(lane, costMs);
+  }
+
+  #spend(lane: Lane, costMs: number): void {
+    const usedMs = (this.#roundMs.get(lane) ?? 0) + costMs;
     this.#iterationMs += costMs;
     this.#roundMs.set(lane, usedMs);
     this.#settleLater(lane);

@@ -22,6 +22,7 @@ export function paceConnections(server: Server): Pacing {
     observeReads(socket, (bytes) => pacer.recordRead(connection, bytes));
     connections.set(socket, connection);
     pacer.add(connection);
+    for (const event of ['end', 'error']) socket.once(event, () => pacer.recordEnd(connection));
     socket.once('close', () => pacer.delete(connection));
   });
   return {
