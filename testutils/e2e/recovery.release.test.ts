@@ -163,8 +163,10 @@ async function totalLoss(): Promise<void> {
 
   await ok(verify('payment-4'));
   const retry = (): Promise<RunResult> => log.client('client add --event again', { user: 'unlucky' });
-  for (const { exitCode, out, err } of [await verify('lost'), await retry()])
-    expect([exitCode, out + err]).toEqual([1, expect.stringContaining('lost in a recovery')]);
+  // The saved proof stays genuine, and is incomplete. A client that saw the event fails once.
+  const results = [await verify('lost'), await retry()];
+  expect(results.map(({ exitCode }) => exitCode)).toEqual([2, 1]);
+  for (const { out, err } of results) expect(out + err).toContain('lost in a recovery');
   await ok(retry());
 }
 
