@@ -145,7 +145,7 @@ export interface Connection {
 /** Client options that do not depend on the trusted log. */
 export function readConnection(flags: ConnectionFlags, context: ProcessContext) {
   const endpoints = readEndpoints(flags.endpoint);
-  const deadlineMs = readSeconds(flags.timeout, '--timeout');
+  const timeoutMs = readSeconds(flags.timeout, '--timeout');
   const { transport, close } = proxyAwareTransport({ ca: readCa(flags['tls-ca']), insecure: flags.insecure });
   let isClosed = false;
   context.defer(() => {
@@ -156,7 +156,7 @@ export function readConnection(flags: ConnectionFlags, context: ProcessContext) 
   const notify = (text: string) => (isClosed ? undefined : context.err(text));
   // Scripts that use --json may treat any stderr output as a failure.
   const isQuiet = flags.json && !context.isTerminal;
-  const waiting = { endpoints, timeoutMs: deadlineMs, notify };
+  const waiting = { endpoints, timeoutMs, notify };
   return {
     ...readScope(flags),
     endpoints,
@@ -170,7 +170,7 @@ export function readConnection(flags: ConnectionFlags, context: ProcessContext) 
     stale: flags.stale,
     // Commands print the verdict, and derive their exit code from it.
     allowIncomplete: true,
-    deadlineMs,
+    timeoutMs,
     maxAgeMs:
       flags['max-age'] === undefined ? undefined : readSeconds(flags['max-age'], '--max-age', 0, YEAR_S),
     onEvidence: (evidence: Evidence) => saveEvidence(evidence, context),
@@ -181,7 +181,7 @@ export function readConnection(flags: ConnectionFlags, context: ProcessContext) 
 export async function connect(
   flags: ConnectionFlags,
   context: ProcessContext,
-  extra: Pick<ClientOptions, 'sendEvents' | 'allowIncomplete'> = {},
+  extra: Pick<ClientOptions, 'sendPayloads' | 'allowIncomplete'> = {},
   cursor?: Pick<Cursor, 'headStore'>,
 ): Promise<Connection> {
   const given = givenTrust(flags);

@@ -126,12 +126,12 @@ async function runBulk(flags: Flags, context: ProcessContext, source: BulkInput)
   const chunkEvents = readChunkEvents(flags.chunk);
   const stopping = new AbortController();
   const stop = (): void => stopping.abort();
-  const sendEvents = flags['send-events'];
-  const before = openProgress(source.progressPath, flags.resume, sendEvents);
+  const sendPayloads = flags['send-events'];
+  const before = openProgress(source.progressPath, flags.resume, sendPayloads);
   const waitOut = source.waitsOutOutages
     ? waitOutOutages(stopping.signal, context.err, context.network?.sleep)
     : undefined;
-  const open = () => connect(flags, context, { sendEvents });
+  const open = () => connect(flags, context, { sendPayloads });
   const { client } = await (waitOut ? waitOut(open) : open());
   const reader = openEventReader(readInput(source, context, stopping.signal));
   // A file can be read again, but lines taken from a pipe exist only in this process.
@@ -140,7 +140,7 @@ async function runBulk(flags: Flags, context: ProcessContext, source: BulkInput)
   try {
     const done = await importEvents({ reader, progressPath: source.progressPath }, before, {
       client,
-      sendEvents,
+      sendPayloads,
       random: context.random,
       apiKey: flags['api-key'],
       onLogged: (count) => (logged += count),

@@ -93,8 +93,8 @@ it('neither loses nor duplicates events when the leader is killed in the middle 
       primitives: NATIVE,
       transport: road.transport,
       trust: (await createClient({ endpoints: [nodes[0]!.url], trust: 'none' }).info()).vkey,
-      deadlineMs: 60_000,
-      sendEvents: true,
+      timeoutMs: 60_000,
+      sendPayloads: true,
     });
     // A linearizable read from any node sees what another node has acknowledged.
     for (let at = 0; at < SEEN; at++) {

@@ -26,7 +26,7 @@ export const customers = table({
 });
 
 export const connect = (options) =>
-  createClient({ endpoints: [QED_ENDPOINT], trust: QED_TRUST, deadlineMs: 4_000, ...options });
+  createClient({ endpoints: [QED_ENDPOINT], trust: QED_TRUST, timeoutMs: 4_000, ...options });
 
 // Each customer is a tenant of the log. Its name is random, so that it does not identify a customer
 // who has left. A real application draws the name at sign-up, and stores it.

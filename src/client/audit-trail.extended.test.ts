@@ -325,14 +325,14 @@ it('rejects an append response without a receipt', async () => {
   await open();
   const honest = injectTransport(api.app);
   const client = clientOf({
-    sendEvents: false,
+    sendPayloads: false,
     async transport(...request) {
       const response = await honest(...request);
       return { ...response, bytes: encodeUtf8(decodeUtf8(response.bytes)!.replace('receipt', 'other')) };
     },
   });
   expect(await codeOfPromise(client.add('a'))).toBe('proof-malformed');
-  expect(await codeOfPromise(clientOf({ sendEvents: false }).add('b'))).toBe('accepted');
+  expect(await codeOfPromise(clientOf({ sendPayloads: false }).add('b'))).toBe('accepted');
 });
 
 it('reports removed payloads', async () => {

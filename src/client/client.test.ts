@@ -149,9 +149,9 @@ describe('an honest log', () => {
     );
   });
 
-  it('sends payloads unless sendEvents is false', async () => {
+  it('sends payloads unless sendPayloads is false', async () => {
     const log = logTransport();
-    await clientOf(log, { sendEvents: false }).add('secret');
+    await clientOf(log, { sendPayloads: false }).add('secret');
     await clientOf(log).add('open');
     expect(log.requests.filter((request) => request.startsWith('POST'))).toEqual([
       'POST /events/bulk/digests',
@@ -284,13 +284,13 @@ describe('network failures', () => {
     const before = clock.now();
     await client.snapshot();
     expect(clock.now() - before).toBe(2000);
-    const impatient = clientOf(log, { transport: scripted(log, busy), ...clock, deadlineMs: 1500 });
+    const impatient = clientOf(log, { transport: scripted(log, busy), ...clock, timeoutMs: 1500 });
     expect(await codeOf(impatient.snapshot())).toBe('busy');
   });
 
   it('gives a CORS hint to a cross-origin page', async () => {
     const log = logTransport();
-    const client = clientOf(log, { deadlineMs: 1, transport: scripted(log, refusedConnection) });
+    const client = clientOf(log, { timeoutMs: 1, transport: scripted(log, refusedConnection) });
     Object.defineProperty(globalThis, 'location', {
       value: { origin: 'https://page.example' },
       configurable: true,
@@ -307,12 +307,12 @@ describe('network failures', () => {
     ['add', undefined, 10_000],
     ['add', 60_000, 60_000],
     ['addBulk', undefined, 30_000],
-  ] as const)('retries %s with deadlineMs %s for most of %d ms', async (method, deadlineMs, expectedMs) => {
+  ] as const)('retries %s with timeoutMs %s for most of %d ms', async (method, timeoutMs, expectedMs) => {
     for (const jitter of [0, 128, 255]) {
       const [log, clock] = [logTransport(), fakeClock()];
       const transport = scripted(log, ...new Array<Step>(100).fill(refusedConnection));
       const random = (length: number) => new Uint8Array(length).fill(jitter);
-      const client = clientOf(log, { transport, random, deadlineMs, ...clock });
+      const client = clientOf(log, { transport, random, timeoutMs, ...clock });
       const before = clock.now();
       expect(await codeOf(client[method](['event']))).toBe('unreachable');
       expect(clock.now() - before).toBeGreaterThan(0.8 * expectedMs);
@@ -697,7 +697,7 @@ describe('requests', () => {
       sent.push({ url, headers, body: body === undefined ? '' : encodeHex(body) });
       return log.transport(method, url, headers, body, signal);
     };
-    await clientOf(log, { apiKey: 'my-key', sendEvents: false, transport }).add('event');
+    await clientOf(log, { apiKey: 'my-key', sendPayloads: false, transport }).add('event');
     expect(sent[0]?.headers).toEqual({
       'api-key': 'my-key',
       'content-type': 'application/octet-stream',

@@ -104,11 +104,11 @@ export interface ClientOptions {
    * Timeout per call or page, including retries and verification. Default: 10 s for `record`, `add`
    * and `createViewerToken`, otherwise 30 s.
    */
-  readonly deadlineMs?: number | undefined;
+  readonly timeoutMs?: number | undefined;
   /** Timeout per attempt. Default: 10 s. */
   readonly attemptMs?: number | undefined;
   /** If false, only digests and labels are sent. Default: true. */
-  readonly sendEvents?: boolean | undefined;
+  readonly sendPayloads?: boolean | undefined;
   /**
    * The tenant of appends and reads. Default: the tenant of a bound credential. See `ReadScope`.
    */
@@ -192,9 +192,9 @@ export const CLIENT_OPTIONS: OptionNames<ClientOptions> = {
   headStore: true,
   onEvidence: true,
   maxAgeMs: true,
-  deadlineMs: true,
+  timeoutMs: true,
   attemptMs: true,
-  sendEvents: SWITCH,
+  sendPayloads: SWITCH,
   tenant: SCOPE,
   writer: true,
   payloadsAsOf: true,
@@ -271,10 +271,10 @@ const VIEWER_TOKEN: OptionNames<ViewerTokenOptions> = {
 const APPEND_HINT = 'The events may be logged. Request a membership proof before you add them again.';
 
 /**
- * The default deadline of calls that block a web request. A failover takes longest with etcd, whose
+ * The default timeout of calls that block a web request. A failover takes longest with etcd, whose
  * lease is 4 s.
  */
-export const INTERACTIVE_DEADLINE_MS = 10_000;
+export const INTERACTIVE_TIMEOUT_MS = 10_000;
 
 /** The calls that only read. A bundle with `createReadClient` has no code to append or erase. */
 export type ReadClient = Omit<
@@ -294,7 +294,7 @@ const completeIn =
 
 export function createClient(options: ClientOptions): Client {
   const session = openSession(rejectUnknownOptions('createClient', options, CLIENT_OPTIONS));
-  const interactive = { ...session, deadlineMs: options.deadlineMs ?? INTERACTIVE_DEADLINE_MS };
+  const interactive = { ...session, timeoutMs: options.timeoutMs ?? INTERACTIVE_TIMEOUT_MS };
   const coalesce = createCoalescer(interactive);
   const complete = completeIn(session);
   return {
@@ -393,9 +393,9 @@ export function openSession(options: ClientOptions): Session {
     sleep,
     // Browsers reject `queueMicrotask` as a method.
     defer: (task) => defer(task),
-    deadlineMs: options.deadlineMs ?? 30_000,
+    timeoutMs: options.timeoutMs ?? 30_000,
   });
-  return { ...verifier, caller, primitives, random, sendEvents: options.sendEvents ?? true };
+  return { ...verifier, caller, primitives, random, sendPayloads: options.sendPayloads ?? true };
 }
 
 /** Rejects a missing or empty `trust`, which JavaScript callers can pass by accident. */

@@ -199,7 +199,7 @@ describe('every acknowledged add is logged once', () => {
     cluster.fate = () => (random.chance(share) ? all[random.below(all.length)]! : fates.well);
     const client = clientOf(cluster, {
       endpoints: [A, B, C].slice(0, 1 + random.below(3)),
-      deadlineMs: random.chance(0.5) ? 30_000 : 3_000,
+      timeoutMs: random.chance(0.5) ? 30_000 : 3_000,
     });
     const results = (await addSome(client, random)).flat();
     const eventVersions = await versionsByEvent(cluster);
@@ -302,7 +302,7 @@ describe('node selection', () => {
   it('honours Retry-After for each node within the overall deadline', async () => {
     const cluster = stubCluster();
     const clock = fakeClock();
-    const client = clientOf(cluster, { ...clock, deadlineMs: 5_000 });
+    const client = clientOf(cluster, { ...clock, timeoutMs: 5_000 });
     cluster.fate = () => fates.busy;
     const before = clock.now();
     expect(await codeOf(client.add('event'))).toBe('busy');
@@ -313,7 +313,7 @@ describe('node selection', () => {
 
   it('reports the earlier failure if the deadline cuts the last attempt short', async () => {
     const cluster = stubCluster();
-    const client = clientOf(cluster, { endpoints: [A], discover: false, deadlineMs: 1_000 });
+    const client = clientOf(cluster, { endpoints: [A], discover: false, timeoutMs: 1_000 });
     const unknown: Fate = () => Promise.reject(networkError('ENOTFOUND'));
     cluster.fate = () => (cluster.requests.length === 1 ? unknown : silence);
     await expect(client.info()).rejects.toThrow('ENOTFOUND');

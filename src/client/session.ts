@@ -16,7 +16,7 @@ export interface Session extends VerifierSession {
   readonly caller: Caller;
   readonly primitives: SearchPrimitives;
   readonly random: (length: number) => Uint8Array;
-  readonly sendEvents: boolean;
+  readonly sendPayloads: boolean;
 }
 
 /**

@@ -154,7 +154,7 @@ it('waits for Retry-After on 429 without trying another node', async () => {
       sent.push(elapsed) <= 2 ? Promise.resolve(limited) : injectTransport(api.app)(...args),
   };
   expect(await codeOfPromise(clientOf(options).add('a'))).toBe('rate-limited');
-  await clientOf({ ...options, deadlineMs: 60_000 }).add('a');
+  await clientOf({ ...options, timeoutMs: 60_000 }).add('a');
   expect(sent).toEqual([0, 0, 45_000]);
 });
 

@@ -476,7 +476,7 @@ describe('under a witness policy', () => {
     const body = concatAll(events.with(Math.floor(count / 2), 'first').map(digestOf));
     const client = clientOf({
       trust: { log: trust.log },
-      sendEvents: false,
+      sendPayloads: false,
       transport: (method, url, headers, _body, signal) =>
         injectTransport(api.app)(method, url, headers, body, signal),
     });

@@ -156,7 +156,7 @@ describe('receipts', () => {
       const gateway = await start((body, pass) => pass(body.replace('"event":"a"', digest)));
       await gateway.add('a', { labels });
       await expectStopped(gateway);
-      await (await start(honest, { sendEvents: false })).drain();
+      await (await start(honest, { sendPayloads: false })).drain();
       expect(await find('user:mallory')).toHaveLength(1);
     }));
 
@@ -370,19 +370,19 @@ describe('restarts', () => {
   it.each([
     [true, 'payload'],
     [false, undefined],
-  ])('an event accepted with sendEvents %s keeps that setting', (sendEvents, text) =>
+  ])('an event accepted with sendPayloads %s keeps that setting', (sendPayloads, text) =>
     withApi({ api: { access: administrators('admin') } }, (api) =>
       withTempDir(async (spool) => {
         const options = { to: ['http://log'], trust: api.node.identity.signer.vkey, apiKey: 'admin', spool };
         const transport: Transport = () => Promise.reject(new Error('connection refused'));
-        const offline = await createGateway({ ...options, sendEvents, transport });
+        const offline = await createGateway({ ...options, sendPayloads, transport });
         await expect(offline.add('payload', { ...({ tennant: 'acme' } as object) })).rejects.toThrow(
           'unknown option',
         );
         await offline.add('payload').finally(offline.close);
         const gateway = await createGateway({
           ...options,
-          sendEvents: !sendEvents,
+          sendPayloads: !sendPayloads,
           transport: injectTransport(api.app),
         });
         await gateway.drain().finally(gateway.close);

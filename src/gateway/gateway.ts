@@ -49,7 +49,7 @@ export interface GatewayOptions {
   /** The tenant of events that name none. Applied when an event is accepted. */
   readonly tenant?: string | undefined;
   /** If false, the payload is discarded when an event is accepted. Default: true. */
-  readonly sendEvents?: boolean | undefined;
+  readonly sendPayloads?: boolean | undefined;
   /** Resumes in a new range if a failed receipt has stopped delivery. */
   readonly abandonRange?: boolean | undefined;
   /**
@@ -71,7 +71,7 @@ const OPTIONS: OptionNames<GatewayOptions> = {
   range: true,
   apiKey: true,
   tenant: true,
-  sendEvents: SWITCH,
+  sendPayloads: SWITCH,
   abandonRange: SWITCH,
   trust: true,
   bytesMax: true,
@@ -360,7 +360,7 @@ function createIntake(
     const events = request.events.map((event) => ({
       eventDigest: new Uint8Array(event.eventDigest),
       labels: [...event.labels],
-      event: options.sendEvents === false ? undefined : event.event && new Uint8Array(event.event),
+      event: options.sendPayloads === false ? undefined : event.event && new Uint8Array(event.event),
       tenant: tenantOf(event.tenant),
     }));
     if (events.some(({ tenant }) => tenant !== undefined)) requireApiKey(options);
@@ -392,7 +392,7 @@ interface Failure {
   readonly error: unknown;
 }
 
-interface LoopOptions extends Pick<GatewayOptions, 'abandonRange' | 'sendEvents'> {
+interface LoopOptions extends Pick<GatewayOptions, 'abandonRange' | 'sendPayloads'> {
   readonly spool: Spool;
   readonly disk: SpoolDirectory;
   readonly nodes: Pick<CallerOptions, 'endpoints' | 'apiKey' | 'transport' | 'now' | 'sleep'>;
@@ -485,7 +485,7 @@ class DeliveryLoop {
       onEvent,
       // The consent covers only a dispute from before this start.
       abandonRange: this.#options.abandonRange === true && !this.#active,
-      allowNotStored: this.#options.sendEvents === false,
+      allowNotStored: this.#options.sendPayloads === false,
       storeRejected: (event, offset, reason) => storeRejected(disk.directory, event, offset, reason),
     });
     this.#active = { trust, delivery };

@@ -60,7 +60,7 @@ export function createLogClient(options: LogClientOptions): LogClient {
     readFrom: 'leader',
     discover: true,
   });
-  const shared = { endpoints, apiKey, transport, now, sleep, deadlineMs: PROVE_MS };
+  const shared = { endpoints, apiKey, transport, now, sleep, timeoutMs: PROVE_MS };
   let current: Session | undefined;
   let timeoutFactor = 1;
 

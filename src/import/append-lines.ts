@@ -105,7 +105,7 @@ export async function appendLines(
         payloads,
         labels,
         tenants,
-        sendEvents: progress.sendEvents,
+        sendPayloads: progress.sendEvents,
         idempotencyKey: chunkKey(progress.run, progress.events),
         sentAt,
         earlierRunAt: isNew ? undefined : sentBy === sender ? sentAt : -Infinity,

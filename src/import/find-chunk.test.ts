@@ -5,7 +5,7 @@ import { encodeUtf8 } from '../crypto/encoding.ts';
 import { findChunk } from './find-chunk.ts';
 
 const payloads = ['one', 'two'].map(encodeUtf8);
-const SENT = { payloads, labels: [['a'], []], tenants: [undefined, 'acme'], sendEvents: true };
+const SENT = { payloads, labels: [['a'], []], tenants: [undefined, 'acme'], sendPayloads: true };
 
 function findAfter(logged: BulkOptions, { sentAt = (): number => 0, hasReceipt = false } = {}) {
   return withMemoryServer(async ({ url, vkey }) => {
@@ -31,9 +31,9 @@ it('does not accept the same payloads with an additional label', async () => {
 
 it('does not accept the same digests with a label if none was sent', async () => {
   await withMemoryServer(async ({ url, vkey }) => {
-    const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY, sendEvents: false });
+    const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY, sendPayloads: false });
     await client.addBulk(payloads, { labels: [[], ['forged']] });
-    const sent = { payloads, labels: [[], []], tenants: [undefined, undefined], sendEvents: false };
+    const sent = { payloads, labels: [[], []], tenants: [undefined, undefined], sendPayloads: false };
     const found = findChunk(client, { ...sent, sentAt: 0, after: -1, hasReceipt: true });
     await expect(found).rejects.toThrow('cannot determine');
   });
@@ -43,7 +43,7 @@ it('does not accept another event in the place of a repeated one', () =>
   withMemoryServer(async ({ url, vkey }) => {
     const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
     await client.addBulk(['two', 'one', 'other']);
-    const sent = { payloads, labels: [[], []], tenants: [undefined, undefined], sendEvents: true };
+    const sent = { payloads, labels: [[], []], tenants: [undefined, undefined], sendPayloads: true };
     const found = findChunk(client, { ...sent, sentAt: 0, after: 0, hasReceipt: true });
     await expect(found).rejects.toThrow('cannot determine');
   }));

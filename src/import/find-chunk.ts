@@ -12,7 +12,7 @@ import { MEMBERSHIPS_MAX } from '../protocol/proofs/multiproof.ts';
 export interface SentChunk {
   readonly payloads: readonly Uint8Array[];
   readonly labels: readonly (readonly string[])[];
-  readonly sendEvents: boolean;
+  readonly sendPayloads: boolean;
   readonly tenants: readonly (string | undefined)[];
   readonly sentAt: number;
   /** Events up to this version were logged before the chunk was sent. */
@@ -80,7 +80,7 @@ export function withDoubt(verdict: ClientVerdict, message: string): ClientVerdic
 /** Any writer can log the same digests without payloads, or with other labels or tenants. */
 async function hasContent(
   client: Client,
-  { labels, tenants, sendEvents }: SentChunk,
+  { labels, tenants, sendPayloads }: SentChunk,
   digests: readonly Uint8Array[],
   from: number,
 ): Promise<boolean> {
@@ -92,7 +92,7 @@ async function hasContent(
       const sent = labels[i]!;
       const hasLabels =
         event.givenLabelCount === sent.length && sent.every((label, j) => event.labels?.[j] === label);
-      const hasPayload = !sendEvents || event.payload === 'present';
+      const hasPayload = !sendPayloads || event.payload === 'present';
       if (hasLabels && hasPayload && equalBytes(event.eventDigest, digests[i]!)) open.delete(i);
     }
     if (open.size > 0) return false;

@@ -9,7 +9,7 @@ import { newProgress, readProgress, rewindProgress, type Progress } from './prog
 
 interface ImportOptions extends AppendOptions {
   /** False if the client sends only digests. */
-  readonly sendEvents: boolean;
+  readonly sendPayloads: boolean;
   readonly random: (length: number) => Uint8Array;
 }
 
@@ -17,14 +17,14 @@ interface ImportOptions extends AppendOptions {
 export function openProgress(
   path: string | undefined,
   isResumed: boolean,
-  sendEvents: boolean,
+  sendPayloads: boolean,
 ): Progress | undefined {
   const exists = path !== undefined && existsSync(path);
   if (isResumed && path === undefined)
     throw usage('--resume requires --progress-file when reading standard input');
   if (isResumed && exists) {
     const before = readProgress(path);
-    if (before.sendEvents === sendEvents) return before;
+    if (before.sendEvents === sendPayloads) return before;
     throw usage(`the interrupted run used ${before.sendEvents ? '--send-events' : '--no-send-events'}`);
   }
   // The run may have completed, or have had other arguments. Starting again would duplicate it.
@@ -44,10 +44,12 @@ export async function importEvents(
   before: Progress | undefined,
   options: ImportOptions,
 ): Promise<BulkResult> {
-  const { client, sendEvents, random } = options;
+  const { client, sendPayloads, random } = options;
   const tenant = tenantName(client.tenant) ?? null;
   const vkey = client.trust ? formatVkey(client.trust.log) : null;
-  const progress = before ? resume(before, options) : newProgress(random(16), { vkey, tenant, sendEvents });
+  const progress = before
+    ? resume(before, options)
+    : newProgress(random(16), { vkey, tenant, sendEvents: sendPayloads });
   if (progress.tenant !== tenant)
     throw usage(`the interrupted run was adding to another tenant: ${progress.tenant ?? 'the default'}`);
   const done = await appendLines(source, progress, options);

@@ -28,6 +28,7 @@ const schema = chunk.extend({
   /** The key that the versions refer to. */
   vkey: z.string().nullable(),
   tenant: z.string().nullable(),
+  /** The option `sendPayloads`, under the name that the file format has. */
   sendEvents: z.boolean(),
   /** The size and history digest of the log in the last receipt. */
   head: chunk.nullable(),

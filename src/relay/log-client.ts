@@ -63,7 +63,7 @@ function payloadsNotStored(): QedError {
  * the unverified vkey.
  */
 export function createNodeCheck(connection: Connection): () => Promise<string> {
-  const session = openSession({ ...connection, trust: 'none', readFrom: 'leader', deadlineMs: REQUEST_MS });
+  const session = openSession({ ...connection, trust: 'none', readFrom: 'leader', timeoutMs: REQUEST_MS });
   return async () => {
     const { data } = nodeInfo.safeParse(await session.caller.callJson(get('/info'), deadline(session)));
     if (!data) throw new QedError('server-failed', 'invalid response from the log for /info');
@@ -81,7 +81,7 @@ export function createLogClient(connection: Connection, trust: string): LogClien
       primitives: { hash: nativeHash, verify: rememberValid(nativeVerify) },
       defer: setImmediate,
       readFrom: 'leader',
-      deadlineMs: REQUEST_MS,
+      timeoutMs: REQUEST_MS,
     }),
   );
   const coalesce = createCoalescer(session);

@@ -207,7 +207,7 @@ describe('access to payloads', () => {
       trust: api.node.identity.signer.vkey,
       transport: injectTransport(api.app),
       discover: false,
-      sendEvents: true,
+      sendPayloads: true,
     });
 
   beforeAll(async () => {

@@ -55,9 +55,9 @@ async function stop(server: Server): Promise<void> {
 
 const urlOf = ({ addresses }: Server): string => `http://${addresses.httpAddr!}`;
 
-function clientOf(server: Server, sendEvents = true): Client {
+function clientOf(server: Server, sendPayloads = true): Client {
   const { vkey } = server.node.identity.signer;
-  return createClient({ endpoints: [urlOf(server)], trust: vkey, primitives: NATIVE, sendEvents });
+  return createClient({ endpoints: [urlOf(server)], trust: vkey, primitives: NATIVE, sendPayloads });
 }
 
 interface Bulk {

@@ -108,7 +108,7 @@ function connect(server: Server) {
     post,
     reader,
     client: createClient(options),
-    hasher: createClient({ ...options, sendEvents: false }),
+    hasher: createClient({ ...options, sendPayloads: false }),
   };
 }
 type Log = ReturnType<typeof connect>;

@@ -187,7 +187,7 @@ it('counts by several fields, and lists the field names of the scope', async () 
     { json: { ok: true } },
     { json: { z: 1 } },
   );
-  await clientOf(api, { apiKey: 'k', sendEvents: false }).add('only a digest');
+  await clientOf(api, { apiKey: 'k', sendPayloads: false }).add('only a digest');
   const response = await get('/search/stats?q=ok=true&by=a,ok&by=z&top=1&buckets=5&fields=true&stale=true');
   expect(statsResponse.parse(response.json())).toMatchObject({
     count: 4,

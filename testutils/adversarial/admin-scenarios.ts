@@ -23,7 +23,7 @@ async function prepareKey(context: Context): Promise<string> {
     trust: 'none',
     transport,
     sleep: undefined,
-    deadlineMs: undefined,
+    timeoutMs: undefined,
   });
   return (await direct.createApiKey(nameOf(context), { tenant: 'acme', scopes: ['read'] })).name;
 }

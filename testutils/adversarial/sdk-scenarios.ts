@@ -58,7 +58,7 @@ export function clientOf(
     primitives,
     endpoints: [log.url],
     discover: false,
-    deadlineMs: TIMEOUT_MS,
+    timeoutMs: TIMEOUT_MS,
     allowIncomplete: true,
     maxAgeMs: profile === 'fresh' ? MAX_AGE_MS : undefined,
     onEvidence: (one) => void evidence.push(one),
@@ -114,11 +114,11 @@ const membership = (payload: string, at?: number): Omit<Scenario, 'profiles'> =>
   truth: (state) => membershipOf(state, payload, at),
 });
 
-const add = (labels: readonly string[], sendEvents: boolean): Omit<Scenario, 'profiles'> => ({
+const add = (labels: readonly string[], sendPayloads: boolean): Omit<Scenario, 'profiles'> => ({
   operation: 'client.add',
   log: 'writable',
   run: (c) =>
-    ifVerified(clientOf(c, { sendEvents }).add(c.payloads[0]!, { labels }), ({ version }) => [version]),
+    ifVerified(clientOf(c, { sendPayloads }).add(c.payloads[0]!, { labels }), ({ version }) => [version]),
   truth: appended(1, labels.length > 0),
 });
 
@@ -216,7 +216,8 @@ export const SDK_SCENARIOS: readonly Scenario[] = [
     operation: 'client.addBulk',
     log: 'writable',
     profiles: ['key'],
-    run: (c) => ifVerified(clientOf(c, { sendEvents: true }).addBulk(c.payloads), ({ versions }) => versions),
+    run: (c) =>
+      ifVerified(clientOf(c, { sendPayloads: true }).addBulk(c.payloads), ({ versions }) => versions),
     truth: appended(3),
   },
   {

@@ -73,7 +73,7 @@ async function leave(scene: Scene): Promise<void> {
   const endpoints = machines.map((machine) => hosts.urlOf(machine, 8800));
   const { transport, close } = nodeTransport({ insecure: true });
   defer(close);
-  const connection = { endpoints, discover: false, deadlineMs: LIMIT_MS, transport };
+  const connection = { endpoints, discover: false, timeoutMs: LIMIT_MS, transport };
   const clientOf = (apiKey: string, file = 'trust.txt') =>
     createClient({ ...connection, apiKey, trust: read(`workshop/${file}`) });
 

@@ -127,7 +127,7 @@ describe('the client library, bundled for a browser', () => {
 
     it('suggests --cors-origin when CORS blocks a request', async () => {
       const hintOf = (url: string) => `import('/client.js').then(({ createClient }) =>
-        createClient({ endpoints: ['${url}'], trust: 'none', deadlineMs: 500 }).info())
+        createClient({ endpoints: ['${url}'], trust: 'none', timeoutMs: 500 }).info())
           .then(() => 'responded', ({ code, hint }) => code + ': ' + hint.replace(location.origin, 'ORIGIN'))`;
       const output = await withTestServer(({ url }) =>
         withPage(browser, { '/client.js': made.code }, (page) => page.evaluate(hintOf(url))),

@@ -134,7 +134,7 @@ describe('the Go and Python SDKs', () => {
     const api = await openLog({ api: { access: administrators('admin') } });
     const served = await serve(api);
     for (const event of ['erased', 'present', 'not stored'])
-      await clientOf(api, { apiKey: 'admin', sendEvents: event !== 'not stored' }).add(event, {
+      await clientOf(api, { apiKey: 'admin', sendPayloads: event !== 'not stored' }).add(event, {
         labels: ['accounting'],
       });
     await eraseEvents(api.node, { ranges: [[0, 0]], reason: 'test' });

@@ -77,8 +77,8 @@ export class Deployment {
   }
 
   /** A client that uses only this node. */
-  client(name: NodeName, apiKey = OPERATOR_KEY, sendEvents = true): Client {
-    const id = `${name} ${apiKey} ${sendEvents}`;
+  client(name: NodeName, apiKey = OPERATOR_KEY, sendPayloads = true): Client {
+    const id = `${name} ${apiKey} ${sendPayloads}`;
     const client =
       this.#clients.get(id) ??
       createClient({
@@ -86,8 +86,8 @@ export class Deployment {
         discover: false,
         trust: this.trust,
         allowIncomplete: true,
-        sendEvents,
-        deadlineMs: 30_000,
+        sendPayloads,
+        timeoutMs: 30_000,
         apiKey,
         primitives: NATIVE,
       });

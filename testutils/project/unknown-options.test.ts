@@ -60,7 +60,7 @@ it.each<[string, () => unknown]>([
 });
 
 describe.each(['false', '', 0, null])('the switch value %j', (value) => {
-  const send: object = { sendEvents: value };
+  const send: object = { sendPayloads: value };
   it.each<[string, () => unknown]>([
     ['createClient', () => qed.createClient({ ...options, ...send })],
     ['createGateway', () => createGateway({ to: endpoints, spool: path, ...send })],

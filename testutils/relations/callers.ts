@@ -115,7 +115,7 @@ function sessionOf(one: Case, options: Partial<VerifierOptions> = {}) {
     now,
     sleep: () => Promise.resolve(),
     defer: queueMicrotask,
-    deadlineMs: 1_000,
+    timeoutMs: 1_000,
     ...options,
   });
 }

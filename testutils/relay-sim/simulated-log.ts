@@ -52,7 +52,7 @@ export class SimulatedLog {
       endpoints: [ENDPOINT],
       transport: this.transportTo(0),
       discover: false,
-      deadlineMs: 60_000,
+      timeoutMs: 60_000,
     };
     return createClient({
       ...connection,

@@ -15,7 +15,7 @@ import { urlOf, type Cluster, type ClusterNode } from './layout.ts';
 
 /** Short, because a paused node accepts connections but never responds. */
 const ATTEMPT_MS = 1_000;
-const DEADLINE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 const BACKOFF_MAX_MS = 100;
 
 export type Load = ReturnType<typeof startLoad>;
@@ -49,7 +49,7 @@ export function startLoad(cluster: Cluster, workers: number) {
     primitives: nativePrimitives,
     transport: http.transport,
     attemptMs: ATTEMPT_MS,
-    deadlineMs: DEADLINE_MS,
+    timeoutMs: TIMEOUT_MS,
   } as const;
   const client = createClient({ ...options, endpoints: cluster.nodes.map((node) => urlOf(node)) });
   let [number, timedOut, isStopped] = [0, 0, false];
@@ -103,7 +103,7 @@ export function startLoad(cluster: Cluster, workers: number) {
         ...options,
         endpoints: [urlOf(node)],
         discover: false,
-        attemptMs: DEADLINE_MS,
+        attemptMs: TIMEOUT_MS,
         // Only the timeout of an attempt has a signal.
         sleep: (ms, signal) => sleep(signal ? ms : Math.min(ms, BACKOFF_MAX_MS), signal),
       });

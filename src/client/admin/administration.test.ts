@@ -109,7 +109,7 @@ it.each<[string, (log: Client) => unknown]>([
   ['invalid API key name', (log) => log.createApiKey('', { scopes })],
 ])('sends nothing for a mistaken call: %s', async (message, call) => {
   const transport = jest.fn();
-  const log = createClient({ endpoints: ['http://log.example'], trust: 'none', transport, deadlineMs: 1 });
+  const log = createClient({ endpoints: ['http://log.example'], trust: 'none', transport, timeoutMs: 1 });
   expect(await refusalOf(() => call(log))).toContain(message);
   expect(transport).not.toHaveBeenCalled();
 });

@@ -107,7 +107,7 @@ describe('coalescing', () => {
     const calls = events.map((event) => client.add(event));
     expect(await outcomes(calls)).toEqual(events.map(() => 'verified'));
     expect(paths.filter((path) => path.startsWith('/events')).toSorted()).toEqual(['/events', MULTI]);
-    const hashing = clientOf(undefined, { sendEvents: false });
+    const hashing = clientOf(undefined, { sendPayloads: false });
     expect(await outcomes([hashing.add('a'), hashing.add('b')])).toEqual(['verified', 'verified']);
   });
 
@@ -466,7 +466,9 @@ describe('record', () => {
   });
 
   it('refuses a key if the log does not see payloads, and the options of add', async () => {
-    await expect(restart({ sendEvents: false }).record(EVENT, KEY)).rejects.toThrow('payloads are not sent');
+    await expect(restart({ sendPayloads: false }).record(EVENT, KEY)).rejects.toThrow(
+      'payloads are not sent',
+    );
     await expect(restart().record(EVENT, { tenant: 'acme' } as object)).rejects.toThrow('tenant');
   });
 

@@ -123,7 +123,7 @@ export async function addBulk(
 function eventItems(session: Session, events: readonly Content[], options: CallOptions): readonly Item[] {
   const payloads = events.map(bytesOf);
   const digests = payloads.map((payload) => session.primitives.hash.digest(payload));
-  return itemsOf(session, digests, session.sendEvents ? payloads : [], options);
+  return itemsOf(session, digests, session.sendPayloads ? payloads : [], options);
 }
 
 /**

@@ -5,13 +5,13 @@ import { rejectUnknownOptions, SCOPE, type OptionNames } from '../../base/option
 import { encodeUtf8 } from '../../crypto/encoding.ts';
 import { formatPayload } from '../../protocol/proofs/listed-entry.ts';
 import { auditPayload, type AuditEvent } from '../audit-event.ts';
-import { INTERACTIVE_DEADLINE_MS, openSession, type ClientOptions } from '../client.ts';
+import { INTERACTIVE_TIMEOUT_MS, openSession, type ClientOptions } from '../client.ts';
 import { bytesOf, IDEMPOTENCY_KEY_BYTES, post, type Session } from '../session.ts';
 import { deadline, tenantName } from '../../verify/live/session.ts';
 
 export interface GatewayClientOptions extends Pick<
   ClientOptions,
-  'tenant' | 'deadlineMs' | 'fetch' | 'transport'
+  'tenant' | 'timeoutMs' | 'fetch' | 'transport'
 > {
   /** The URL of one gateway. Another gateway would not recognise a retry. */
   readonly endpoint: string;
@@ -37,18 +37,18 @@ export const GATEWAY_CLIENT_OPTIONS: OptionNames<GatewayClientOptions> = {
   endpoint: true,
   apiKey: true,
   tenant: SCOPE,
-  deadlineMs: true,
+  timeoutMs: true,
   fetch: true,
   transport: true,
 };
 
 export function createGatewayClient(options: GatewayClientOptions): GatewayClient {
   rejectUnknownOptions('createGatewayClient', options, GATEWAY_CLIENT_OPTIONS);
-  const { endpoint, deadlineMs = INTERACTIVE_DEADLINE_MS, ...others } = options;
+  const { endpoint, timeoutMs = INTERACTIVE_TIMEOUT_MS, ...others } = options;
   const session = openSession({
     ...others,
     endpoints: [endpoint],
-    deadlineMs,
+    timeoutMs,
     trust: 'none',
     discover: false,
   });

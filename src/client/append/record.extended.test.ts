@@ -18,7 +18,7 @@ it('records an event once across a change of leader and a restart of a node', ()
         discover: false,
         trust: node.identity.signer.vkey,
         apiKey: OPERATOR_KEY,
-        deadlineMs: 60_000,
+        timeoutMs: 60_000,
       }).record({ action: 'refund', actor: { id: 'u' } }, { idempotencyKey: 'order-1' });
     const { version, eventDigest } = await record(a);
     await cluster.stop(a);

@@ -33,7 +33,7 @@ export async function record(
   const hasOwnTime = (event.occurredAt ?? undefined) !== undefined;
   const hasKey = options.idempotencyKey !== undefined;
   // A log that never sees the payload must not choose its salt.
-  if (hasKey && !session.sendEvents)
+  if (hasKey && !session.sendPayloads)
     throw new QedError('bad-request', 'cannot record with an idempotency key if payloads are not sent', {
       hint: 'Keep the result of salted(event), and pass it to add with the key.',
     });

@@ -68,7 +68,7 @@ it('suggests a name only while an event with it is not erased', () =>
     const { node } = api;
     const tenant = 'acme';
     const versions = [await add(client, tenant, 'both'), await add(client, tenant, 'both', 'newer')];
-    await clientOf(api, { apiKey: 'root', sendEvents: false }).addBulk(['digest'], {
+    await clientOf(api, { apiKey: 'root', sendPayloads: false }).addBulk(['digest'], {
       tenant,
       labels: [['both', 'not-stored']],
     });

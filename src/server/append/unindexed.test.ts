@@ -79,7 +79,7 @@ it('record reports for each tenant of a shared receipt', async () => {
 });
 
 it('record names every rule if the log has no payload to parse', async () => {
-  const { unindexed } = await clientOf(api, { apiKey: writerKey, sendEvents: false }).record(deletion(1));
+  const { unindexed } = await clientOf(api, { apiKey: writerKey, sendPayloads: false }).record(deletion(1));
   expect(unindexed).toEqual(['actor.id', 'action', 'targets.id', 'date', 'tag']);
 });
 

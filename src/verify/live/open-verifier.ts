@@ -9,7 +9,7 @@ import { createQuorumTracker } from './witness-quorum.ts';
 
 export interface VerifierOptions
   extends
-    Pick<VerifierSession, 'trust' | 'tenant' | 'primitives' | 'now' | 'sleep' | 'defer' | 'deadlineMs'>,
+    Pick<VerifierSession, 'trust' | 'tenant' | 'primitives' | 'now' | 'sleep' | 'defer' | 'timeoutMs'>,
     Partial<Pick<VerifierSession, 'maxAgeMs' | 'writer' | 'payloadsAsOf'>> {
   /** The credential tells which events may be read. The verifier never sends it. */
   readonly apiKey?: string | undefined;
@@ -32,7 +32,7 @@ export function openVerifier(caller: LogCaller, options: VerifierOptions): Verif
     now,
     sleep,
     defer: options.defer,
-    deadlineMs: options.deadlineMs,
+    timeoutMs: options.timeoutMs,
     allowIncomplete: options.allowIncomplete ?? false,
     writer: options.writer,
     payloadsAsOf: options.payloadsAsOf,

@@ -26,7 +26,7 @@ export interface VerifierSession {
   readonly now: () => number;
   readonly sleep: (milliseconds: number, signal?: AbortSignal) => Promise<void>;
   readonly defer: (task: () => void) => void;
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
   readonly allowIncomplete: boolean;
   /** The credential name that receipts must show. */
   readonly writer: string | undefined;
@@ -117,6 +117,6 @@ export function selectTenant(
 }
 
 /** The deadline for a call that starts now. */
-export function deadline({ now, deadlineMs }: VerifierSession): number {
-  return now() + deadlineMs;
+export function deadline({ now, timeoutMs }: VerifierSession): number {
+  return now() + timeoutMs;
 }

@@ -8,12 +8,12 @@ import { type Exploration } from './exploration.tsx';
 import { ComparisonExport } from './export/comparison-export.tsx';
 
 /** The deadline ends the wait for cosignatures. The log's own signature is enough here. */
-const DEADLINE_MS = 3_000;
+const TIMEOUT_MS = 3_000;
 
 /** The remembered and the current checkpoint, one per line, named as in the output of a feed. */
 async function readStates({ client, options }: Pick<LogConnection, 'client' | 'options'>) {
   // A client without a stored head verifies the shorter state, and leaves the store unchanged.
-  const fresh = createReadClient({ ...options, headStore: undefined, deadlineMs: DEADLINE_MS });
+  const fresh = createReadClient({ ...options, headStore: undefined, timeoutMs: TIMEOUT_MS });
   // An empty or unreachable log has no state to add.
   await fresh.snapshot().catch(() => undefined);
   const heads = { remembered: await client.head(), current: await fresh.head() };

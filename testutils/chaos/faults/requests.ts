@@ -16,7 +16,7 @@ export function clientOf(
     apiKey: cluster.apiKey,
     trust: cluster.vkey,
     allowIncomplete: true,
-    deadlineMs: 30_000,
+    timeoutMs: 30_000,
     primitives: { hash: nativeHash, verify: nativeVerify },
     ...options,
   });

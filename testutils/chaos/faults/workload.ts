@@ -54,7 +54,7 @@ export class Workload {
     this.#repeat(intervalMs, () => this.#spool(gateway));
     this.#repeat(intervalMs, () => expiring.append());
     for (const node of cluster.nodes) {
-      const client = clientOf(cluster, [node], { deadlineMs: 5_000 });
+      const client = clientOf(cluster, [node], { timeoutMs: 5_000 });
       const stall = new StallTimer();
       this.stalls.set(node, stall);
       this.#repeat(intervalMs, async () => {
@@ -75,7 +75,7 @@ export class Workload {
 
   /** Throws unless the node acknowledges a new append in time. */
   async expectAppend(node: ClusterNode): Promise<void> {
-    if (!(await this.#append(clientOf(this.#cluster, [node], { deadlineMs: APPEND_LIMIT_MS }))))
+    if (!(await this.#append(clientOf(this.#cluster, [node], { timeoutMs: APPEND_LIMIT_MS }))))
       throw new Error(`${node.nodeId} did not acknowledge an append within ${APPEND_LIMIT_MS} ms`);
   }
 

@@ -50,7 +50,7 @@ function execute(name: string, deployed: readonly Workload[], report: (line: str
     const nodes = parts.filter(({ name: part }) => roleOf(part) === undefined);
     // Agents become healthy by verifying a snapshot, and an empty log has none.
     const endpoints = nodes.map(({ urlOf }) => urlOf(8800));
-    await createClient({ endpoints, apiKey: KEY, trust: 'none', deadlineMs: LIMIT_MS }).add('first');
+    await createClient({ endpoints, apiKey: KEY, trust: 'none', timeoutMs: LIMIT_MS }).add('first');
     for (const { name: part, urlOf } of parts) {
       const role = roleOf(part);
       const url = `${urlOf(role === undefined ? 8600 : METRICS[role])}/healthcheck`;

@@ -110,7 +110,7 @@ function startLoad(hosts: Hosts, trust: string): Load {
     endpoints: MACHINES.map((machine) => hosts.urlOf(machine, 8800)),
     discover: false,
     apiKey: KEY,
-    deadlineMs: 60_000,
+    timeoutMs: 60_000,
     trust,
     allowIncomplete: true,
     transport,

@@ -97,7 +97,7 @@ afterAll(() => server.close());
 
 function clientOf(onEvidence?: (evidence: { readonly kind: string }) => void) {
   const options = { endpoints: [server.url], discover: false, trust: server.vkey, primitives: NATIVE };
-  return createClient({ ...options, deadlineMs: 2_000, ...(onEvidence ? { onEvidence } : {}) });
+  return createClient({ ...options, timeoutMs: 2_000, ...(onEvidence ? { onEvidence } : {}) });
 }
 
 async function versions(client: ReturnType<typeof clientOf>): Promise<number[]> {

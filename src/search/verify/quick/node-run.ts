@@ -259,10 +259,10 @@ export class NodeRun {
 
   /** Sends a search request. The query travels in the body, so that no proxy logs it. */
   #ask(path: string, { owner }: NodeScope, own: PageParameters & StatsParameters): Promise<unknown> {
-    const { caller, deadlineMs } = this.#session;
+    const { caller } = this.#session;
     const { text: q, bounds, time, signal } = this.#request;
     // Wait for half of the deadline, and keep the other half for failing over.
-    const waitMs = Math.min(Math.ceil(deadlineMs / 2), TIMEOUT_MS_MAX);
+    const waitMs = Math.min(Math.ceil(this.#session.timeoutMs / 2), TIMEOUT_MS_MAX);
     const timeoutMs = Math.max(waitMs, TIMEOUT_MS_DEFAULT);
     const tenant = owner && (owner.tenant?.name ?? '');
     const body = { q, tenant, ...bounds, time, at: this.#progress.at, timeoutMs, ...own };
