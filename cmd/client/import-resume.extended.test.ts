@@ -302,7 +302,7 @@ describe('after the idempotency key has expired', () => {
         endpoints: [log.url],
         trust: log.vkey,
         apiKey: API_KEY,
-        sendEvents: false,
+        sendPayloads: false,
       });
       await other.addBulk(LINES.slice(0, 5));
       expect((await runImport(log, log.url, RESUMED)).err).toContain('--resend');
