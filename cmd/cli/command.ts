@@ -79,7 +79,7 @@ interface Invocation {
 export const STATUS_WORDS = {
   verified: 'OK',
   partial: 'PARTIAL',
-  failed: 'KO (verification failed)',
+  failed: 'FAILED',
   incomplete: 'INCOMPLETE',
 } as const;
 

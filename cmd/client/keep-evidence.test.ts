@@ -109,7 +109,7 @@ it('does not blame a genuine file for the new tenant key of a rebuilt log', () =
         for (const line of [verify, `${verify} --compare ${log.url}`])
           expect(await run(line, undefined, newKey)).toEqual(saying(2, 'another tenant key'));
         expect(await run(`${verify} --tenant globex --tenant-key ${'0'.repeat(32)}`)).toEqual(
-          saying(1, 'KO'),
+          saying(1, 'FAILED'),
         );
       }
       const { tenant } = parseBoundCredential(newKey);

@@ -32,7 +32,7 @@ it.each(['alter', 'hide'])('fails verification after "%s", until it is undone', 
     for (const line of ['search alice', 'search label:user:alice', 'search alice --quick']) {
       await tamper(url, mode);
       const { exitCode, out, err } = await run(url, line);
-      expect([line, exitCode, out + err]).toEqual([line, 1, expect.stringContaining('Verify: KO')]);
+      expect([line, exitCode, out + err]).toEqual([line, 1, expect.stringContaining('Verify: FAILED')]);
       expect(out).not.toContain('Mallory');
       await tamper(url, 'off');
       expect(await run(url, line)).toMatchObject({

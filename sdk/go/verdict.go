@@ -9,7 +9,7 @@ const (
 )
 
 // Verdict says how much of a result is proven, with the same meanings as in the command line and the
-// other SDKs. A failed verification (KO) has no result: see [IsVerificationFailure].
+// other SDKs. A failed verification (FAILED) has no result: see [IsVerificationFailure].
 type Verdict string
 
 const (

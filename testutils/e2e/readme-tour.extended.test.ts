@@ -70,7 +70,7 @@ describeUnless(!ready && 'this needs curl, and npm run build')('the tour', () =>
             const { status, stdout } = spawnSync('sh', ['-c', `exec 2>&1; ${command}`], { cwd: folder, env });
             // A busy machine causes this notice.
             output = stdout.toString().replace(/^\S+ has not responded for .*\n/, '');
-            expect([output, status]).toEqual([output, shown.includes('Verify: KO') ? 1 : 0]);
+            expect([output, status]).toEqual([output, shown.includes('Verify: FAILED') ? 1 : 0]);
           }
           expect([command, output]).toEqual([command, expect.stringMatching(pattern(shown))]);
         }

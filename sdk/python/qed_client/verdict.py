@@ -8,5 +8,5 @@ Verdict = Literal["verified", "partial", "incomplete"]
 - `partial` (PARTIAL): a check that is weaker by design has passed.
 - `incomplete` (INCOMPLETE): what was asked could not be checked.
 
-A failed verification (KO) has no result: it raises `VerificationError`.
+A failed verification (FAILED) has no result: it raises `VerificationError`.
 """
