@@ -91,7 +91,7 @@ services:
     <<: *agent
     environment: { <<: *agent-environment, QED_METRICS_ADDR: ':18300' }
     command: >-
-      agent publisher --node publisher0 --state /data --bind :8300 --trust /trust/trust.txt
+      agent publisher --node publisher0 --state-dir /data --bind :8300 --trust /trust/trust.txt
       --join node0:8400,node1:8400,node2:8400 --qedUrls http://node0:8800,http://node1:8800,http://node2:8800
       --endpoints http://store:8888 --alertsUrls http://store:8888
     volumes: ['publisher:/data', './keys/trust.txt:/trust/trust.txt:ro']
@@ -105,7 +105,7 @@ services:
     # Stores a full replica of the trees.
     deploy: { resources: { limits: { cpus: '1', memory: 2g } } }
     command: >-
-      agent auditor --node auditor0 --state /data --bind :8100 --trust /trust/trust.txt
+      agent auditor --node auditor0 --state-dir /data --bind :8100 --trust /trust/trust.txt
       --join node0:8400,node1:8400,node2:8400 --qedUrls http://node0:8800,http://node1:8800,http://node2:8800
       --pubUrls http://store:8888 --alertsUrls http://store:8888
     volumes: ['auditor:/data', './keys/trust.txt:/trust/trust.txt:ro']
@@ -113,7 +113,7 @@ services:
     <<: *agent
     environment: { <<: *agent-environment, QED_METRICS_ADDR: ':18200' }
     command: >-
-      agent monitor --node monitor0 --state /data --bind :8200 --trust /trust/trust.txt
+      agent monitor --node monitor0 --state-dir /data --bind :8200 --trust /trust/trust.txt
       --join node0:8400,node1:8400,node2:8400 --endpoints http://node0:8800,http://node1:8800,http://node2:8800
       --pubUrls http://store:8888 --alertsUrls http://store:8888
     volumes: ['monitor:/data', './keys/trust.txt:/trust/trust.txt:ro']

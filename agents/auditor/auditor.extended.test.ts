@@ -73,7 +73,7 @@ it('replays new entries, resumes after a kill, and saves evidence of a fork', ()
     const store = await fakeStore();
     const auditorCommand = `agent --alertsUrls ${store.url} auditor -k my-key --bind ${bind} --join ${bind}
       --qedUrls http://${http} --pubUrls ${store.url} --node auditor0 -l info
-      --metrics-addr ${agentMetrics} --state ${directory}/auditor`;
+      --metrics-addr ${agentMetrics} --state-dir ${directory}/auditor`;
     const auditor = start(auditorCommand);
     start(`start -k my-key -y ${key} -p ${directory}/data --raftpath ${directory}/raft -l error
       --http-addr ${http} --mgmt-addr ${mgmt} --raft-addr ${raft} --metrics-addr ${metrics} --gossip-addr ${gossip}`);

@@ -39,7 +39,7 @@ it('survives a kill, cosigns one history, and saves evidence of a fork', () =>
     const keyPath = join(directory, 'log.pem');
     const key = createKeyFiles(keyPath, { name: ORIGIN, type: LOG_KEY });
     const commandLine = `agent --alertsUrls http://${store} monitor -k my-key --bind ${bind} --join ${bind} --endpoints http://${http}
-      --node monitor0 -l info --metrics-addr ${agentMetrics} --state ${directory}/state --witness-addr ${witness}`;
+      --node monitor0 -l info --metrics-addr ${agentMetrics} --state-dir ${directory}/state --witness-addr ${witness}`;
     const monitor = start(commandLine);
     start(`notifierstore --http-addr ${store} --metrics-addr ${storeMetrics}`);
     start(`start -k my-key -p ${directory}/data --raftpath ${directory}/raft -y ${keyPath} --origin ${ORIGIN} -l error

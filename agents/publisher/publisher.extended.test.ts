@@ -36,7 +36,7 @@ it('neither loses nor duplicates snapshots when killed', () =>
     const later = stub.published.splice(50);
     const [file, database] = [join(directory, 'a.jsonl'), join(directory, 'a.db')];
     const metrics = `127.0.0.1:${await freePort()}`;
-    const commandLine = `agent publisher --qedUrls ${stub.url} --vkey ${stub.vkey} --state ${directory}/state -l warn
+    const commandLine = `agent publisher --qedUrls ${stub.url} --vkey ${stub.vkey} --state-dir ${directory}/state -l warn
       --bind 127.0.0.1:${await freePort()} --metrics-addr ${metrics} --sink file:${file} --sink sqlite:${database}`;
     for (const [linesSeen, more] of [
       [1, 300],

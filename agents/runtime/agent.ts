@@ -301,7 +301,7 @@ async function composeAgent(options: AgentOptions, defer: Cleanup['defer']): Pro
 
 async function openState({ statePath, logger }: AgentOptions): Promise<Store> {
   if (statePath === undefined) {
-    logger.warn('no --state: verified state is lost when the agent stops');
+    logger.warn('no --state-dir: verified state is lost when the agent stops');
     return openMemoryStore();
   }
   return openLevelStore(join(statePath, 'db'), {
@@ -311,7 +311,7 @@ async function openState({ statePath, logger }: AgentOptions): Promise<Store> {
     if (!(cause instanceof QedError) || cause.code !== 'store-corrupt') throw cause;
     // The default hint is for nodes. A witness with its key but no state can cosign a fork.
     throw new QedError(cause.code, cause.message, {
-      hint: 'Keep this directory for its evidence, and start the agent with a new --state. A witness also needs a new key.',
+      hint: 'Keep this directory for its evidence, and start the agent with a new --state-dir. A witness also needs a new key.',
       cause,
     });
   });

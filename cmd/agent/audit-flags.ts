@@ -9,15 +9,15 @@ export const scopeOptions = {
     default: false,
     describe: 'Check only tiles and proofs: no label chains, retention, erasures or payloads',
   },
-  events: {
+  payloads: {
     type: 'boolean',
-    describe: 'Verify payloads; --no-events still checks headers and label chains',
+    describe: 'Verify payloads; --no-payloads still checks headers and label chains',
     defaultDescription: 'true',
   },
 } as const;
 
 export function readScope(flags: InferredOptionTypes<typeof scopeOptions>): AuditScope {
-  const { 'public-only': publicOnly, events } = flags;
-  if (publicOnly && events === true) throw usage('--events cannot be combined with --public-only');
-  return { publicOnly, skipsPayloads: events === false };
+  const { 'public-only': publicOnly, payloads } = flags;
+  if (publicOnly && payloads === true) throw usage('--payloads cannot be combined with --public-only');
+  return { publicOnly, skipsPayloads: payloads === false };
 }

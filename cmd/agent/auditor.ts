@@ -26,13 +26,13 @@ export const auditorCommand: Command<typeof options> = {
   options,
   examples: [
     [
-      '$0 agent auditor --qedUrls http://127.0.0.1:8800 --pubUrls http://127.0.0.1:8888 --state ./auditor',
+      '$0 agent auditor --qedUrls http://127.0.0.1:8800 --pubUrls http://127.0.0.1:8888 --state-dir ./auditor',
       'audit a log and a snapshot store',
     ],
   ],
   epilogue:
     'Fetches every event and verifies each batch, link, payload and snapshot. This needs an unbound key with the read ' +
-    'scope; without one, pass --public-only. Memory is capped by --memory if --state is set.',
+    'scope; without one, pass --public-only. Memory is capped by --memory if --state-dir is set.',
   hasVerdict: false,
   async run(flags, context) {
     const { startAuditor } = await import('../../agents/auditor/auditor.ts');
@@ -47,7 +47,7 @@ export const auditorCommand: Command<typeof options> = {
       pubUrls,
       storeKey: flags['store-key'],
       probeIntervalMs,
-      statePath: flags.state,
+      statePath: flags['state-dir'],
       ...scope,
     });
     context.defer(auditor.close);

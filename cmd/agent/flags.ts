@@ -34,14 +34,14 @@ export function agentOptions(port: number) {
     },
     'tls-ca': { type: 'string', describe: 'Additional CA certificates for nodes, stores and webhooks, PEM' },
     trust: { ...trustOption, defaultDescription: 'trust on first use' },
-    state: {
+    'state-dir': {
       type: 'string',
       describe: 'Directory for verified state; without it, state is lost on exit',
     },
     identity: {
       type: 'string',
       describe: 'Agent key file, created if missing',
-      defaultDescription: '<state>/agent_key.pem',
+      defaultDescription: '<state-dir>/agent_key.pem',
     },
     'metrics-addr': {
       type: 'string',
@@ -64,11 +64,14 @@ export const keepOption = (describe: string) =>
     keep: {
       type: 'number',
       describe,
-      defaultDescription: `${KEEP_ON_DISK}, or ${KEEP_IN_MEMORY} without --state`,
+      defaultDescription: `${KEEP_ON_DISK}, or ${KEEP_IN_MEMORY} without --state-dir`,
     },
   }) as const;
 
-export function readKeep({ keep, state }: AgentFlags & { readonly keep: number | undefined }): number {
+export function readKeep({
+  keep,
+  'state-dir': state,
+}: AgentFlags & { readonly keep: number | undefined }): number {
   if (keep === undefined) return state === undefined ? KEEP_IN_MEMORY : KEEP_ON_DISK;
   return readCount(keep, '--keep');
 }
@@ -105,7 +108,7 @@ export async function startAgent(flags: AgentFlags, options: RoleOptions, contex
     throw usage('no log nodes or gossip peers specified', {
       hint: `Specify log nodes with ${role === 'monitor' ? '--endpoints' : '--qedUrls'}, or members of gossip with --join.`,
     });
-  const state = flags.state;
+  const state = flags['state-dir'];
   const { openAgent } = await import('../../agents/runtime/agent.ts');
   const agent = await openAgent({
     role,

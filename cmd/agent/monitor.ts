@@ -45,11 +45,11 @@ export const monitorCommand: Command<typeof options> = {
   options,
   examples: [
     [
-      '$0 agent monitor --endpoints http://127.0.0.1:8800 --pubUrls http://127.0.0.1:8888 --state ./monitor',
+      '$0 agent monitor --endpoints http://127.0.0.1:8800 --pubUrls http://127.0.0.1:8888 --state-dir ./monitor',
       'the log and a snapshot store',
     ],
   ],
-  epilogue: 'Evidence of tampering is kept in <state>/evidence; check it with qed verify.',
+  epilogue: 'Evidence of tampering is kept in <state-dir>/evidence; check it with qed verify.',
   hasVerdict: false,
   async run(flags, context) {
     const { startMonitor } = await import('../../agents/monitor/monitor.ts');

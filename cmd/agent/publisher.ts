@@ -23,7 +23,7 @@ export const publisherCommand: Command<typeof options> = {
   examples: [
     ['$0 agent publisher --join 127.0.0.1:8400 --endpoints http://127.0.0.1:8888', 'to a snapshot store'],
     [
-      '$0 agent publisher --qedUrls http://127.0.0.1:8800 --state ./publisher --sink file:snapshots.jsonl --sink sqlite:snapshots.db --sink ws::6001',
+      '$0 agent publisher --qedUrls http://127.0.0.1:8800 --state-dir ./publisher --sink file:snapshots.jsonl --sink sqlite:snapshots.db --sink ws::6001',
       'to a file, a database and WebSocket clients on port 6001',
     ],
   ],

@@ -26,7 +26,7 @@ export const status: Command<typeof options> = {
   options,
   examples: [['$0 agent status', 'show local agents']],
   epilogue:
-    'Exit codes: 0 verified; 1 tampering proven (until the evidence file is moved to <state>/evidence/acknowledged); ' +
+    'Exit codes: 0 verified; 1 tampering proven (until the evidence file is moved to <state-dir>/evidence/acknowledged); ' +
     '2 an agent is unreachable, a check is incomplete, or a check failed without conclusive evidence.',
   async run(flags, context) {
     const given = readUrls(flags['agent-endpoint'], '--agent-endpoint');

@@ -9,20 +9,20 @@ import { type ProcessContext } from '../cli/process-context.ts';
 export const witnessOptions = {
   'witness-addr': {
     type: 'string',
-    describe: 'Listen address for C2SP tlog-witness requests; requires --state',
+    describe: 'Listen address for C2SP tlog-witness requests; requires --state-dir',
   },
 } as const;
 
 export type WitnessFlags = Partial<InferredOptionTypes<typeof witnessOptions>> & {
-  readonly state?: string | undefined;
+  readonly 'state-dir'?: string | undefined;
 };
 
 /** Validates the flags before any resource is opened. */
 export function checkWitnessFlags(flags: WitnessFlags): void {
   if (flags['witness-addr'] === undefined) return;
   readListenAddress('--witness-addr', flags['witness-addr'], 0);
-  if (flags.state !== undefined) return;
-  throw usage('--witness-addr needs --state', {
+  if (flags['state-dir'] !== undefined) return;
+  throw usage('--witness-addr needs --state-dir', {
     hint: 'A witness must persist its key and the checkpoints it has cosigned.',
   });
 }

@@ -18,9 +18,9 @@ const KEY = '-k key-of-the-operator';
 const success = (payloads: object) => ({ exitCode: 0, verified: true, payloads });
 const incomplete = (code: string) => ({ exitCode: 2, verified: false, error: { code } });
 
-async function startLog({ path, start }: TestCluster, storeEvents = true) {
+async function startLog({ path, start }: TestCluster, storePayloads = true) {
   const store = openDirectory(join(path, 'archive'));
-  const server = await start('log', { storeEvents, archive: { store, everyMs: 20 } });
+  const server = await start('log', { storePayloads, archive: { store, everyMs: 20 } });
   const url = `http://${server.addresses.httpAddr}`;
   const published = () =>
     until('the log is archived', async () => {
@@ -52,7 +52,7 @@ it.each([true, false])('copies and counts payloads on every route (stored: %s)',
     for (const line of [
       'archive copy --from ~/archive --to ~/copy',
       'audit ~/copy',
-      `audit ${url} --events ${KEY}`,
+      `audit ${url} --payloads ${KEY}`,
       'archive restore --from ~/copy -p ~/from-copy',
       `archive restore --from ${url} -p ~/from-node ${KEY}`,
     ])
@@ -78,7 +78,7 @@ it('propagates erasures to a copy, and replaces the objects that it has lost', (
     const { server, published, qed } = await startLog(context);
     const copy = 'archive copy --from ~/archive --to ~/copy';
     await qed(copy);
-    await qed('archive restore --from ~/copy -p ~/data --no-events');
+    await qed('archive restore --from ~/copy -p ~/data --no-payloads');
     expect(await qed('archive restore --from ~/copy -p ~/data')).toMatchObject(success({ present: 3 }));
 
     const payloads = join(context.path, 'copy/payloads');
@@ -111,7 +111,7 @@ it('gives the same audit verdict as text, JSON, HTML and exit code', () =>
     for (const [args, exitCode, verdict, summary, detail] of [
       [`${url} ${KEY} --trust ~/met`, 0, 'verified', 'OK', 'quorum cosigned'],
       [`${url} ${KEY} --trust ~/unmet`, 2, 'incomplete', 'INCOMPLETE', 'cosignatures-missing'],
-      [`${url} --events`, 2, 'incomplete', 'INCOMPLETE', 'unauthorized'],
+      [`${url} --payloads`, 2, 'incomplete', 'INCOMPLETE', 'unauthorized'],
       ['~/nowhere', 2, 'incomplete', 'INCOMPLETE', 'unreachable'],
     ] as const) {
       const json = await qed(`audit ${args}`);

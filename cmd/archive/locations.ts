@@ -14,10 +14,10 @@ export const locationOptions = {
 } as const;
 
 export const payloadOptions = {
-  events: {
+  payloads: {
     type: 'boolean',
     default: true,
-    describe: 'Include payloads; --no-events covers only entries, headers and system events',
+    describe: 'Include payloads; --no-payloads covers only entries, headers and system events',
   },
 } as const;
 

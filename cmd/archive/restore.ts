@@ -56,12 +56,12 @@ export const restoreCommand: Command<typeof options> = {
     const head = openHeadOf(source, trust, await readCheckpoint(source), 'saved');
     const isReplaced = pastOf(trust, head) !== undefined;
     const replays =
-      flags.replay || !flags.events || (isReplaced && !(await hasSnapshots(files, trust, head)));
+      flags.replay || !flags.payloads || (isReplaced && !(await hasSnapshots(files, trust, head)));
     const restored = await restore({
       tables: TABLES,
       files: source,
       checkpoint: head.note,
-      method: replays ? { kind: 'replay', skipsPayloads: !flags.events } : { kind: 'snapshot' },
+      method: replays ? { kind: 'replay', skipsPayloads: !flags.payloads } : { kind: 'snapshot' },
       now: context.now,
       path,
       log: head.key,
@@ -91,13 +91,13 @@ export const restoreCommand: Command<typeof options> = {
           knownSize: discovered?.knownSize,
           uncompared,
         },
-        flags.events ? 'payloads' : 'headers',
+        flags.payloads ? 'payloads' : 'headers',
       ),
       {
         json: { path: resolve(path), size, checkpoint: note, lost, payloads: withLost(payloads, lost) },
         uncompared,
         heading: `${describeEvents(restored)} of ${head.origin} are in ${resolve(path)}; ${payloads.present} payloads copied`,
-        footer: flags.events
+        footer: flags.payloads
           ? lines
           : ['ATTENTION: the restored log reports its payloads as withheld.', ...lines],
       },

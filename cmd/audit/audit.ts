@@ -163,7 +163,7 @@ function commandLine(flags: ReportFlags): string {
   return [
     `qed audit ${shellQuote(flags.target)} --trust ${shellQuote(flags.trust)}`,
     ...splitList(flags.compare).map((location) => `--compare ${shellQuote(location)}`),
-    ...(flags.events === undefined ? [] : [flags.events ? '--events' : '--no-events']),
+    ...(flags.payloads === undefined ? [] : [flags.payloads ? '--payloads' : '--no-payloads']),
     ...(flags['public-only'] ? ['--public-only'] : []),
   ].join(' ');
 }

@@ -49,7 +49,7 @@ export const add: Command<typeof options> = {
       throw usage('give the text or --event, not both');
     const source = { ...flags, event: flags.text ?? flags.event };
     const event = await readEvent(source, context);
-    const { client } = await connect(flags, context, { sendPayloads: flags['send-events'] });
+    const { client } = await connect(flags, context, { sendPayloads: flags['send-payloads'] });
     const added = await client.add(event, {
       labels: flags.label,
       idempotencyKey: flags['idempotency-key'],

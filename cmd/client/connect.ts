@@ -112,10 +112,10 @@ export const payloadOptions = {
 } as const satisfies Record<string, Options>;
 
 export const sendOptions = {
-  'send-events': {
+  'send-payloads': {
     type: 'boolean',
     default: true,
-    describe: 'Send payloads; --no-send-events sends only digests',
+    describe: 'Send payloads; --no-send-payloads sends only digests',
   },
 } as const satisfies Record<string, Options>;
 

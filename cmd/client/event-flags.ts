@@ -18,7 +18,7 @@ export const eventOptions = {
 
 export const queryOptions = {
   ...eventOptions,
-  'event-digest': { alias: 'digest', type: 'string', describe: 'SHA-256 of the event, 64 hex digits' },
+  'event-digest': { type: 'string', describe: 'SHA-256 of the event, 64 hex digits' },
 } as const satisfies Record<string, Options>;
 
 interface EventFlags {

@@ -169,7 +169,7 @@ it.each<[string, (log: MemoryServer) => Promise<unknown>]>([
 ])('does not take the events of an earlier run for those of a %s first request', (_how, interrupt) =>
   withMemoryServer(async (log) => {
     const progress = writeLines(log);
-    await runImport(log, log.url, { more: ['--no-send-events'] });
+    await runImport(log, log.url, { more: ['--no-send-payloads'] });
     await interrupt(log);
     const saved = JSON.parse(readFileSync(progress, 'utf8')) as object;
     writeFileSync(progress, JSON.stringify({ ...saved, sentBy: 'another key' }));
@@ -197,13 +197,15 @@ it('does not resume against a different log', async () => {
   });
 });
 
-it('does not resume with another --send-events', () =>
+it('does not resume with another --send-payloads', () =>
   withMemoryServer(async (log) => {
     writeLines(log);
-    await withProxy(log.url, ['request lost'], (url) => runImport(log, url, { more: ['--no-send-events'] }));
+    await withProxy(log.url, ['request lost'], (url) =>
+      runImport(log, url, { more: ['--no-send-payloads'] }),
+    );
     const ran = await runImport(log, log.url, RESUMED);
     expect(ran).toMatchObject({ exitCode: 64 });
-    expect(ran.err).toContain('used --no-send-events');
+    expect(ran.err).toContain('used --no-send-payloads');
   }));
 
 it.each([0, 2, 9])('does not resume if the log has lost added events, and has %i others', (others) =>

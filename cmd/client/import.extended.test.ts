@@ -9,7 +9,7 @@ import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 it('flushes an open pipe after a delay and on SIGTERM, but never an incomplete line', () =>
   withTestServer(
     async ({ url, vkey, directory }) => {
-      const flags = ['--send-events', '-e', url, '-k', API_KEY, '--vkey', vkey];
+      const flags = ['--send-payloads', '-e', url, '-k', API_KEY, '--vkey', vkey];
       const child = spawn(process.execPath, [...programArgs('qed'), 'import', ...flags], {
         env: { ...process.env, XDG_CONFIG_HOME: directory },
         stdio: ['pipe', 'ignore', 'ignore'],
@@ -35,5 +35,5 @@ it('flushes an open pipe after a delay and on SIGTERM, but never an incomplete l
         child.kill('SIGKILL');
       }
     },
-    { storeEvents: true },
+    { storePayloads: true },
   ));

@@ -140,7 +140,7 @@ it('imports an export with its tenants and given labels', () =>
     await runCommand(rulesCommand, ['rules', 'set', 'n=/n', '--endpoint', source.url, '-k', API_KEY]);
     await client(source, 'add --event {"n":1} --label given');
     await client(source, 'add --event two\nlines --tenant acme --label own');
-    await client(source, 'add --event digest --no-send-events');
+    await client(source, 'add --event digest --no-send-payloads');
     const text = await exportOf(source);
     await withMemoryServer(async (log) => {
       expect(

@@ -100,7 +100,7 @@ export const importFiles: Command<typeof options> = {
       },
       skipped,
     });
-    if (!flags['send-events'] || flags.json) return;
+    if (!flags['send-payloads'] || flags.json) return;
     const history = await knownRules(flags, context);
     reportUndated(undated.result(history?.at(-1)?.rules ?? []), history, flags, context);
     const rules = suggester.result();
@@ -126,7 +126,7 @@ async function runBulk(flags: Flags, context: ProcessContext, source: BulkInput)
   const chunkEvents = readChunkEvents(flags.chunk);
   const stopping = new AbortController();
   const stop = (): void => stopping.abort();
-  const sendPayloads = flags['send-events'];
+  const sendPayloads = flags['send-payloads'];
   const before = openProgress(source.progressPath, flags.resume, sendPayloads);
   const waitOut = source.waitsOutOutages
     ? waitOutOutages(stopping.signal, context.err, context.network?.sleep)

@@ -42,17 +42,19 @@ describe('membership', () => {
         [blinded, 'globex', false],
         [plain, 'acme', false],
       ] as const)
-        expect(await run('membership', '--digest', digest, '--tenant', tenant)).toMatchObject({ exists });
+        expect(await run('membership', '--event-digest', digest, '--tenant', tenant)).toMatchObject({
+          exists,
+        });
 
-      const [file, query] = [join(directory, 'proof.json'), ['--digest', blinded, '--tenant', 'acme']];
+      const [file, query] = [join(directory, 'proof.json'), ['--event-digest', blinded, '--tenant', 'acme']];
       const tlog = join(directory, 'proof.tlog');
       await run('membership', ...query, '--save', file, '--save-tlog-proof', tlog);
       const key = ['--tenant-key', '0'.repeat(32), '--vkey', vkey];
       for (const path of [file, tlog]) {
-        await run('verify', path, '--digest', blinded);
+        await run('verify', path, '--event-digest', blinded);
         expect((await runClient(['verify', path, ...query, ...key])).exitCode).toBe(2);
       }
-      const other = ['--digest', plain, '--tenant', 'acme', ...key];
+      const other = ['--event-digest', plain, '--tenant', 'acme', ...key];
       expect((await runClient(['verify', tlog, ...other])).exitCode).toBe(1);
     }));
 
@@ -84,12 +86,18 @@ describe('membership', () => {
       await client.add(blindingInput('paid', tenant));
       await client.add('paid', { tenant: 'acme' });
       const blinded = eventDigestOf(nativeHash, encodeUtf8('paid'), tenant);
-      const query = ['--digest', encodeHex(blinded), '--tenant', 'acme'];
+      const query = ['--event-digest', encodeHex(blinded), '--tenant', 'acme'];
       const online = await runClient(['membership', ...query, '-e', url, '--vkey', vkey, '-k', API_KEY]);
       expect([online.exitCode, online.err]).toEqual([2, expect.stringContaining('outside tenant "acme"')]);
 
       const file = join(directory, 'absence.json');
-      await run('membership', '--digest', encodeHex(blind(nativeHash, blinded, tenant)), '--save', file);
+      await run(
+        'membership',
+        '--event-digest',
+        encodeHex(blind(nativeHash, blinded, tenant)),
+        '--save',
+        file,
+      );
       const offline = ['verify', file, ...query, '--tenant-key', encodeHex(tenant.key), '--vkey', vkey];
       expect(await runClient(offline)).toMatchObject({ exitCode: 64, out: '' });
     }));
@@ -171,7 +179,7 @@ describe('membership', () => {
       const log = ['-e', url, '--vkey', vkey];
       await runClient([
         'membership',
-        '--digest',
+        '--event-digest',
         encodeHex(nativeHash.digest(input)),
         '--save',
         proof,

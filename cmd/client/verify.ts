@@ -247,7 +247,7 @@ async function check(
   // Unlike `membership`, a file covers only one of the two forms of a tenant's digest.
   const isTenantDigest = flags['event-digest'] !== undefined && request.tenant !== undefined;
   if (verified && isTenantDigest && content.kind === 'membership' && !content.exists)
-    throw usage("--digest cannot prove the absence of a tenant's event from a file", {
+    throw usage("--event-digest cannot prove the absence of a tenant's event from a file", {
       hint: 'The digest may be the blinded digest of a logged event. Use --event or --file, or qed client membership.',
     });
   return { ...checked, verdict: { ...verdict, notChecked } };

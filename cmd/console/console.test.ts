@@ -54,10 +54,10 @@ it('is incomplete on a digest-only log unless it sends only digests', () =>
   withMemoryServer(
     async (log) => {
       const { err, exitCode } = await run(log, ['add_log a b']);
-      expect([exitCode, err]).toEqual([2, expect.stringContaining('--no-send-events')]);
-      expect((await run(log, ['add_log a b'], '--no-send-events')).exitCode).toBe(0);
+      expect([exitCode, err]).toEqual([2, expect.stringContaining('--no-send-payloads')]);
+      expect((await run(log, ['add_log a b'], '--no-send-payloads')).exitCode).toBe(0);
     },
-    { storeEvents: false },
+    { storePayloads: false },
   ));
 
 it('describes the same node each time', () =>

@@ -116,7 +116,7 @@ export const consoleCommand: Command<typeof options> = {
     const context = keepingFailure(outer);
     const local = flags['api-key'] === undefined ? localClusterFlags(flags.endpoint) : {};
     const { client, clientOptions } = await connect({ ...flags, ...local, json: false }, context, {
-      sendPayloads: flags['send-events'],
+      sendPayloads: flags['send-payloads'],
     });
     // A client that has been used spreads its reads over all nodes that it has discovered.
     const nodeInfo = () => createClient({ ...clientOptions, discover: false }).info();

@@ -60,7 +60,7 @@ it(
         expect(received).toEqual(logged);
         expect(overlaps.filter((count) => count < 0 || count > 500)).toEqual([]);
       },
-      { storeEvents: true },
+      { storePayloads: true },
     ),
   180_000,
 );

@@ -152,7 +152,7 @@ itWith('victoria-logs', 'go install github.com/VictoriaMetrics/VictoriaLogs/app/
           ]);
         });
       },
-      { storeEvents: true },
+      { storePayloads: true },
     ),
   180_000,
 );

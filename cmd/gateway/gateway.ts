@@ -243,7 +243,7 @@ const serve: Command<typeof options> = {
       range,
       apiKey: key,
       tenant: flags.tenant,
-      sendPayloads: flags['send-events'],
+      sendPayloads: flags['send-payloads'],
       abandonRange: flags['abandon-range'],
       trust: trust === undefined ? undefined : () => readTrustText(trust),
       ca: readCa(flags['tls-ca']),

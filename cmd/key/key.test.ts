@@ -39,14 +39,14 @@ it('lists, audits and warns about the expiry of a key, until it is renewed', () 
     const qed = commandsOf(server);
     const status = async () =>
       (await runQed(['status', '-e', server.url, '-k', API_KEY], { configHome: server.directory })).out;
-    await qed('key create app --scope read --expires soon', API_KEY, 64);
-    const created = await qed('key create app --scope read --expires 13d --json');
+    await qed('key create app --scope read --ttl soon', API_KEY, 64);
+    const created = await qed('key create app --scope read --ttl 13d --json');
     const { expiresAt } = JSON.parse(created) as { expiresAt: number };
     expect((expiresAt - Date.now()) / 86_400_000).toBeCloseTo(13);
     const time = new Date(expiresAt).toISOString();
     expect(await qed('key list')).toContain(time);
     expect(await status()).toContain(`the API key app is not valid after ${time}`);
-    await qed('key rotate app --expires 15d');
+    await qed('key rotate app --ttl 15d');
     expect(await status()).not.toContain('expires');
     const audit = await runQed(['audit', server.url, '--vkey', server.vkey, '-k', API_KEY, '--json'], {
       configHome: server.directory,
@@ -86,5 +86,5 @@ it('reads and exports only the tenant of a bound key or token', () =>
       await qed(`client verify ${file}`, API_KEY, 2);
       expect(await events('search', await qed('token create --label b', key))).toEqual(['acme-1']);
     },
-    { storeEvents: true },
+    { storePayloads: true },
   ));

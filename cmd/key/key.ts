@@ -18,13 +18,13 @@ import { parseResponse, printUnverified } from '../cli/admin.ts';
 import { SUMMARIES } from '../cli/summaries.ts';
 
 const nameOption = { type: 'string', describe: 'Name of the key' } as const;
-const expiresOption = { type: 'string', describe: 'Time until the key expires, such as 90d or 12h' } as const;
+const ttlOption = { type: 'string', describe: 'Time until the key expires, such as 90d or 12h' } as const;
 
 const namedOptions = { name: { ...nameOption, demandOption: true }, ...connectionOptions } as const;
 const createOptions = {
   scope: { ...listOption, demandOption: true, describe: `Scopes, comma-separated: ${SCOPES.join(', ')}` },
   tenant: { type: 'string', describe: 'Bind the key to this tenant', defaultDescription: 'all tenants' },
-  expires: { ...expiresOption, defaultDescription: 'never' },
+  ttl: { ...ttlOption, defaultDescription: 'never' },
   ...namedOptions,
 } as const;
 const rotateOptions = {
@@ -33,7 +33,7 @@ const rotateOptions = {
     describe: 'Tenant that the key must be bound to',
     defaultDescription: 'as logged',
   },
-  expires: { ...expiresOption, defaultDescription: 'the expiry stays unchanged' },
+  ttl: { ...ttlOption, defaultDescription: 'the expiry stays unchanged' },
   ...namedOptions,
 } as const;
 const confirmOptions = { name: nameOption, ...connectionOptions } as const;
@@ -57,13 +57,13 @@ const create: Command<typeof createOptions> = {
   examples: [
     ['$0 key create backend --scope append', 'write for any tenant'],
     ['$0 key create acme-app --tenant acme --scope append,read', 'write and read for one tenant'],
-    ['$0 key create contractor --scope read --expires 90d', 'read for 90 days'],
+    ['$0 key create contractor --scope read --ttl 90d', 'read for 90 days'],
   ],
   async run(flags, context) {
     const given = flags.scope.flatMap((list) => splitList(list));
     const { data: scopes } = z.array(z.enum(SCOPES)).min(1).safeParse(given);
     if (!scopes) throw usage(`--scope: expected some of ${SCOPES.join(', ')}`);
-    const expiresAt = readExpiry(flags.expires);
+    const expiresAt = readExpiry(flags.ttl);
     const admin = await openAdministration(flags, context);
     printKey(flags, context, await admin.createApiKey(flags.name, { scopes, expiresAt }), expiresAt);
   },
@@ -99,10 +99,10 @@ const rotate: Command<typeof rotateOptions> = {
   options: rotateOptions,
   examples: [
     ['$0 key rotate acme-app', 'the old secret and its tokens stop working'],
-    ['$0 key rotate contractor --expires 90d', 'also renew the key'],
+    ['$0 key rotate contractor --ttl 90d', 'also renew the key'],
   ],
   async run(flags, context) {
-    const expiresAt = readExpiry(flags.expires);
+    const expiresAt = readExpiry(flags.ttl);
     const admin = await openAdministration(flags, context);
     printKey(flags, context, await admin.rotateApiKey(flags.name, { expiresAt }), expiresAt);
   },
@@ -136,7 +136,7 @@ const confirm: Command<typeof confirmOptions> = {
 function readExpiry(text: string | undefined): number | undefined {
   if (text === undefined) return undefined;
   const ms = parseDuration(text);
-  if (ms === undefined) throw usage('--expires: expected a duration such as 90d, 12h or 30m');
+  if (ms === undefined) throw usage('--ttl: expected a duration such as 90d, 12h or 30m');
   return Date.now() + ms;
 }
 

@@ -30,7 +30,7 @@ const options = {
   discover: connectionOptions.discover,
   'tls-ca': { ...connectionOptions['tls-ca'], describe: 'CA certificates for the nodes, PEM' },
   trust: { ...trustOption, describe: `${trustOption.describe}; a file is reloaded when it changes` },
-  listen: {
+  'metrics-addr': {
     type: 'string',
     describe: 'Listen address for health checks and metrics',
     defaultDescription: `127.0.0.1:${PORT}, or a free port`,
@@ -56,7 +56,9 @@ export const relayCommand: Command<typeof options> = {
     const apiKey = readApiKey(flags['api-key']);
     const endpoints = readEndpoints(flags.endpoint);
     const currentTrust = trustReader(flags.trust, endpoints);
-    const wanted = readListenAddress('--listen', flags.listen, PORT, { allowPortFallback: true });
+    const wanted = readListenAddress('--metrics-addr', flags['metrics-addr'], PORT, {
+      allowPortFallback: true,
+    });
     const logger = createLogger(flags.log, { hasBanner: true });
     // The help loads every command, and should not load the database driver.
     const { openPostgresOutbox } = await import('../../src/relay/postgres.ts');

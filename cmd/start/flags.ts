@@ -64,9 +64,9 @@ export const startOptions = {
     describe:
       'Stores and mirrors, comma-separated; URL/checkpoint is checked before the log signs, and qed status shows their alerts',
   },
-  'store-events': {
+  'store-payloads': {
     type: 'boolean',
-    describe: 'Store the payloads that this node receives; --no-store-events logs only their digests',
+    describe: 'Store the payloads that this node receives; --no-store-payloads logs only their digests',
     defaultDescription: 'as at the last start, in the joined cluster or in the restored log, else true',
   },
   ...logOption,

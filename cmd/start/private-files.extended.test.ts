@@ -25,7 +25,7 @@ it('creates private files in a world-readable directory', () =>
     const [http, storeHttp, status] = [await address(), await address(), await address()];
     const any = '127.0.0.1:0';
     const node = start(
-      `start -p ${log} --store-events --gossip-addr off --http-addr ${http} --mgmt-addr ${any}`,
+      `start -p ${log} --store-payloads --gossip-addr off --http-addr ${http} --mgmt-addr ${any}`,
     );
     await waitForResponse(`http://${http}/healthcheck`);
     const headers = { 'content-type': 'application/json' };
@@ -35,7 +35,7 @@ it('creates private files in a world-readable directory', () =>
     const others = [
       start(`store -p ${store} ${vkey} --http-addr ${storeHttp} --metrics-addr ${any}`),
       start(
-        `agent publisher --state ${agent} ${vkey} --qedUrls http://${http} --endpoints http://${storeHttp} --bind ${any} --metrics-addr ${status}`,
+        `agent publisher --state-dir ${agent} ${vkey} --qedUrls http://${http} --endpoints http://${storeHttp} --bind ${any} --metrics-addr ${status}`,
       ),
     ];
     await waitForResponse(`http://${storeHttp}/count`, (count) => count !== 0);

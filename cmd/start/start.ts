@@ -115,7 +115,7 @@ async function runServer(flags: StartFlags, context: ProcessContext): Promise<vo
   const stopped = waitForShutdown().then(() => stopping.abort());
   const starting = startServer({
     ...(await readNodeOptions(flags)),
-    storeEvents: flags['store-events'],
+    storePayloads: flags['store-payloads'],
     now: Date.now,
     ...listeners,
     advertisedHost: readHost(flags['advertise-host']),

@@ -75,7 +75,7 @@ nodes:
   resources:
     requests: { cpu: 500m, memory: 2Gi }
     limits: { memory: 2Gi }
-  # Extra flags for `qed start`, such as --no-store-events.
+  # Extra flags for `qed start`, such as --no-store-payloads.
   args: []
   # Extra environment variables, such as object store credentials.
   env: []

@@ -64,7 +64,7 @@ export function copyVerdict(
     ...(from > 0
       ? [`the first ${from} entries and their payloads, which an earlier run or a state snapshot supplied`]
       : []),
-    ...(scope === 'headers' ? ['payloads, because of --no-events'] : []),
+    ...(scope === 'headers' ? ['payloads, because of --no-payloads'] : []),
     ...(isReplayed ? [] : ['the map, labels and other rules that a restore also checks: use qed audit']),
     `whether the log has more than ${size} entries`,
   ];

@@ -68,7 +68,7 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'payload-withheld':
     'A stored payload is missing, and is neither erased nor expired, or a legal hold or a longer lifetime requires it. Try another node or the archive.',
   'payload-not-stored':
-    'The event is logged, but the log did not store its payload. Do not resend it. Use --no-send-events with a digest-only log.',
+    'The event is logged, but the log did not store its payload. Do not resend it. Use --no-send-payloads with a digest-only log.',
   'receipt-time':
     'The event is logged, but its time is more than five minutes off. Do not resend it. Check both clocks.',
   'receipt-keyless': 'The request had no idempotency key, so the receipt could belong to an earlier request.',
@@ -103,7 +103,7 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'archive-foreign':
     'The archive contains data that the source lacks or contradicts. Keep it, and follow the hint of the error.',
   'payloads-unavailable':
-    'The source of a copy or audit does not provide the payloads. Use another source, or pass `--no-events`.',
+    'The source of a copy or audit does not provide the payloads. Use another source, or pass `--no-payloads`.',
   busy: 'The server is overloaded or not ready, a source lags, or the request was cancelled. Nothing was proposed; retry later.',
   'outcome-unknown': 'The request may or may not have taken effect. Check the log before retrying.',
   'key-unconfirmed':

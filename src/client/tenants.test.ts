@@ -14,7 +14,7 @@ import { verifyFile } from './verify-file.ts';
 import { parseBoundCredential } from '../verify/live/bound-credential.ts';
 
 const settings = {
-  storeEvents: true,
+  storePayloads: true,
   now: Date.now,
   api: { access: () => ({ keys: [singleKey('key')], readsNeedKey: true }) },
 };

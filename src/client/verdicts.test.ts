@@ -38,7 +38,7 @@ describe('accounting', () => {
   beforeEach(async () => {
     requests = [];
     api = await openTestApi({
-      storeEvents: true,
+      storePayloads: true,
       now: () => START,
       api: { access: () => ({ keys: [singleKey('key')], readsNeedKey: true }) },
     });
@@ -408,7 +408,7 @@ describe('under a witness policy', () => {
   const clientOf = (...given: Parameters<typeof optionsOf>): Client => createClient(optionsOf(...given));
 
   beforeAll(async () => {
-    api = await openTestApi({ storeEvents: true });
+    api = await openTestApi({ storePayloads: true });
     trust = { log: api.node.identity.signer.verifier, policy: thresholdPolicy([cosigner.verifier], 1) };
     const client = clientOf();
     await client.add('first');

@@ -29,16 +29,16 @@ interface Opened {
 async function withGateway(
   work: (opened: Opened) => Promise<void>,
   {
-    storeEvents = true,
+    storePayloads = true,
     proxy,
     ...options
   }: Partial<GatewayOptions> & {
-    readonly storeEvents?: boolean;
+    readonly storePayloads?: boolean;
     readonly proxy?: (log: Transport) => Transport;
   } = {},
 ): Promise<void> {
   await withTempDir(async (spool) => {
-    const log = await openTestApi({ storeEvents });
+    const log = await openTestApi({ storePayloads });
     const direct = injectTransport(log.app);
     const reach = proxy?.(direct) ?? direct;
     const opened = { log, isAway: false, spool, events: [] as string[] };
@@ -144,7 +144,7 @@ it('accepts the same requests as a node, returns receipts and adds its label', (
       for await (const { text } of client.findByLabel('user:alice')) labelled.push(text);
       expect(labelled).toEqual(['a']);
     },
-    { storeEvents: true },
+    { storePayloads: true },
   ));
 
 it('rejects a verifying client before spooling, so that it can turn to a node', () =>
@@ -312,7 +312,7 @@ it("splits batches after a proxy's 413, and sets aside an event that never fits"
       expect(await metrics()).toContain('\nqed_gateway_refused 0');
     },
     {
-      storeEvents: true,
+      storePayloads: true,
       proxy:
         (log) =>
         (...request) =>

@@ -25,7 +25,7 @@ export function openProgress(
   if (isResumed && exists) {
     const before = readProgress(path);
     if (before.sendEvents === sendPayloads) return before;
-    throw usage(`the interrupted run used ${before.sendEvents ? '--send-events' : '--no-send-events'}`);
+    throw usage(`the interrupted run used ${before.sendEvents ? '--send-payloads' : '--no-send-payloads'}`);
   }
   // The run may have completed, or have had other arguments. Starting again would duplicate it.
   if (isResumed)

@@ -36,7 +36,7 @@ const EMPTY = { waiting: 0, retained: 0, oldestSeconds: 0 };
 
 async function openLog(options: Parameters<typeof openTestApi>[0] = {}): Promise<void> {
   const access = administrators('admin', 'other');
-  api = await openTestApi({ storeEvents: true, now, ...options, api: { access, ...options.api } });
+  api = await openTestApi({ storePayloads: true, now, ...options, api: { access, ...options.api } });
   cleanup.defer(api.close);
   await untilUpgraded(api.node);
 }
@@ -301,7 +301,7 @@ function errors(): void {
   });
 
   it('keeps a row whose payload the log has dropped', async () => {
-    await openLog({ storeEvents: false });
+    await openLog({ storePayloads: false });
     outbox.commit('acme', 'a');
     expect((await deliver()).failure?.code).toBe('payload-not-stored');
     expect(await outbox.backlog()).toMatchObject({ waiting: 1 });

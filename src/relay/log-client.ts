@@ -54,7 +54,7 @@ const archiveProgress = z.object({ next: z.int(), archivedSize: z.int().optional
 
 function payloadsNotStored(): QedError {
   return new QedError('payload-not-stored', 'the log does not store payloads', {
-    hint: 'The relay deletes delivered events from the database, so run every node with --store-events. Then restart the relay.',
+    hint: 'The relay deletes delivered events from the database, so run every node with --store-payloads. Then restart the relay.',
   });
 }
 

@@ -20,11 +20,11 @@ afterEach(() => cleanup.close());
 /** Starts a relay on an outbox with one event. */
 async function start({
   apiKey = 'admin',
-  storeEvents = true,
+  storePayloads = true,
   isTampering = false,
   clusterVersion = PEER_VERSION,
 } = {}) {
-  const api = await openTestApi({ storeEvents, api: { access: administrators('admin') } });
+  const api = await openTestApi({ storePayloads, api: { access: administrators('admin') } });
   cleanup.defer(api.close);
   await untilUpgraded(api.node);
   const world = {
@@ -116,7 +116,7 @@ it.each(['the log', 'the database'])('reports a long outage of %s, and resumes',
 
 it.each([
   ['unauthorized', { apiKey: 'wrong' }],
-  ['payload-not-stored', { storeEvents: false }],
+  ['payload-not-stored', { storePayloads: false }],
 ])('fails its health check at once with %s, and logs nothing', async (code, options) => {
   const { api, get, failed } = await start(options);
   await failed();

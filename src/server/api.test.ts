@@ -27,7 +27,7 @@ let api: TestApi;
 const opened: TestApi[] = [];
 
 async function open(options: Parameters<typeof openTestApi>[0] = {}): Promise<TestApi> {
-  const made = await openTestApi({ storeEvents: false, ...options });
+  const made = await openTestApi({ storePayloads: false, ...options });
   opened.push(made);
   return made;
 }
@@ -416,7 +416,7 @@ describe('linearizable reads', () => {
 
 describe('payload storage', () => {
   it('returns payloads unchanged, as text if possible', async () => {
-    const keeping = await open({ storeEvents: true });
+    const keeping = await open({ storePayloads: true });
     await add('text', keeping);
     await addBulk(['more', { eventBase64: '/w==' }], keeping);
     await expectResponse(

@@ -325,13 +325,13 @@ itHere('an idle node is not ready while etcd is full, and recovers without a res
   }),
 );
 
-itHere('passes --no-store-events on to new nodes, until it is reverted', () =>
+itHere('passes --no-store-payloads on to new nodes, until it is reverted', () =>
   withEtcd(async (cluster, _etcd, on) => {
-    const a = await cluster.start('a', { ...on, storeEvents: false });
+    const a = await cluster.start('a', { ...on, storePayloads: false });
     const b = await cluster.start('b', on);
     const c = await cluster.start('c', { ...on, ...joining(a) });
     await cluster.stop(a);
-    await cluster.start('a', { ...on, storeEvents: true });
+    await cluster.start('a', { ...on, storePayloads: true });
     const d = await cluster.start('d', on);
     expect([b, c, d].map(({ node }) => node.identity.keepsEvents)).toEqual([false, false, true]);
   }),

@@ -59,19 +59,19 @@ describe('a proxy that changes whether the cluster stores payloads', () => {
     ['off', true, {}, 'node-mismatch'],
     ['on', false, {}, 'node-mismatch'],
     ['off, for a rebuild', true, { isRebuilt: true }, 'node-mismatch'],
-  ])('cannot turn it %s', (_name, storeEvents, options, code) =>
+  ])('cannot turn it %s', (_name, storePayloads, options, code) =>
     withNodes(async (cluster) => {
-      const a = await cluster.start('a', { storeEvents });
+      const a = await cluster.start('a', { storePayloads });
       const { origin, signer } = a.node.identity;
       const proxy = Fastify();
-      proxy.get('/info', () => ({ origin, vkey: signer.vkey, keepsEvents: !storeEvents }));
+      proxy.get('/info', () => ({ origin, vkey: signer.vkey, keepsEvents: !storePayloads }));
       proxy.post('/join', async ({ body }, reply) => {
         const { status, json } = await send(a.addresses.mgmtAddr, '/join', body);
         return reply.code(status).send(json);
       });
       const address = await proxy.listen({ host: '127.0.0.1', port: 0 });
       const joins = { addresses: [address], apiKey: KEY, isTls: false };
-      const joined = cluster.start('b', { ...options, storeEvents: undefined, join: joins });
+      const joined = cluster.start('b', { ...options, storePayloads: undefined, join: joins });
       expect(await codeOfPromise(joined).finally(() => proxy.close())).toBe(code);
       expect(a.node.cluster.members()).toHaveLength(1);
     }),
@@ -79,9 +79,9 @@ describe('a proxy that changes whether the cluster stores payloads', () => {
 
   it('leaves inheritance and explicit settings intact', () =>
     withNodes(async (cluster) => {
-      const a = await cluster.start('a', { storeEvents: false });
-      const b = await cluster.start('b', { ...joining(a), storeEvents: undefined });
-      const c = await cluster.start('c', { ...joining(a), storeEvents: true });
+      const a = await cluster.start('a', { storePayloads: false });
+      const b = await cluster.start('b', { ...joining(a), storePayloads: undefined });
+      const c = await cluster.start('c', { ...joining(a), storePayloads: true });
       expect([b, c].map(({ node }) => node.identity.keepsEvents)).toEqual([false, true]);
     }));
 });

@@ -25,7 +25,7 @@ import { randomSeed } from '../state/request.ts';
 describe('a request', () => {
   let api: TestApi;
   beforeEach(
-    async () => (api = await openTestApi({ storeEvents: true, api: { access: administrators('root') } })),
+    async () => (api = await openTestApi({ storePayloads: true, api: { access: administrators('root') } })),
   );
   afterEach(() => api.close());
 

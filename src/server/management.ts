@@ -90,9 +90,9 @@ function memberRoutes(app: App, node: Node): void {
     if (keepsEvents !== undefined && keepsEvents !== identity.keepsEvents)
       throw new QedError(
         'node-mismatch',
-        `node ${joiner.nodeId} inherited a --store-events setting that differs from that of ${identity.nodeId}`,
+        `node ${joiner.nodeId} inherited a --store-payloads setting that differs from that of ${identity.nodeId}`,
         {
-          hint: 'Pass --store-events or --no-store-events. If all members agree, a proxy changed it.',
+          hint: 'Pass --store-payloads or --no-store-payloads. If all members agree, a proxy changed it.',
         },
       );
     checkReachable(node, joiner.raftAddr, request.ip);

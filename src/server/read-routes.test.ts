@@ -124,7 +124,7 @@ describe('lists', () => {
 describe('labels and memberships', () => {
   let api: TestApi;
   beforeAll(async () => {
-    api = await openTestApi({ storeEvents: true });
+    api = await openTestApi({ storePayloads: true });
     for (let i = 0; i < 10; i++)
       await post('/events', { event: `${i}`.padEnd(250_000), labels: ['long', `one:${i}`] });
   });
@@ -212,7 +212,7 @@ describe('access to payloads', () => {
 
   beforeAll(async () => {
     access = { keys };
-    api = await openTestApi({ storeEvents: true, api: { access: () => access } });
+    api = await openTestApi({ storePayloads: true, api: { access: () => access } });
     url = await api.app.listen({ host: '127.0.0.1', port: 0 });
     // An append-only key can still prove its own append.
     expect(await clientWith('append').add(SECRET, { labels: ['user:alice'] })).toMatchObject({

@@ -27,7 +27,7 @@ beforeEach(async () => {
   [logged, aheadMs] = [[], 0];
   const logger = pino({ level: 'trace' }, { write: (line) => void logged.push(line) });
   api = await openTestApi({
-    storeEvents: true,
+    storePayloads: true,
     segmentLength: 256,
     now: () => Date.now() + aheadMs,
     api: { access: administrators('k'), logger, logsRequests: true },

@@ -78,7 +78,7 @@ async function openLog(name: LogName, now: () => number) {
   const published: SignedSnapshot[] = [];
   const { node, app, close } = await openTestApi({
     disks: { ...disks, identity: { ...disks.identity, origin, signer } },
-    storeEvents: true,
+    storePayloads: true,
     now,
     api: {
       ...((name === 'tenants' || name === 'admin') && {

@@ -68,14 +68,7 @@ export async function startQed(
     (await fetch(url + route, { headers: { 'api-key': API_KEY } })).json();
 
   async function start() {
-    const child = run([
-      'start',
-      '--store-events',
-      '--gossip-addr=127.0.0.1:0',
-      ...paths,
-      ...addresses,
-      ...flags,
-    ]);
+    const child = run(['start', '--gossip-addr=127.0.0.1:0', ...paths, ...addresses, ...flags]);
     onStart?.(child);
     const isReady = (): Promise<boolean> => {
       assert(child.isRunning(), `qed exited: ${child.output()}`);

@@ -95,7 +95,7 @@ async function leave(scene: Scene): Promise<void> {
     QED_TRUST: join(directory, 'workshop/trust.txt'),
   };
   const services = [
-    processes.start('relay --listen 127.0.0.1:0', { env }),
+    processes.start('relay --metrics-addr 127.0.0.1:0', { env }),
     processes.start(`feed --cursor ${directory}/cursor --post ${scene.receiverUrl}`, { env }),
   ];
 

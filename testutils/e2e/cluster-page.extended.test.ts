@@ -74,7 +74,7 @@ describeInBrowser((browserPath) => {
           expect(await green.count()).toBe(0);
 
           processes.start(`agent auditor -k ${KEY} --node watchdog --qedUrls ${first.url}
-            --state ${join(directory, 'auditor')} --bind ${agent} --metrics-addr 127.0.0.1:0`);
+            --state-dir ${join(directory, 'auditor')} --bind ${agent} --metrics-addr 127.0.0.1:0`);
           await row(page, /watchdog auditor ready none/);
           // The disk of the test machine may be nearly full.
           await green.or(page.getByText('of the disk is free')).first().waitFor();

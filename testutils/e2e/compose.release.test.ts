@@ -48,7 +48,7 @@ it('runs the Compose deployment end to end', () =>
     });
     const [gatewayUrl] = await gateway.waitForOutput(/^qed .* at (http:\S+)/m);
     // The relay serves its metrics even without a database.
-    const relay = processes.start(`relay -e ${api} --listen 127.0.0.1:0`, {
+    const relay = processes.start(`relay -e ${api} --metrics-addr 127.0.0.1:0`, {
       env: { QED_API_KEY: KEY, DATABASE_URL: 'postgres://relay@127.0.0.1:1/shop' },
     });
     const [relayUrl] = await relay.waitForOutput(/see (\S+)\/healthcheck/);

@@ -59,7 +59,7 @@ async function open(
       await context.close();
     },
     {
-      storeEvents: true,
+      storePayloads: true,
       console: pages,
       now: Date.now,
       access: () => ({ keys: [singleKey(API_KEY)], publicPayloads: true }),

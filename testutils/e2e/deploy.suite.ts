@@ -62,7 +62,7 @@ export function testDeployment(its: Test, parts: () => readonly Workload[]): voi
 
   its('gives every agent a state directory, so that it resumes after a restart', () => {
     for (const { args } of parts().filter((one) => one.args[0] === 'agent'))
-      expect(args.join(' ')).toContain('--state /data ');
+      expect(args.join(' ')).toContain('--state-dir /data ');
   });
 
   its('exposes log secrets only to nodes, and the store key only to other services', () => {

@@ -67,7 +67,7 @@ describeInBrowser((browserPath) => {
     await new Promise<void>((resolve) => host.listen(0, '127.0.0.1', resolve));
     hostUrl = `http://127.0.0.1:${(host.address() as AddressInfo).port}`;
     foreignUrl = hostUrl.replace('127.0.0.1', 'localhost');
-    const options = { storeEvents: true, console: builtConsole(), embedOrigins: [hostUrl] };
+    const options = { storePayloads: true, console: builtConsole(), embedOrigins: [hostUrl] };
     log = await new Promise((resolve, reject) => {
       stopped = withTestServer((started) => {
         resolve(started);

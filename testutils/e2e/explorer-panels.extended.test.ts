@@ -18,7 +18,7 @@ const [START, HOUR] = [Date.UTC(2026, 2, 1), 3_600_000];
 
 describeInBrowser((browserPath) => {
   it('does not show an event whose label names are missing as unlabelled', async () => {
-    const options = { storeEvents: true, console: builtConsole() };
+    const options = { storePayloads: true, console: builtConsole() };
     await withTestServer(async ({ url, vkey }) => {
       await withPageAt(browserPath, 'about:blank', async (page) => {
         const rules = ['a', 'b'].map((name) => ({ name, pointer: '/n', type: 'value' }));
@@ -50,7 +50,7 @@ describeInBrowser((browserPath) => {
   it('zooms, explains missing payloads, and exports only what it has verified', async () => {
     let now = START;
     const options = {
-      storeEvents: true,
+      storePayloads: true,
       now: () => now,
       console: builtConsole(),
     };

@@ -40,7 +40,7 @@ describeInBrowser((browserPath) => {
       {
         access: () => ({ keys: [singleKey(API_KEY)], publicPayloads: true }),
         now: Date.now,
-        storeEvents: true,
+        storePayloads: true,
         console: builtConsole(),
         witnesses: witnessedBy(witness),
       },

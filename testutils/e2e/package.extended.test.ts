@@ -94,7 +94,7 @@ it('includes the PostgreSQL driver of the relay', () =>
   withPackage((_cwd, script) =>
     withProcesses(async (processes) => {
       const env = { DATABASE_URL: `postgres://relay@127.0.0.1:${await freePort()}/shop` };
-      const relay = processes.start('relay -k key -e http://127.0.0.1:1 --listen 127.0.0.1:0', {
+      const relay = processes.start('relay -k key -e http://127.0.0.1:1 --metrics-addr 127.0.0.1:0', {
         script,
         env,
       });

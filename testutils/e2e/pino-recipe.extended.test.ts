@@ -15,5 +15,5 @@ it('logs and labels the lines of a pino application', () =>
       const { stdout } = await runTutorial(directory, `export QED_ENDPOINT=${url}\n${commands!}`);
       expect(stdout).toMatch(/"user":"alice","account":42,"msg":"paid"}\n/);
     },
-    { storeEvents: true },
+    { storePayloads: true },
   ));

@@ -66,7 +66,7 @@ describe('the Go and Python SDKs', () => {
       QED_SEARCH: await searchLog(),
       QED_NO_TENANTS: await logWithoutTenants(),
       QED_GATEWAY: await logWithGateway(),
-      QED_DIGEST_ONLY: await serve(await openLog({ storeEvents: false })),
+      QED_DIGEST_ONLY: await serve(await openLog({ storePayloads: false })),
     };
     for (const sdk of sdks) {
       if (sdk.missing !== undefined) continue;
@@ -193,7 +193,11 @@ describe('the Go and Python SDKs', () => {
   }
 
   async function openLog(options: Parameters<typeof openTestApi>[0] = {}): Promise<TestApi> {
-    const api = await openTestApi({ disks: testDisks('node0', keyOfSeed(1)), storeEvents: true, ...options });
+    const api = await openTestApi({
+      disks: testDisks('node0', keyOfSeed(1)),
+      storePayloads: true,
+      ...options,
+    });
     opened.push(api);
     return api;
   }

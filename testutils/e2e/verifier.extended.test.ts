@@ -142,6 +142,6 @@ describeInBrowser((browserPath) => {
           }
         });
       },
-      { storeEvents: true, now: Date.now, console: builtConsole() },
+      { storePayloads: true, now: Date.now, console: builtConsole() },
     ));
 });

@@ -119,7 +119,7 @@ export class SimulatedLog {
       ...newKey(this.#cluster, this.#generation),
       ...join,
       access: administrators(OPERATOR_KEY, ...API_KEYS),
-      storeEvents: true,
+      storePayloads: true,
       now: this.now,
       monotonic: this.now,
     });

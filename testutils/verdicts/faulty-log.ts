@@ -47,7 +47,7 @@ export async function withFaultyLog(
 ): Promise<void> {
   let time = history.entries[0]!.time;
   const api = await openTestApi({
-    storeEvents: true,
+    storePayloads: true,
     withoutLoops: true,
     now: () => time,
     api: { access: () => ({ keys: [singleKey(ADMIN_KEY)] }) },

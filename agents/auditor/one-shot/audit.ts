@@ -461,7 +461,7 @@ function limitsOf(options: AuditOptions, found: Findings, skipped: readonly Chec
     limits.push(`later events and erasures, because ${trust.log.name} has replaced ${target.origin}`);
   if (options.publicOnly) limits.push(`${PRIVATE_CHECKS}, because of --public-only`);
   else if (options.skipsPayloads)
-    limits.push('payloads and the labels derived from them, because of --no-events');
+    limits.push('payloads and the labels derived from them, because of --no-payloads');
   const payloads = walked?.tally.payloads;
   if (payloads && payloads.erased + payloads.expired > 0)
     limits.push('the labels derived from erased or expired payloads');

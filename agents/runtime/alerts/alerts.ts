@@ -139,7 +139,7 @@ export async function openAlerts(options: AlertsOptions): Promise<Alerts> {
   function repeatOpenCases(): void {
     const cases = options.openCases();
     if (cases.length === 0) return;
-    const message = `tampering is proven and not acknowledged; see <state>/evidence: ${cases.slice(0, 10).join(', ')}`;
+    const message = `tampering is proven and not acknowledged; see <state-dir>/evidence: ${cases.slice(0, 10).join(', ')}`;
     enqueue(alertOf({ kind: 'tampering', subject: 'open cases', message }, 0));
   }
 

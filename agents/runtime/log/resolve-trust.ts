@@ -50,7 +50,7 @@ export async function openTrustResolver({
         'trust-outdated',
         `the agent's state belongs to ${pinned}, which is not a log or past key of --trust`,
         {
-          hint: 'Pass the current trust file of that log, or use another --state directory.',
+          hint: 'Pass the current trust file of that log, or use another --state-dir directory.',
         },
       );
     // A recovery reuses lost versions. The tracker keeps the heads that the log must continue.

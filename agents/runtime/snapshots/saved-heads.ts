@@ -36,7 +36,7 @@ export async function readHeads(
       found.push({ key, head, isVerified: equalBytes(key, verifiedKey(head)) });
     } catch (cause) {
       if (cause instanceof QedError && cause.code === 'trust-outdated') throw cause;
-      throw new QedError('store-corrupt', "a head in the agent's state is corrupt; use a new --state", {
+      throw new QedError('store-corrupt', "a head in the agent's state is corrupt; use a new --state-dir", {
         cause,
       });
     }

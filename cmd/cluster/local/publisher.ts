@@ -29,7 +29,7 @@ export async function startPublisher(cluster: Cluster): Promise<void> {
   makeDirectorySync(data);
   const program = [
     ...launcher(nodes[0]!),
-    ...['agent', 'publisher', '--trust', vkey, '--state', join(data, 'state')],
+    ...['agent', 'publisher', '--trust', vkey, '--state-dir', join(data, 'state')],
     ...['--bind', `${host}:${ports.gossip}`, '--metrics-addr', `${host}:${ports.metrics}`],
     ...['--join', nodes.map((node) => addressOf(node, 'gossip')).join(',')],
     ...['--qedUrls', nodes.map((node) => urlOf(node)).join(',')],

@@ -31,7 +31,7 @@ spec:
             - agent
             - {{ $role }}
             - --node={{ $name }}
-            - --state=/data
+            - --state-dir=/data
             - --bind=:{{ $agent.port }}
             - --metrics-addr=:{{ $metrics }}
             - --trust=/trust/trust.txt

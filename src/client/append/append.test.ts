@@ -30,7 +30,7 @@ describe('coalescing', () => {
   async function open(tenantRateMax?: number): Promise<void> {
     paths = [];
     const access = () => ({ keys: [singleKey('key')], readsNeedKey: true });
-    api = await openTestApi({ storeEvents: true, now: Date.now, tenantRateMax, api: { access } });
+    api = await openTestApi({ storePayloads: true, now: Date.now, tenantRateMax, api: { access } });
   }
   beforeEach(() => open());
   afterEach(() => api.close());
@@ -345,7 +345,7 @@ describe('record', () => {
 
   beforeEach(async () => {
     [now, responses] = [1_790_000_000_000, ''];
-    api = await openTestApi({ storeEvents: true, now: () => now, api: { access: administrators('root') } });
+    api = await openTestApi({ storePayloads: true, now: () => now, api: { access: administrators('root') } });
   });
   afterEach(() => api.close());
 
@@ -437,7 +437,7 @@ describe('record', () => {
     const event = { ...EVENT, occurredAt: new Date(0) };
     const first = await restart().record(event, KEY);
     await api.close();
-    api = await openTestApi({ storeEvents: true, now: () => now, api: { access: administrators('root') } });
+    api = await openTestApi({ storePayloads: true, now: () => now, api: { access: administrators('root') } });
     expect((await restart().record(event, KEY)).eventDigest).not.toEqual(first.eventDigest);
   });
 

@@ -118,7 +118,11 @@ function randomSearch(random: Random): [string, SearchOptions] {
 /** A tidy log has one tenant, one rule set and only indexable events, so its chains are exact. */
 async function randomLog(random: Random, isTidy: boolean) {
   let now = START;
-  const api = await openTestApi({ storeEvents: true, now: () => now, api: { access: administrators('k') } });
+  const api = await openTestApi({
+    storePayloads: true,
+    now: () => now,
+    api: { access: administrators('k') },
+  });
   const inject = injectTransport(api.app);
   const client = clientOf(api, {
     apiKey: 'k',

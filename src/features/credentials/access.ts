@@ -30,7 +30,7 @@ const REVOKED = rejected(() => new QedError('unauthorized', 'the API key was rev
 const EXPIRED = rejected(
   () =>
     new QedError('unauthorized', 'the API key has expired', {
-      hint: 'An administrator can renew it with qed key rotate NAME --expires DURATION.',
+      hint: 'An administrator can renew it with qed key rotate NAME --ttl DURATION.',
     }),
 );
 const INVALID_TOKEN = rejected(() => new QedError('unauthorized', 'the token is invalid or has expired'));

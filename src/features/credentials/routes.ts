@@ -112,7 +112,7 @@ export function keyRoutes(app: App, node: Node, access: () => Access): void {
       const expiresAt = request.body === undefined ? undefined : jsonBody(rotateBody, request).expiresAt;
       if (expiresAt === undefined && statusOf(node, reader.view.credentials.get(name)!) === 'expired')
         throw new QedError('bad-request', `cannot rotate ${name} without a new expiry: it has expired`, {
-          hint: `Run qed key rotate ${name} --expires 90d.`,
+          hint: `Run qed key rotate ${name} --ttl 90d.`,
         });
       return issueKey(
         node,

@@ -29,7 +29,7 @@ const wait = (hours: number) => () => Promise.resolve((time += hours * HOUR_MS))
 
 beforeEach(async () => {
   time = Date.now();
-  api = await openTestApi({ storeEvents: true, now: () => time, api: { access: administrators('k') } });
+  api = await openTestApi({ storePayloads: true, now: () => time, api: { access: administrators('k') } });
   await lifetime(2, ALL)();
   ({ version } = await clientOf(api, { apiKey: 'k' }).add('invoice', { tenant: 'acme' }));
 });

@@ -9,7 +9,7 @@ import { EVENT_BYTES_MAX } from '../../protocol/limits.ts';
 
 let api: TestApi;
 beforeEach(
-  async () => (api = await openTestApi({ storeEvents: true, api: { access: administrators('admin') } })),
+  async () => (api = await openTestApi({ storePayloads: true, api: { access: administrators('admin') } })),
 );
 afterEach(() => api.close());
 

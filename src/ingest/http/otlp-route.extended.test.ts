@@ -17,7 +17,7 @@ const JSON_TYPE = 'application/json';
 const PROTOBUF = 'application/x-protobuf';
 
 let api: TestApi;
-beforeEach(async () => (api = await openTestApi({ storeEvents: true })));
+beforeEach(async () => (api = await openTestApi({ storePayloads: true })));
 afterEach(() => api.close());
 
 interface StoredEvent {
@@ -122,7 +122,7 @@ describe('the OpenTelemetry SDK', () => {
           seen[attributes['number'] as number]! += 1;
         expect(seen.every((times) => times >= 1)).toBe(true);
       },
-      { storeEvents: true },
+      { storePayloads: true },
     );
   });
 

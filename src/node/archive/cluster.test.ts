@@ -9,7 +9,7 @@ it('expires no archived payload while the clock of the leader is ahead of the cl
     const store = memoryObjectStore();
     let [leaderAhead, allAhead] = [0, 0];
     const now = () => Date.now() + allAhead;
-    const options = { storeEvents: true, archive: { store, everyMs: 50 } };
+    const options = { storePayloads: true, archive: { store, everyMs: 50 } };
     const leader = await start('a', { ...options, now: () => now() + leaderAhead });
     const follower = await start('b', { ...options, ...joining(leader), now });
     await setRetention(leader.node, { lifetimeMs: 36e5 });

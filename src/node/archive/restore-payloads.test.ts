@@ -18,7 +18,7 @@ function start(path: string, store: MemoryObjectStore, logKeyPath?: string): Pro
     serverOptions(path, {
       logKeyPath,
       origin: 'example.org/log',
-      storeEvents: true,
+      storePayloads: true,
       archive: { store, everyMs: 50 },
     }),
   );

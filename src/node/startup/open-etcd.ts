@@ -105,7 +105,7 @@ async function register(
       // No join confirms this setting, and a forged one would discard payloads.
       if (identity.inheritedKeepsEvents === false && !(life && (await readDigestsOnly(target, life))))
         throw usage('cannot verify that the cluster stores no payloads', {
-          hint: 'Pass --no-store-events or --store-events.',
+          hint: 'Pass --no-store-payloads or --store-payloads.',
         });
       if (canBootstrap && !life && position === 0) context.checkBootstrap();
       const entered = await registerInEtcd({ ...target, node, appliedIndex: position, canBootstrap });

@@ -62,7 +62,7 @@ import {
   stateOnDisk,
 } from './data-directory.ts';
 import { prepareEmbedded } from './open-embedded.ts';
-import { resolveStoreEvents } from './store-events.ts';
+import { resolveStorePayloads } from './store-payloads.ts';
 import { checkStopped, REQUEST_FILE, setAside, type NodeData } from './rebuild.ts';
 import { checkLocation, checkOwnLocation, STARTUP_CHECK_MS } from '../archive/startup-checks.ts';
 import { waitAtMost } from '../../base/clock.ts';
@@ -102,8 +102,8 @@ export interface OpenNodeOptions extends IdentityOptions, NodeOptions, Omit<Stat
   readonly bootstrapFrom?: ObjectStore | undefined;
   /** Ends the wait for a cluster to join. */
   readonly signal?: AbortSignal | undefined;
-  /** See `Identity.keepsEvents`. For the default, see store-events.ts. */
-  readonly storeEvents?: boolean | undefined;
+  /** See `Identity.keepsEvents`. For the default, see store-payloads.ts. */
+  readonly storePayloads?: boolean | undefined;
   /** Limits the disk reserve. */
   readonly reserveBytes?: number | undefined;
   /** The trace file. Default: tracing is disabled. */
@@ -176,7 +176,7 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenedNode> {
     const state = await keep(openState(store, opener, identity, options));
     checkArchiveGiven(state, options);
     const ownEntries = context.position > 0 ? state.entries : undefined;
-    const keepsEvents = await resolveStoreEvents(identity, opener, ownEntries, options);
+    const keepsEvents = await resolveStorePayloads(identity, opener, ownEntries, options);
     async function openLog(hooks: NodeHooks): Promise<ClusterEngine> {
       const log = await opener.openLog(hooks, state);
       saveIdentity(path, parts.identity);
@@ -350,7 +350,7 @@ async function discoverCluster(
 
 function identityIn(cluster: FoundCluster | undefined, options: OpenNodeOptions): Identity {
   const host = cluster && !isLoopback({ host: cluster.localHost }) ? cluster.localHost : undefined;
-  return openIdentity({ ...options, keepsEvents: options.storeEvents, host, cluster });
+  return openIdentity({ ...options, keepsEvents: options.storePayloads, host, cluster });
 }
 
 function addressesOf(

@@ -19,7 +19,7 @@ let bytes = 0;
 
 beforeAll(async () => {
   jest.replaceProperty(SHORTCUT, 'versionsMin', 400);
-  api = await openTestApi({ storeEvents: true, now: Date.now, api: { access: administrators('k') } });
+  api = await openTestApi({ storePayloads: true, now: Date.now, api: { access: administrators('k') } });
   const inject = injectTransport(api.app);
   client = clientOf(api, {
     apiKey: 'k',

@@ -16,7 +16,7 @@ const access = administrators('root');
 let api: TestApi;
 let now: number;
 
-const open = () => openTestApi({ storeEvents: true, now: () => now, api: { access } });
+const open = () => openTestApi({ storePayloads: true, now: () => now, api: { access } });
 beforeEach(async () => {
   now = 1_790_000_000_000;
   api = await open();
@@ -176,7 +176,7 @@ describe.each([
 });
 
 it('is refused by a log without payloads', () =>
-  withApi({ storeEvents: false, api: { access } }, async (log) => {
+  withApi({ storePayloads: false, api: { access } }, async (log) => {
     const { statusCode, body } = await postAs(log, 'root', '/audit-events', EVENT);
     expect([statusCode, body]).toEqual([400, expect.stringContaining('POST /events')]);
     expect(log.node.reader.version).toBeUndefined();

@@ -19,7 +19,7 @@ let api: TestApi;
 let [tenantKey, writerKey] = ['', ''];
 
 beforeEach(async () => {
-  api = await openTestApi({ storeEvents: true, api: { access: administrators('root') } });
+  api = await openTestApi({ storePayloads: true, api: { access: administrators('root') } });
   const rules = [...PRESETS.audit, { name: 'tag', pointer: '/metadata/tags', type: 'value' }];
   await postAs(api, 'root', '/rules', { rules });
   const create = async (name: string, scopes: Scope[]) =>

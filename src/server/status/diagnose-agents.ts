@@ -48,7 +48,7 @@ export function diagnoseAgents(report: AgentsReport | { readonly message: string
     tampering: Array.from(accusers, (name) => ({
       code: 'tampering',
       message: `${name} reports evidence of tampering`,
-      next: `Keep the files in <state>/evidence of ${name}, and check them with qed verify. To close the case, move them to evidence/acknowledged.`,
+      next: `Keep the files in <state-dir>/evidence of ${name}, and check them with qed verify. To close the case, move them to evidence/acknowledged.`,
     })),
     warnings: [...agentWarnings(report.agents), ...alertWarnings(alerts), ...storeWarnings(report.stores)],
   };

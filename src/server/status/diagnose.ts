@@ -149,7 +149,7 @@ function expiryWarnings({ expiringKeys = [] }: NodeStatus): Finding[] {
   return expiringKeys.map(({ name, expiresAt }) => ({
     code: 'key-expiring',
     message: `the API key ${name} is not valid after ${new Date(expiresAt).toISOString()}`,
-    next: `Move its clients to a new key and run qed key revoke ${name}, or run qed key rotate ${name} --expires 90d.`,
+    next: `Move its clients to a new key and run qed key revoke ${name}, or run qed key rotate ${name} --ttl 90d.`,
   }));
 }
 

@@ -125,7 +125,7 @@ export const auditor = (log: GrowingLog): Promise<Figures> =>
     const children: RunningProcess[] = [];
     const figures = await killAndResume(log, 'auditor', () => {
       const child = qed.run([
-        ...['agent', 'auditor', '--qedUrls', qed.url, '--trust', qed.vkey, '--state', path],
+        ...['agent', 'auditor', '--qedUrls', qed.url, '--trust', qed.vkey, '--state-dir', path],
         ...['--memory', COPY_MEMORY, '--bind', '127.0.0.1:0', '--metrics-addr', address],
       ]);
       children.push(child);

@@ -69,7 +69,7 @@ export async function deploy(processes: Processes, directory: string): Promise<D
   };
   const agentUrls: string[] = [];
   for (const [role, flags] of Object.entries(roles)) {
-    const common = `--join ${seed} --alertsUrls ${storeUrl} --state ${join(directory, role)}`;
+    const common = `--join ${seed} --alertsUrls ${storeUrl} --state-dir ${join(directory, role)}`;
     agentUrls.push(await start(role, `agent ${role} ${flags} ${common}`));
   }
   for (const url of agentUrls) await waitForResponse(`${url}/healthcheck`);

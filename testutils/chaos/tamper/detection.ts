@@ -102,7 +102,7 @@ async function watch(
     processes.start(`notifierstore --http-addr ${store} --metrics-addr ${storeMetrics}`);
   const agent = `agent --alertsUrls http://${store}`;
   const common = (role: Role): string =>
-    `-k my-key --vkey ${server.vkey} --node ${role}0 -l error --state ${join(directory, role)}`;
+    `-k my-key --vkey ${server.vkey} --node ${role}0 -l error --state-dir ${join(directory, role)}`;
   processes.start(`${agent} auditor ${common('auditor')} --bind ${auditor} --join ${auditor}
       --qedUrls ${server.url} --probe-interval 0.2 --metrics-addr ${auditorMetrics}`);
   processes.start(`${agent} monitor ${common('monitor')} --bind ${monitor} --join ${auditor}

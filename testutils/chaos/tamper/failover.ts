@@ -73,7 +73,7 @@ async function runScenario(phaseMs: number, processes: Processes, directory: str
     const urls = nodes.map(({ http }) => `http://${http}`).join(',');
     const agents = { auditor: take(), monitor: take() };
     const common = (role: string): string =>
-      `-k ${KEY} --vkey ${log.vkey} --node ${role}0 -l error --state ${join(directory, role)} --bind ${take()} --join ${nodes[1]!.gossip}`;
+      `-k ${KEY} --vkey ${log.vkey} --node ${role}0 -l error --state-dir ${join(directory, role)} --bind ${take()} --join ${nodes[1]!.gossip}`;
     processes.start(
       `agent --alertsUrls http://${store} auditor ${common('auditor')} --qedUrls ${urls} --metrics-addr ${agents.auditor}`,
     );

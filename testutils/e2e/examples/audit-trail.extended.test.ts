@@ -39,7 +39,7 @@ function withExample(browserPath: string, test: (example: Example) => Promise<vo
     const options = serverOptions(join(directory, 'data'), {
       http: { ...anyPort, address: { host: '127.0.0.1', port } },
       access: () => ({ keys: [singleKey(API_KEY)] }),
-      storeEvents: true,
+      storePayloads: true,
       console: builtConsole(),
       embedOrigins: [appUrl],
     });

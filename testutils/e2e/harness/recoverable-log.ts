@@ -102,7 +102,7 @@ export class RecoverableLog {
       publisher: `--qedUrls ${this.url('n0')} --sink file:${this.path(`sink-${this.generation}`)}`,
     };
     for (const role of AGENTS) {
-      const own = `--state ${this.path(role)} --metrics-addr ${this.#addresses.get(role)!}`;
+      const own = `--state-dir ${this.path(role)} --metrics-addr ${this.#addresses.get(role)!}`;
       this.#start(role, `agent ${role} ${flags[role]} ${own} ${this.#trust} --bind 127.0.0.1:0`);
     }
   }

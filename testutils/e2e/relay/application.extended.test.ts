@@ -66,7 +66,7 @@ describeWithPostgres('an application', () => {
           const { owner, relay } = createDatabase(server());
           expect(psql(owner, OLD_TABLE + recipe('Import an existing audit table'))).toBe('4');
           expect(await actions()).toBe('[]');
-          processes.start(`relay ${connection(relayKey)} --listen 127.0.0.1:0`, {
+          processes.start(`relay ${connection(relayKey)} --metrics-addr 127.0.0.1:0`, {
             env: { DATABASE_URL: relay },
           });
           await until(
@@ -82,6 +82,6 @@ describeWithPostgres('an application', () => {
           const call = 'import signal; signal.alarm(20); print(history("acme", 7))';
           expect(await python([history, call], { ...env, QED_ENDPOINT: 'http://127.0.0.1:1' })).toBe('None');
         }),
-      { storeEvents: true },
+      { storePayloads: true },
     ));
 });

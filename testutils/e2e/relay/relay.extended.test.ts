@@ -56,9 +56,12 @@ interface Log {
 function logAt(processes: Processes, url: string, vkey: string, trust = vkey): Log {
   return {
     async startRelay(DATABASE_URL) {
-      const relay = processes.start(`relay -e ${url} -k ${API_KEY} --trust ${trust} --listen 127.0.0.1:0`, {
-        env: { DATABASE_URL },
-      });
+      const relay = processes.start(
+        `relay -e ${url} -k ${API_KEY} --trust ${trust} --metrics-addr 127.0.0.1:0`,
+        {
+          env: { DATABASE_URL },
+        },
+      );
       return { ...relay, health: (await relay.waitForOutput(/see (\S+healthcheck)/))[0]! };
     },
     actions: () => actionsIn(createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY })),
@@ -67,7 +70,7 @@ function logAt(processes: Processes, url: string, vkey: string, trust = vkey): L
 
 function withLog(work: (log: Log) => Promise<void>): Promise<void> {
   return withTestServer(({ url, vkey }) => withProcesses((processes) => work(logAt(processes, url, vkey))), {
-    storeEvents: true,
+    storePayloads: true,
   });
 }
 

@@ -10,11 +10,11 @@ import { type Entries } from '../../storage/segments/entries.ts';
 import { type EngineOpener } from './data-directory.ts';
 import { readIdentity, type Identity } from './identity.ts';
 
-interface StoreEventsOptions {
+interface StorePayloadsOptions {
   /** The data directory. */
   readonly path: string;
   /** The flag, if it was given. */
-  readonly storeEvents?: boolean | undefined;
+  readonly storePayloads?: boolean | undefined;
   readonly logger: Logger;
 }
 
@@ -24,17 +24,17 @@ type HeaderReader = Pick<Entries, 'size' | 'kind' | 'header' | 'loadHeaders'>;
 const SAMPLE_EVENTS = 100_000;
 /** Aligned to this, a read never reaches further back than its own bundle, such as into a gap. */
 const LOAD_VERSIONS = 256;
-const HINT = 'Run qed start with --no-store-events or --store-events. The node remembers the choice.';
+const HINT = 'Run qed start with --no-store-payloads or --store-payloads. The node remembers the choice.';
 
 /**
  * Returns the final value of `identity.keepsEvents`. Call before the identity is saved.
  * `ownEntries` is undefined unless the directory had its events before this start.
  */
-export async function resolveStoreEvents(
+export async function resolveStorePayloads(
   identity: Identity,
   { digestsOnly }: Pick<EngineOpener, 'digestsOnly'>,
   ownEntries: HeaderReader | undefined,
-  { path, storeEvents, logger }: StoreEventsOptions,
+  { path, storePayloads, logger }: StorePayloadsOptions,
 ): Promise<boolean> {
   async function inherit(): Promise<boolean> {
     if (await digestsOnly?.read()) return false;
@@ -42,15 +42,15 @@ export async function resolveStoreEvents(
   }
 
   const before = readIdentity(path)?.keepsEvents;
-  const configured = storeEvents ?? before;
+  const configured = storePayloads ?? before;
   const keepsEvents = configured ?? (await inherit());
   if (configured === undefined && !keepsEvents)
-    logger.warn('this log stores no payloads, so this node logs only digests; --store-events changes that');
+    logger.warn('this log stores no payloads, so this node logs only digests; --store-payloads changes that');
   if (keepsEvents !== (before ?? true)) await digestsOnly?.write(!keepsEvents);
   // A new epoch lacks the setting. A mere restart must succeed while etcd is down.
   else if (!keepsEvents)
     await digestsOnly?.write(true).catch((error: unknown) => {
-      logger.warn(`cannot record --no-store-events for new nodes: ${reasonOf(error)}`);
+      logger.warn(`cannot record --no-store-payloads for new nodes: ${reasonOf(error)}`);
     });
   return keepsEvents;
 }
