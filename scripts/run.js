@@ -86,6 +86,14 @@ const STAGES = {
   load: ['soak --requests 400000', 'expensive'],
 };
 
+/** The tools that no stage runs, because they need an hour on a quiet machine. */
+const UNSTAGED = ['cluster-soak'];
+
+// Every use of this script checks the stages, so that a new tool's author sees an omission.
+const staged = Object.values(STAGES).flatMap((lines) => lines.map((line) => line.split(' ')[0]));
+const omitted = Object.keys(TOOLS.chaos).find((tool) => ![...staged, ...UNSTAGED].includes(tool));
+if (omitted) throw new Error(`no stage runs ${omitted}`);
+
 /**
  * A tool gets one core, because it has one thread or often waits. Those of `load` get two: they
  * keep both busy, and limit how long a request may take.
@@ -134,9 +142,6 @@ async function runChaos(line) {
 
 /** A failure does not stop the other tools. */
 async function runStages(stages) {
-  const staged = Object.values(STAGES).flatMap((lines) => lines.map((line) => line.split(' ')[0]));
-  const omitted = Object.keys(TOOLS.chaos).find((tool) => !staged.includes(tool));
-  if (omitted) throw new Error(`no stage runs ${omitted}`);
   if (!stages.every((stage) => stage in STAGES))
     throw new Error(`the stages are ${Object.keys(STAGES).join(', ')}`);
   const results = [];
