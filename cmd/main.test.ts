@@ -1,4 +1,5 @@
 // Dispatch and help.
+import { readFileSync } from 'node:fs';
 import { captureOutput } from '../testutils/fixtures/capture-output.ts';
 import { createProcessContext } from './cli/process-context.ts';
 import { flatten } from './cli/command-tree.ts';
@@ -15,6 +16,12 @@ it('the help lists each command once, under a heading', async () => {
   const listed = Array.from(help.matchAll(/^ {2}qed (\S+) +[A-Z]/gm), ([, name]) => name!);
   expect(listed.sort()).toEqual(names.toSorted());
   expect(help.match(/^.*(?=:$)/gm)).toEqual(Object.keys(GROUPS));
+});
+
+it("the help begins with the commands of the README's six steps", () => {
+  const readme = readFileSync(new URL('../README.md', import.meta.url), 'utf8');
+  const [table] = /^\| Step \| Commands \|\n(?:\|.*\n)+/m.exec(readme)!;
+  expect(Array.from(table.matchAll(/`(\w+)`/g), ([, name]) => name)).toEqual(names.slice(0, 10));
 });
 
 it('the help loads no command', async () => {

@@ -10,35 +10,42 @@ import { SUMMARIES } from './cli/summaries.ts';
 import { software } from './version/version.ts';
 import { addCommand, type CommandNode } from './cli/command.ts';
 
-/** The sections of the help. Commands load on demand, because their libraries take time to load. */
+/**
+ * The sections of the help. The first three are all that an application's audit trail needs.
+ * Commands load on demand, because their libraries take time to load.
+ */
 export const GROUPS: Readonly<Record<string, Record<string, () => Promise<CommandNode>>>> = {
-  'Run a log': {
+  Record: {
     start: async () => (await import('./start/start.ts')).startCommand,
-    gateway: async () => (await import('./gateway/gateway.ts')).gatewayCommand,
+    key: async () => (await import('./key/key.ts')).keyCommand,
+    rules: async () => (await import('./rules/rules.ts')).rulesCommand,
     relay: async () => (await import('./relay/relay.ts')).relayCommand,
+  },
+  'Show and stream': {
+    token: async () => (await import('./token/token.ts')).tokenCommand,
+    search: async () => (await import('./search/search.ts')).searchCommand,
     feed: async () => (await import('./feed/feed.ts')).feedCommand,
+  },
+  'Keep, prove and delete': {
+    retention: async () => (await import('./retention/retention.ts')).retentionCommand,
+    verify: async () => (await import('./client/verify.ts')).verify,
+    erase: async () => (await import('./erase/erase.ts')).eraseCommand,
+  },
+  'Other ways to write and read': {
+    add: async () => (await import('./client/add.ts')).add,
+    import: async () => (await import('./client/import.ts')).importFiles,
+    client: async () => (await import('./client/client.ts')).clientCommand,
+    console: async () => (await import('./console/console.ts')).consoleCommand,
+    gateway: async () => (await import('./gateway/gateway.ts')).gatewayCommand,
+  },
+  'Check a log independently': {
+    audit: async () => (await import('./audit/audit.ts')).auditCommand,
     agent: async () => (await import('./agent/agent.ts')).agentCommand,
     store: async () => (await import('./store/store.ts')).storeCommand,
   },
-  'Use a log': {
-    add: async () => (await import('./client/add.ts')).add,
-    import: async () => (await import('./client/import.ts')).importFiles,
-    search: async () => (await import('./search/search.ts')).searchCommand,
-    verify: async () => (await import('./client/verify.ts')).verify,
-    client: async () => (await import('./client/client.ts')).clientCommand,
-    console: async () => (await import('./console/console.ts')).consoleCommand,
-  },
-  'Audit and archive': {
-    audit: async () => (await import('./audit/audit.ts')).auditCommand,
-    archive: async () => (await import('./archive/archive.ts')).archiveCommand,
-  },
-  Administer: {
+  Operate: {
     status: async () => (await import('./status/status.ts')).statusCommand,
-    key: async () => (await import('./key/key.ts')).keyCommand,
-    token: async () => (await import('./token/token.ts')).tokenCommand,
-    rules: async () => (await import('./rules/rules.ts')).rulesCommand,
-    retention: async () => (await import('./retention/retention.ts')).retentionCommand,
-    erase: async () => (await import('./erase/erase.ts')).eraseCommand,
+    archive: async () => (await import('./archive/archive.ts')).archiveCommand,
     member: async () => (await import('./member/member.ts')).memberCommand,
     rebuild: async () => (await import('./rebuild/rebuild.ts')).rebuildCommand,
     recover: async () => (await import('./recover/recover.ts')).recoverCommand,
@@ -75,7 +82,7 @@ function formatHelp(): string {
   const describe = (name: string): string => `  qed ${name.padEnd(15)}${summaries.get(name)!}`;
   return [
     'qed <command>',
-    'A tamper-evident audit log: signed snapshots, and proofs of membership, absence and growth.',
+    'An audit log that proves nobody has changed it. Most applications need only the first ten commands.',
     ...Object.entries(GROUPS).map(([title, group]) =>
       [`${title}:`, ...Object.keys(group).map(describe)].join('\n'),
     ),

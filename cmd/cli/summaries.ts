@@ -1,6 +1,6 @@
 // The summary of each top-level command. Kept apart, so that `qed --help` need not load them.
 export const SUMMARIES = {
-  start: 'Start a server',
+  start: 'Start a node, which records events from HTTP and the SDKs',
   gateway: 'Run a sidecar that spools events and delivers each exactly once',
   relay: 'Deliver events that commit with PostgreSQL transactions',
   feed: 'Deliver verified events to a SIEM, or to one for each customer',
@@ -17,7 +17,7 @@ export const SUMMARIES = {
   status: 'Show the state of each node and agent, and the next step for each problem',
   key: 'Create, list, rotate or revoke API keys',
   token: 'Create viewer tokens and console links',
-  rules: 'Set, show or test the rules that derive labels',
+  rules: 'Set, show or test the rules that index fields as labels',
   retention: 'Set or show how long payloads are stored',
   erase: 'Erase stored payloads on all nodes; their digests and proofs remain',
   member: 'Remove a member, transfer leadership, or print a policy',

@@ -6,6 +6,7 @@ import { existsSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePort, withTempDir } from '../fixtures/temp.ts';
 import { describeUnless } from '../fixtures/prerequisites.ts';
+import { runOnFreePorts } from './harness/tutorial.ts';
 
 const ROOT = new URL('../..', import.meta.url).pathname;
 const QED = join(ROOT, 'dist/bin/qed');
@@ -78,6 +79,16 @@ describeUnless(!ready && 'this needs curl, and npm run build')('the tour', () =>
         await Promise.all(servers.map(stop));
       }
     });
+  });
+
+  it("continues with a customer's trail, from the first event to its erasure", async () => {
+    const sections = readFileSync(join(ROOT, 'README.md'), 'utf8').split(/^## /m);
+    const section = sections.find((text) => text.startsWith('An audit trail for your customers'))!;
+    const blocks = section.match(/(?<=^```bash\n).*?(?=^```$)/gms)!;
+    // The test of the client's package covers the installation of the SDK.
+    const script = blocks.filter((block) => !block.startsWith('npm pack')).join('\n');
+    const output = await runOnFreePorts(script, 'exec 2>&1');
+    expect(output).toMatch(/#token=.*user\.login.*Verify: OK: 1 match.*Erased 1 payload/s);
   });
 });
 
