@@ -2,11 +2,10 @@
 import { type Options } from 'yargs';
 import { shellQuote } from '../../src/crypto/private-key.ts';
 import { visible } from '../client/print-events.ts';
+import { variableOf } from './settings.ts';
 
 /** Advice may end up in a log, so it names the variables of these instead of their values. */
 const SECRETS = ['api-key', 'tenant-key'];
-
-const variableOf = (name: string): string => `QED_${name.toUpperCase().replaceAll('-', '_')}`;
 
 type Value = string | number | boolean | readonly string[] | undefined;
 

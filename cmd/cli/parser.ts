@@ -2,7 +2,15 @@
 import yargs, { type Argv } from 'yargs';
 import { QedError } from '../../src/base/errors.ts';
 import { dashed } from './command-tree.ts';
-import { checkNotEmpty, checkNotRepeated, checkValues, type TypedNames } from './settings.ts';
+import {
+  checkNotEmpty,
+  checkNotRepeated,
+  checkValues,
+  checkVariableNames,
+  toDashed,
+  WRONG_NAMES,
+  type TypedNames,
+} from './settings.ts';
 
 const WIDTH_MAX = 100;
 
@@ -26,6 +34,7 @@ export function createParser(given: readonly string[]): Argv {
       .check((flags, options: unknown) => {
         // `--version` is a boolean of yargs, and QED_VERSION often names a release.
         const { boolean, number, string, array, alias } = options as DeclaredNames;
+        checkVariableNames([...boolean, ...string]);
         checkValues(args, { number, boolean: boolean.filter((name) => name !== 'version') });
         checkNotEmpty(flags, string);
         const scalars = [...string, ...number].filter((name) => !array.includes(name));
@@ -146,9 +155,11 @@ function explainUnknown(
   const typed = args.find((arg) => unknown.includes(arg) || unknown.includes(nameOf(arg)));
   if (typed === undefined || typed.startsWith('-')) {
     const wrong = typed === undefined ? unknown[0]! : nameOf(typed);
-    const suggestion = wrong === 'port' && flags.includes('http-addr') ? 'http-addr' : nearest(wrong, flags);
-    const what = `unknown flag ${dashed(wrong)}`;
-    return { what, hint: suggestion === undefined ? '' : `Did you mean ${dashed(suggestion)}? ` };
+    const suggestion = suggestFlag(wrong, flags);
+    // Without the negation, following the hint would do the opposite of what was meant.
+    const negation = typed?.startsWith('--no-') ? 'no-' : '';
+    const what = `unknown flag ${dashed(negation + wrong)}`;
+    return { what, hint: suggestion === undefined ? '' : `Did you mean ${dashed(negation + suggestion)}? ` };
   }
   if (commands.length > 0) {
     const suggestion = name === 'qed' && typed === 'export' ? 'search --save FILE' : nearest(typed, commands);
@@ -158,6 +169,14 @@ function explainUnknown(
   const what = `unexpected argument ${JSON.stringify(typed)}`;
   const hint = positionals === '' ? 'This command takes only flags. ' : '';
   return { what, hint: `${hint}Put quotes around a value that has spaces. ` };
+}
+
+function suggestFlag(wrong: string, flags: readonly string[]): string | undefined {
+  const isAddress = wrong === 'port' || wrong === 'listen';
+  const synonyms = isAddress
+    ? ['http-addr', 'listen', 'bind', 'metrics-addr']
+    : [WRONG_NAMES.get(toDashed(wrong))];
+  return synonyms.find((name) => name !== undefined && flags.includes(name)) ?? nearest(wrong, flags);
 }
 
 /**

@@ -8,6 +8,19 @@ import { readText, usage } from './flags.ts';
 const PREFIX = 'QED_';
 export const configOption = { describe: 'JSON file with options' };
 
+/**
+ * Names that are not flags, each with the flag that it means. Ignoring one as a variable of another
+ * command could store or send payloads, skip a check, or issue an API key that never expires.
+ */
+export const WRONG_NAMES: ReadonlyMap<string, string> = new Map([
+  ['store-events', 'store-payloads'],
+  ['send-events', 'send-payloads'],
+  ['events', 'payloads'],
+  ['state', 'state-dir'],
+  ['expires', 'ttl'],
+  ['digest', 'event-digest'],
+]);
+
 /** Adds options that are read from flags, the environment and --config. */
 export function withSettings<Table extends Record<string, Options>>(
   command: Argv,
@@ -74,7 +87,22 @@ export function checkNotRepeated(
   }
 }
 
-function toDashed(name: string): string {
+/** Rejects a variable that has a wrong name for one of the command's options. */
+export function checkVariableNames(names: readonly string[]): void {
+  for (const given of variableNames()) {
+    const meant = WRONG_NAMES.get(given.replace(/^no-/, ''));
+    if (meant !== undefined && names.includes(meant))
+      throw usage(`unknown variable ${variableOf(given)}`, {
+        hint: `Unset it, and use ${variableOf(meant)} instead.`,
+      });
+  }
+}
+
+export function variableOf(name: string): string {
+  return PREFIX + name.toUpperCase().replaceAll('-', '_');
+}
+
+export function toDashed(name: string): string {
   return name.replace(/(?<=[a-z])[A-Z]/g, (one) => `-${one.toLowerCase()}`).replaceAll('_', '-');
 }
 
@@ -103,7 +131,7 @@ export function checkNotEmpty(flags: Readonly<Record<string, unknown>>, names: r
       // An event can be any text, and has --allow-empty.
       const isBlank = typeof value === 'string' && /^[\s,]*$/.test(value) && name !== 'event';
       if (!isBlank && value !== null) continue;
-      const variable = PREFIX + name.toUpperCase().replaceAll('-', '_');
+      const variable = variableOf(name);
       throw usage(`${process.env[variable] === value ? variable : `--${name}`} is empty`);
     }
   }
