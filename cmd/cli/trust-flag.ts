@@ -7,7 +7,7 @@ import { readText, usage } from './flags.ts';
 export const trustOption = {
   alias: 'vkey',
   type: 'string',
-  describe: "The log's trust file, .pub file or vkey",
+  describe: "The log's vkey, or its trust file or .pub file, as a path or as text",
 } as const;
 
 /** The flags of every command that compares a history with the stored head. */
@@ -23,7 +23,13 @@ export const headOptions = {
 export const TRUST_HINT =
   'Get the trust file or vkey, such as example.org/audit+1a2b3c4d+AbCd…, from the log operator and pass it with --trust.';
 
+/** `given` is a vkey, the text of a trust file, or the path of a file with either. */
 export function readTrustText(given: string): string {
+  // Checked first, because the other errors quote `given`, which would print a private key.
+  if (given.includes('-----BEGIN'))
+    throw usage('--trust: the text is a PEM key or certificate, not a vkey', { hint: TRUST_HINT });
+  // A trust file has at least two lines. `$(cat FILE)` drops its final newline.
+  if (given.includes('\n')) return `${given.trimEnd()}\n`;
   // File names may contain plus signs too; the vkey interpretation takes precedence.
   if (/^[^+\s]+\+[0-9a-f]{8}\+/.test(given)) return given;
   const text = readText(given, '--trust', TRUST_HINT);

@@ -30,6 +30,11 @@ func parseTrust(vkey string, file []byte) (*trust, error) {
 		return nil, fail("bad-request", "set either Trust or VKey")
 	}
 	text := vkey + string(file)
+	// Every vkey has plus signs, and so has every trust file.
+	if strings.ContainsAny(text, `./\`) && !strings.ContainsAny(text, "+\n") {
+		err := fail("option-malformed", "Trust or VKey looks like a path, but must be a vkey or the text of a trust file")
+		return nil, withHint(err, "Read the file with os.ReadFile, and pass its content as Trust.")
+	}
 	if words := strings.Fields(text); len(words) == 1 {
 		if _, err := parseVkey(words[0]); err != nil {
 			return nil, err

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -183,5 +184,17 @@ func TestSavedVectors(t *testing.T) {
 			}
 			wantCode(t, err, c.Code)
 		})
+	}
+}
+
+func TestTrustIsNotAPath(t *testing.T) {
+	for _, path := range []string{"trust.txt", "/etc/qed/trust", `C:\My logs\trust`} {
+		_, asVKey := parseTrust(path, nil)
+		_, asTrust := parseTrust("", []byte(path))
+		for _, err := range []error{asVKey, asTrust} {
+			if CodeOf(err) != "option-malformed" || !strings.Contains(err.Error(), "os.ReadFile") {
+				t.Errorf("%s: got %v, want the advice to read the file", path, err)
+			}
+		}
 	}
 }

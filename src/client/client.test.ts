@@ -139,6 +139,19 @@ describe('an honest log', () => {
     });
   });
 
+  it.each(['trust.txt', '/etc/qed/trust', 'C:\\My logs\\trust'])(
+    'explains that trust is not a path: %s',
+    (trust) => {
+      expect(() => createClient({ endpoints: [A], trust })).toThrow(
+        expect.objectContaining({
+          code: 'option-malformed',
+          message: expect.stringContaining('looks like a path') as string,
+          hint: expect.stringContaining('readFileSync') as string,
+        }) as Error,
+      );
+    },
+  );
+
   it('validates options from untyped callers', async () => {
     const { transport, vkey } = logTransport();
     const wrong = { endpoints: A, transport, trust: vkey } as unknown as ClientOptions;

@@ -36,10 +36,24 @@ export type TrustInput = string | TrustRoot | Trust;
 
 /** Validates and copies what a caller of the SDK has passed. */
 export function toTrustRoot(input: TrustInput): TrustRoot {
-  if (typeof input === 'string') return parseTrust(input);
+  if (typeof input === 'string') {
+    if (!looksLikePath(input)) return parseTrust(input);
+    throw new QedError(
+      'option-malformed',
+      'trust looks like a path, but must be a vkey or the text of a trust file',
+      {
+        hint: "Read the file, and pass its text: readFileSync(path, 'utf8').",
+      },
+    );
+  }
   if (!Array.isArray(fieldOf(input, 'past'))) return trustKey(checkTrust(input).log, input.policy);
   const { next, past, ...current } = input as TrustRoot;
   return checked({ ...checkTrust(current), policy: current.policy, next, past: [...past] });
+}
+
+/** Every vkey has plus signs, and so has every trust file. */
+function looksLikePath(text: string): boolean {
+  return /[./\\]/.test(text) && !/[+\n]/.test(text);
 }
 
 /** Trusts a single key. */

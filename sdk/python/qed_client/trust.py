@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 from dataclasses import dataclass
 from typing import Literal
@@ -125,6 +126,10 @@ def read_trust(trust: str | None, vkey: str | None = None) -> Trust:
     text = vkey if trust is None else trust
     if text is None or None not in (trust, vkey):
         raise QedError("bad-request", "pass either trust or vkey")
+    if _looks_like_path(text):
+        message = "trust looks like a path, but must be a vkey or the text of a trust file"
+        hint = "Read the file, and pass its text: trust=Path(path).read_text()."
+        raise QedError("option-malformed", message, hint)
     if len(text.split()) <= 1:
         return Trust(parse_vkey(text.strip()))
     is_text = not re.search("[\0-\x08\x0b-\x1f\x7f\ud800-\udfff]", text)
@@ -140,6 +145,13 @@ def read_trust(trust: str | None, vkey: str | None = None) -> Trust:
             except QedError as error:
                 raise QedError("option-malformed", f"line {number}: {error.message}") from None
     return parser.finish()
+
+
+def _looks_like_path(given: str | os.PathLike[str]) -> bool:
+    if isinstance(given, os.PathLike):
+        return True
+    # Every vkey has plus signs, and so has every trust file.
+    return bool(re.search(r"[./\\]", given)) and not re.search(r"[+\n]", given)
 
 
 class _Parser:

@@ -44,6 +44,12 @@ class TrustVectorsTest(unittest.TestCase):
         self.assertEqual(code_of(Verifier), "bad-request")
         self.assertEqual(code_of(Verifier, trust=vkey, vkey=vkey), "bad-request")
 
+    def test_explains_that_trust_is_not_a_path(self) -> None:
+        paths: list[Any] = ["trust.txt", "/etc/qed/trust", r"C:\My logs\trust", Path("trust")]
+        for path in paths:
+            with self.assertRaisesRegex(QedError, "looks like a path.*option-malformed.*read_text"):
+                Verifier(trust=path)
+
     def test_saved(self) -> None:
         for case in VECTORS["saved"]:
             verifier, proof = Verifier(trust=case["trust"]), saved_snapshot(case["signedSnapshot"])
