@@ -29,5 +29,5 @@ export function printVerdict(
   const results = checks.map(({ name, status, message, code }) => ({ name, status, message, code }));
   const verdict = { verified: status === 'verified', verdict: { status, checks: results, notChecked } };
   context.exit(VERDICT_EXIT_CODES[status]);
-  print(context, isJson, { ...json, ...verdict }, lines.join('\n'));
+  print(context, isJson, { ...json, ...verdict }, lines.join('\n'), status);
 }

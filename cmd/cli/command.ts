@@ -1,11 +1,16 @@
 // Declares commands as data, runs them, and maps their errors to messages and exit codes.
 import { type Argv, type InferredOptionTypes, type Options } from 'yargs';
-import { checkFromError, decideVerdict, VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
+import {
+  checkFromError,
+  decideVerdict,
+  VERDICT_EXIT_CODES,
+  type VerdictStatus,
+} from '../../src/base/verdict.ts';
 import { QedError, type ErrorCode } from '../../src/base/errors.ts';
 import { escapeControls } from './escape-controls.ts';
 import { EXIT_USAGE } from './exit-codes.ts';
 import { withSettings } from './settings.ts';
-import { type ProcessContext, type Host } from './process-context.ts';
+import { type ProcessContext, type Host, type Print } from './process-context.ts';
 import { Cleanup } from '../../src/base/cleanup.ts';
 import { withProgressBar } from './progress-bar.ts';
 
@@ -54,8 +59,8 @@ async function execute({ run, hasVerdict }: CommandNode, flags: Invocation, host
   const context = withProgressBar({
     ...host,
     defer,
-    out: (text) => host.out(escapeControls(text)),
-    err: (text) => host.err(escapeControls(text)),
+    out: printerOf(host, 'out'),
+    err: printerOf(host, 'err'),
   });
   host.hideArguments(`qed ${flags._.join(' ')}`);
   try {
@@ -80,8 +85,28 @@ export const STATUS_WORDS = {
   verified: 'OK',
   partial: 'PARTIAL',
   failed: 'FAILED',
-  incomplete: 'INCOMPLETE',
+  incomplete: 'INCOMPLETE (could not verify)',
 } as const;
+
+/** The ANSI codes of green, blue, red and yellow, which are also the colours of the badges. */
+const STATUS_COLOURS = { verified: 32, partial: 94, failed: 31, incomplete: 33 } as const;
+
+/** The caller names the verdict, so that a payload that imitates a verdict line gets no colour. */
+function printerOf(host: Host, stream: 'out' | 'err'): Print {
+  return (text, status) => {
+    const escaped = escapeControls(text);
+    host[stream](status && host.hasColours?.[stream] ? colourVerdict(escaped, status) : escaped);
+  };
+}
+
+function colourVerdict(text: string, status: VerdictStatus): string {
+  const words = `Verify: ${STATUS_WORDS[status]}`;
+  const coloured = `\x1b[1;${STATUS_COLOURS[status]}m${words}\x1b[0m`;
+  return text
+    .split('\n')
+    .map((line) => (line.startsWith(words) ? coloured + line.slice(words.length) : line))
+    .join('\n');
+}
 
 /** Prints an error, and exits with the code of its verdict. */
 function reportError(thrown: unknown, { _: words, json, forget }: Invocation, context: ProcessContext): void {
@@ -100,7 +125,10 @@ function reportError(thrown: unknown, { _: words, json, forget }: Invocation, co
     context.out(formatJson({ verified: false, verdict, error: { code, kind, message, hint } }));
     return;
   }
-  context.err(`${isRejected ? `Verify: ${STATUS_WORDS.failed}` : 'qed: error'}: ${message} (${code})`);
+  context.err(
+    `${isRejected ? `Verify: ${STATUS_WORDS.failed}` : 'qed: error'}: ${message} (${code})`,
+    verdict.status,
+  );
   if (hint !== undefined) context.err(`     ${hint}`);
 }
 
@@ -125,6 +153,12 @@ export function formatJson(json: unknown): string {
   return JSON.stringify(json, null, 2);
 }
 
-export function print(context: ProcessContext, isJson: boolean, json: unknown, text: string): void {
-  context.out(isJson ? formatJson(json) : text);
+export function print(
+  context: ProcessContext,
+  isJson: boolean,
+  json: unknown,
+  text: string,
+  status?: VerdictStatus,
+): void {
+  context.out(isJson ? formatJson(json) : text, status);
 }

@@ -5,11 +5,17 @@ import { homedir } from 'node:os';
 import { isAbsolute, join } from 'node:path';
 import type { ClientOptions } from '../../src/client/client.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
+import { type VerdictStatus } from '../../src/base/verdict.ts';
 import { EXIT_CLOSED_PIPE, EXIT_INCOMPLETE } from './exit-codes.ts';
 import { LINE_WIDTH } from './text-width.ts';
 
+/** Prints lines. If the text has a verdict line, `status` gives it a colour on a terminal. */
+export type Print = (text: string, status?: VerdictStatus) => void;
+
 /** What one run of a command can use. */
 export interface ProcessContext extends Host {
+  readonly out: Print;
+  readonly err: Print;
   /** Releases a resource when the command ends, in reverse order of these calls. */
   readonly defer: (close: () => unknown) => void;
   /** Shows a progress bar on a terminal, until the next output. The default unit is events. */
@@ -23,6 +29,8 @@ export interface Host {
   readonly isTerminal: boolean;
   /** The width of the terminal. Undefined if standard output is a pipe or a file. */
   readonly columns?: number | undefined;
+  /** Whether each stream is a terminal with colours, which NO_COLOR turns off. */
+  readonly hasColours?: Readonly<Record<'out' | 'err', boolean>> | undefined;
   /** Prints one or more lines, and adds a newline. */
   readonly out: (text: string) => void;
   readonly err: (text: string) => void;
@@ -49,6 +57,10 @@ export function createProcessContext(): Host {
     isTerminal: process.stderr.isTTY,
     // A pseudo-terminal without a size reports 0.
     columns: process.stdout.isTTY ? process.stdout.columns || LINE_WIDTH : undefined,
+    hasColours: {
+      out: process.stdout.isTTY && process.stdout.hasColors(),
+      err: process.stderr.isTTY && process.stderr.hasColors(),
+    },
     out: (text) => print(process.stdout, text),
     err: (text) => print(process.stderr, text),
     flush: () =>

@@ -23,3 +23,14 @@ it('shows the time left only once a step has advanced, within 80 columns', async
     context.out('done');
   }
 });
+
+it('passes on the verdict that colours a line', () => {
+  const printed: unknown[] = [];
+  const base: Partial<ProcessContext> = {
+    isTerminal: true,
+    defer() {},
+    err: (...args) => void printed.push(args),
+  };
+  withProgressBar(base as ProcessContext, new PassThrough()).err('Verify: PARTIAL', 'partial');
+  expect(printed).toEqual([['Verify: PARTIAL', 'partial']]);
+});

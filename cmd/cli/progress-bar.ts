@@ -1,7 +1,7 @@
 // A progress bar for work of known size, where standard error is a terminal.
 // A default import, because Node detects only some exports of this CommonJS package.
 import cliProgress from 'cli-progress';
-import { type ProcessContext } from './process-context.ts';
+import { type Print, type ProcessContext } from './process-context.ts';
 
 export function withProgressBar(
   context: Omit<ProcessContext, 'progress'>,
@@ -20,10 +20,12 @@ export function withProgressBar(
     clearOnComplete: true,
     stream,
   });
-  const clearing = (print: (text: string) => void) => (text: string) => {
-    bar.stop();
-    print(text);
-  };
+  const clearing =
+    (print: Print): Print =>
+    (text, status) => {
+      bar.stop();
+      print(text, status);
+    };
   let shownUnit: string | undefined;
   context.defer(() => bar.stop());
   return {

@@ -78,7 +78,10 @@ export function reportVerdict(
   const checks = verdict.checks.filter(({ status }) => !hasPassed(status));
   const shown = verbose ? verdict : { ...verdict, checks, notChecked: [] };
   const ownKey = trust === undefined && hasPassed(verdict.status) ? [OWN_KEY_CAVEAT] : [];
-  context.err(formatVerdict(shown, { headline, caveats: [...caveats, ...ownKey] }, context.columns));
+  context.err(
+    formatVerdict(shown, { headline, caveats: [...caveats, ...ownKey] }, context.columns),
+    verdict.status,
+  );
 }
 
 /** The fields that the JSON output of every verifying command has. */

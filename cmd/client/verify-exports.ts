@@ -50,7 +50,10 @@ export async function verifyExports(
     print(text, flags, context);
     const { status, isReordered } = comparison;
     const caveats = isReordered ? ['the last file is not the newest: check the order'] : [];
-    context.err(formatVerdict({ status, checks: [], notChecked: [] }, { headline: text.title, caveats }));
+    context.err(
+      formatVerdict({ status, checks: [], notChecked: [] }, { headline: text.title, caveats }),
+      status,
+    );
   }
   if (flags.report !== undefined)
     await writeReport(flags.report, comparisonReport(comparison, context.now()), context);

@@ -23,7 +23,7 @@ import { type ProcessContext } from '../cli/process-context.ts';
 import { visible } from './print-events.ts';
 
 const EVENTS_MAX = 10_000;
-const CLASSES = { good: 'verified', warn: 'incomplete', bad: 'failed' } as const;
+const CLASSES = { good: 'verified', partial: 'partial', warn: 'incomplete', bad: 'failed' } as const;
 
 interface Subject {
   readonly proof: string;

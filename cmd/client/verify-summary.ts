@@ -26,7 +26,7 @@ export function briefOf({ content, verdict, concernsStoredHead }: ComparedFile):
       headline:
         compared === 'incomplete'
           ? `it is not proven that the log extends ${subject}`
-          : 'the file does not prove all that was asked',
+          : 'the file proves less than was asked',
       caveats:
         content.kind === 'matches'
           ? [`it names the query ${JSON.stringify(content.query)}, but matches may be missing`]

@@ -214,7 +214,10 @@ describe('reports', () => {
   );
 
   it.each([
-    ['search paid', /Partial: 1 event is authentic; others may be missing[^]*Query[^]*&lt;b&gt;paid/],
+    [
+      'search paid',
+      /verdict partial">Partly verified: 1 event is authentic; others may be missing[^]*Query[^]*&lt;b&gt;paid/,
+    ],
     ['search label:a:1', /1 event of a query[^]*&lt;b&gt;paid/],
     ['search --system', /complete and unchanged[^]*&lt;b&gt;paid/],
     ['add personal', /Logged at version[^]*Event digest/],

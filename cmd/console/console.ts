@@ -77,7 +77,7 @@ const commands: Readonly<Record<string, ConsoleCommand>> = {
     what: 'prove that the event at version N is in the log',
     async run({ client }, words, context) {
       const { verdict } = await client.event(versionOf('verify', words));
-      context.out(formatVerdict(verdict, { headline: '' }, context.columns));
+      context.out(formatVerdict(verdict, { headline: '' }, context.columns), verdict.status);
       reportIncomplete(client, verdict, context);
     },
   },

@@ -138,7 +138,7 @@ const show: Command<typeof showOptions> = {
     if (rows.length > 0)
       lines.push('', formatTable([['VERSION', 'TIME', 'TENANT', 'WRITER', 'POLICY'], ...rows]));
     lines.push(...settingVerdictLines(verdict, 'the retention policy and its history'));
-    print(context, flags.json, result, lines.join('\n'));
+    print(context, flags.json, result, lines.join('\n'), verdict.status);
     if (flags.verify) context.exit(VERDICT_EXIT_CODES[verdict.status]);
   },
 };

@@ -84,7 +84,7 @@ const show: Command<typeof showOptions> = {
     if (rows.length > 0)
       lines.push('', formatTable([['VERSION', 'TIME', 'TENANT', 'WRITER', 'RULES'], ...rows]));
     lines.push(...settingVerdictLines(result.verdict, 'the label rules and their history'));
-    print(context, flags.json, result, lines.join('\n'));
+    print(context, flags.json, result, lines.join('\n'), result.verdict.status);
   },
 };
 
@@ -106,7 +106,13 @@ const test: Command<typeof testOptions> = {
       formatTable([['RULE', 'MATCHING RECORDS'], ...rows]),
       ...(logged ? settingVerdictLines(logged.verdict, 'the rules that this preview used') : []),
     ];
-    print(context, flags.json, { ...preview, verdict: logged?.verdict }, lines.join('\n'));
+    print(
+      context,
+      flags.json,
+      { ...preview, verdict: logged?.verdict },
+      lines.join('\n'),
+      logged?.verdict.status,
+    );
     for (const warning of preview.warnings) context.err(`qed: warning: ${escapeControls(warning)}`);
   },
 };

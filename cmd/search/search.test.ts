@@ -209,7 +209,9 @@ describe('results', () => {
         return { ...response, bytes: Buffer.from(text.replace('"withheld":0', '"withheld":1')) };
       };
       const { err, exitCode } = await search(log, ['alice', '--quick', flag], transport);
-      expect(err).toMatch(/^Verify: INCOMPLETE: (.*\n)+ {2}1 withheld event could not be searched$/m);
+      expect(err).toMatch(
+        /^Verify: INCOMPLETE \(could not verify\): (.*\n)+ {2}1 withheld event could not be searched$/m,
+      );
       expect(exitCode).toBe(2);
     }),
   );

@@ -27,7 +27,7 @@ const JARGON = /version|payload|checkpoint/i;
 const FIRST_VISIT = 'remembers no earlier visit';
 const NEW_KEY = "The log's key has changed";
 const REMOVED = { title: /^1 event was removed/, tone: 'bad' };
-const ABSENT = { title: /^1 event is not in the other file/, tone: 'warn' };
+const ABSENT = { title: /^Could not verify: 1 event is not in the other file/, tone: 'warn' };
 
 /** What the viewer notices on the second visit, and what the verifier concludes. */
 const EXPECTED: Record<Strategy, readonly ['alarm' | 'new key' | 'nothing', typeof REMOVED]> = {

@@ -164,7 +164,7 @@ describeInBrowser((browserPath) => {
     ];
     for (const interact of interactions) await interact();
     // No rule indexes these fields, so a payload could match without carrying the labels.
-    await waitForText(page, RegExp(`^Partial: ${count} events are authentic; others may be missing`));
+    await waitForText(page, RegExp(`^Partly verified: ${count} events are authentic; others may be missing`));
     expect(interactions).toHaveLength(10);
   });
 

@@ -115,7 +115,7 @@ describeInBrowser((browserPath) => {
             { ...response.events[0], event: undefined, labels: undefined, tenant: undefined },
           ];
           await choose(`${header!}${JSON.stringify({ response })}\n`);
-          await expectTitle('Verification is incomplete');
+          await expectTitle('Could not verify');
           await choose('Version,Time\r\n');
           await expectTitle('The file could not be verified');
 

@@ -10,6 +10,7 @@ import {
   notCheckedSection,
   page,
 } from '../../../src/web/report/html-page.ts';
+import { VERDICT_LABELS } from '../../../src/web/console/format.ts';
 
 export interface ReportOptions {
   /** The local identity that ran the audit. */
@@ -20,8 +21,6 @@ export interface ReportOptions {
   /** Paths of the evidence files. */
   readonly evidencePaths: readonly string[];
 }
-
-const TITLES = { verified: 'Verified', partial: 'Partial', incomplete: 'Incomplete', failed: 'Failed' };
 
 /** What the verdict means. Only evidence implicates the log; a corrupt copy does not. */
 export function verdictOf({
@@ -46,7 +45,7 @@ export function formatReport(audit: Audit, options: ReportOptions): string {
     ['With', options.software],
     ...options.evidencePaths.map((path) => ['Evidence', path] as const),
   ] as const;
-  const body = `<div class="verdict ${status}">${TITLES[status]}: ${escape(verdictOf(audit))}<p>${escape(summary(audit))}</p></div>
+  const body = `<div class="verdict ${status}">${VERDICT_LABELS[status]}: ${escape(verdictOf(audit))}<p>${escape(summary(audit))}</p></div>
 ${changesSection(audit.changes)}
 ${checksSection(audit.checks)}
 ${notCheckedSection(audit.notChecked)}

@@ -203,7 +203,7 @@ function Outcome({ result, preview }: { readonly result: ErasureResult; readonly
           </p>
         </Note>
       ) : verdict.status === 'partial' ? (
-        <Note tone="warn" title={`Erased ${formatCount(erased, 'event')}; others may match`}>
+        <Note tone="partial" title={`Erased ${formatCount(erased, 'event')}; others may match`}>
           <p>
             Verified: these events are erased. That the node found every match is not proven. To prove that
             none remains, preview again without the quick search.

@@ -6,7 +6,7 @@ import { type Verdict } from '../../base/verdict.ts';
 import { revealControls } from '../../client/display/reveal-controls.ts';
 import { type Scope } from '../../protocol/system-events/log-view.ts';
 import { ErrorNotice, needsKey, Note } from '../console/components.tsx';
-import { formatNumber, sentence } from '../console/format.ts';
+import { formatNumber, sentence, VERDICT_LABELS, VERDICT_TONES } from '../console/format.ts';
 import { useCounter, useQuery } from '../console/hooks.tsx';
 import { formatInstant } from '../explorer/time.ts';
 import { useAdmin } from './context.tsx';
@@ -106,7 +106,9 @@ export function Verified<Value extends Proven>({ state, subject, children }: Ver
   const status = value?.verdict.status;
   return (
     <>
-      {value && status !== 'verified' && <Problems verdict={value.verdict} title="Not fully checked" />}
+      {value && status !== 'verified' && (
+        <Problems verdict={value.verdict} title={VERDICT_LABELS[value.verdict.status]} />
+      )}
       {status !== 'failed' && children(value)}
       {isLoading && <p class="quiet">Checking…</p>}
       {!isLoading && status === 'verified' && (
@@ -127,7 +129,10 @@ export function Problems({ verdict, title }: Proven & { readonly title: string }
   const hasFailed = verdict.status === 'failed';
   const causes = verdict.checks.filter(({ status }) => status !== 'verified').map(({ message }) => message);
   return (
-    <Note tone={hasFailed ? 'bad' : 'warn'} title={hasFailed ? 'Verification failed' : title}>
+    <Note
+      tone={verdict.status === 'verified' ? 'warn' : VERDICT_TONES[verdict.status]}
+      title={hasFailed ? 'Verification failed' : title}
+    >
       {[...new Set(causes)].map((cause) => (
         <p key={cause}>
           <Untrusted text={sentence(cause)} />

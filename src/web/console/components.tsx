@@ -44,7 +44,7 @@ export function needsKey(error: QedError | undefined): boolean {
 }
 
 interface NoteProps {
-  readonly tone: 'good' | 'warn' | 'bad' | 'plain';
+  readonly tone: 'good' | 'partial' | 'warn' | 'bad' | 'plain';
   readonly title: ComponentChildren;
   readonly children?: ComponentChildren;
 }

@@ -1,6 +1,28 @@
-// Formats counts, durations and sentences.
+// Formats counts, durations, sentences and verdicts.
+import { type VerdictStatus } from '../../base/verdict.ts';
 
 export const INCOMPLETE = 'Verification is incomplete';
+
+/** The name of each verdict on badges and in reports. */
+export const VERDICT_LABELS = {
+  verified: 'Verified',
+  partial: 'Partly verified',
+  incomplete: 'Could not verify',
+  failed: 'Failed',
+} as const satisfies Record<VerdictStatus, string>;
+
+/** The style of a note that states a verdict. */
+export const VERDICT_TONES = {
+  verified: 'good',
+  partial: 'partial',
+  incomplete: 'warn',
+  failed: 'bad',
+} as const;
+
+/** Names the two verdicts that a title could hide, as "3 events are unchanged" would. */
+export function qualifyTitle(status: VerdictStatus, title: string): string {
+  return status === 'partial' || status === 'incomplete' ? `${VERDICT_LABELS[status]}: ${title}` : title;
+}
 
 const number = new Intl.NumberFormat('en-GB');
 

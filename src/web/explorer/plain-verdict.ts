@@ -1,14 +1,15 @@
 // A verdict in ordinary words. summary.ts decides its status, and states it exactly.
 import { type QedError } from '../../base/errors.ts';
+import { type VerdictStatus } from '../../base/verdict.ts';
 import { unstatedLimits } from '../../client/search/limits.ts';
-import { formatCount, INCOMPLETE, sentence } from '../console/format.ts';
+import { formatCount, INCOMPLETE, sentence, VERDICT_LABELS } from '../console/format.ts';
 import { type Results } from './results.ts';
 import { describeCount, isUnused, LOG_EMPTY, type Summary, historyGapOf } from './summary.ts';
 
 export interface PlainVerdict {
   /** The count, or else why there is none. */
   readonly answer: string;
-  readonly badge: 'Verified' | 'Checking…' | 'Not fully checked' | 'Failed';
+  readonly badge: (typeof VERDICT_LABELS)[VerdictStatus] | 'Checking…' | 'Not checked';
   /** What qualifies this particular answer, and is therefore always visible. */
   readonly caveats: readonly string[];
   /** The paragraphs behind the badge. */
@@ -33,7 +34,7 @@ export function plainVerdict(
   if (status === 'failed') {
     return {
       answer: 'Verification failed',
-      badge: 'Failed',
+      badge: VERDICT_LABELS.failed,
       caveats: ['Events may have been changed or hidden.'],
       explanation: [
         error?.code === 'head-rollback'
@@ -46,14 +47,15 @@ export function plainVerdict(
     const isOffline = error?.code === 'unreachable';
     return {
       answer: isOffline ? 'No connection' : INCOMPLETE,
-      badge: 'Not fully checked',
+      badge: VERDICT_LABELS.incomplete,
       caveats: [
         isOffline ? 'Reconnecting… New events may be missing.' : 'Events or their details may be missing.',
       ],
       explanation: ['The server did not send everything that the check needs. If this continues, report it.'],
     };
   }
-  const badge = isRunning ? 'Checking…' : 'Not fully checked';
+  const idleBadge = status === 'pending' ? 'Not checked' : VERDICT_LABELS.partial;
+  const badge = isRunning ? 'Checking…' : idleBadge;
   if (error === LOG_EMPTY)
     return { answer: formatCount(0, 'event'), badge, caveats: [], explanation: [UNUSED] };
   if (!results) {
@@ -73,7 +75,7 @@ export function plainVerdict(
         : 'Your browser has checked that no event matches.';
     return {
       answer,
-      badge: 'Verified',
+      badge: VERDICT_LABELS.verified,
       caveats,
       explanation: [
         proven,

@@ -118,7 +118,7 @@ it('claims only what is proven', () => {
   });
   expect(plainVerdict('partial', results, undefined, false)).toMatchObject({
     answer: 'At least 10 events',
-    badge: 'Not fully checked',
+    badge: 'Partly verified',
     caveats: [
       'Other events may be missing.',
       '2 events with erased or missing details could not be searched.',
@@ -166,11 +166,20 @@ it('keeps saying that an earlier page was not checked for holds', () => {
   expect(load(log, load(log, undefined, 'scan', { verdict }), 'older').verdict).toBe(verdict);
 });
 
+it.each([
+  ['pending', 'Not checked'],
+  ['partial', 'Partly verified'],
+  ['incomplete', 'Could not verify'],
+  ['failed', 'Failed'],
+] as const)('gives the status %s a badge of its own', (status, badge) => {
+  expect(plainVerdict(status, undefined, undefined, false).badge).toBe(badge);
+});
+
 it('shows an empty log as a partial result', () => {
   const { status } = summarize(ALL_EVENTS, undefined, LOG_EMPTY, true, 0);
   expect(plainVerdict(status, undefined, LOG_EMPTY, false)).toMatchObject({
     answer: '0 events',
-    badge: 'Not fully checked',
+    badge: 'Partly verified',
   });
 });
 
@@ -181,7 +190,7 @@ it("says why an object's history may lack events, and does not call it verified"
   const summary = summarize(ALL_EVENTS, results, undefined, true, 0);
   expect(summary).toEqual({ status: 'partial', title: '2 events', text: message });
   expect(plainVerdict(summary.status, results, undefined, false)).toMatchObject({
-    badge: 'Not fully checked',
+    badge: 'Partly verified',
     caveats: ['Events may be missing, such as bulk actions; the full audit trail has them.'],
     // The node's refusal does not prove that there are such events.
     explanation: expect.arrayContaining([expect.stringContaining('may have other events')]) as unknown,

@@ -24,7 +24,12 @@ export function VerdictLine({ children, ...exploration }: PartProps) {
   const remedy = error && (error.hint ?? errorDescriptions[error.code]);
   const remark = error || (isViewer && !exploration.remark?.isWarning) ? undefined : exploration.remark;
   return (
-    <div class="verdict-line" data-status={status} data-neutral={isNeutral || undefined}>
+    <div
+      class="verdict-line"
+      data-status={status}
+      data-neutral={isNeutral || undefined}
+      data-running={isRunning || undefined}
+    >
       <p class="answer" role={isProblem ? 'alert' : 'status'}>
         {answer}
       </p>

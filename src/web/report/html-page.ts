@@ -7,11 +7,20 @@ export function escape(text: string): string {
   return text.replace(/[&<>"]/g, (character) => names[character]!);
 }
 
+const SIGNS: Readonly<Record<VerdictStatus, string>> = {
+  verified: '✓',
+  partial: '◐',
+  failed: '✗',
+  incomplete: '⚠',
+};
+
 const STYLE = `
 :root { color-scheme: light dark; --ground: #f6f6f3; --paper: #fff; --ink: #1c2024; --soft: #5f676e; --line: #dfe1dd;
-  --verified: #17734a; --verified-ground: #e4f2ea; --failed: #b3261e; --failed-ground: #fbe7e5; --incomplete: #8a5a00; --incomplete-ground: #fbf0d9; }
+  --verified: #17734a; --verified-ground: #e4f2ea; --failed: #b3261e; --failed-ground: #fbe7e5; --incomplete: #8a5a00; --incomplete-ground: #fbf0d9;
+  --partial: #24569e; --partial-ground: #e3ecfa; }
 @media (prefers-color-scheme: dark) { :root { --ground: #14171a; --paper: #1d2125; --ink: #e7e9ea; --soft: #9aa3aa; --line: #32383d;
-  --verified: #6fcf9c; --verified-ground: #17322a; --failed: #ff9d94; --failed-ground: #41201e; --incomplete: #f0c05a; --incomplete-ground: #3a2f17; } }
+  --verified: #6fcf9c; --verified-ground: #17322a; --failed: #ff9d94; --failed-ground: #41201e; --incomplete: #f0c05a; --incomplete-ground: #3a2f17;
+  --partial: #9cc2ff; --partial-ground: #1a2638; } }
 * { box-sizing: border-box; }
 body { margin: 0; background: var(--ground); color: var(--ink); font: 16px/1.55 system-ui, sans-serif; }
 main { max-width: 52rem; margin: 0 auto; padding: 2.5rem 1.25rem 4rem; }
@@ -22,6 +31,8 @@ h2 { font-size: 1.05rem; margin: 2.5rem 0 .75rem; }
 .verified { color: var(--verified); } .verdict.verified { background: var(--verified-ground); }
 .failed { color: var(--failed); } .verdict.failed { background: var(--failed-ground); }
 .incomplete { color: var(--incomplete); } .verdict.incomplete { background: var(--incomplete-ground); }
+.partial { color: var(--partial); } .verdict.partial { background: var(--partial-ground); }
+.verdict.partial::before { content: '${SIGNS.partial} '; } .verdict.incomplete::before { content: '${SIGNS.incomplete} '; }
 section { background: var(--paper); border: 1px solid var(--line); border-radius: .6rem; padding: 1.1rem 1.4rem; }
 ul { list-style: none; margin: 0; padding: 0; }
 li { display: grid; grid-template-columns: 1.6rem 1fr; padding: .55rem 0; }
@@ -85,13 +96,6 @@ function section(title: string, tag: string, items: readonly string[]): string {
     ? ''
     : `<h2>${title}</h2>\n<section><${tag}>\n${items.join('\n')}\n</${tag}></section>`;
 }
-
-const SIGNS: Readonly<Record<VerdictStatus, string>> = {
-  verified: '✓',
-  partial: '~',
-  failed: '✗',
-  incomplete: '?',
-};
 
 function item({ name, status, message, code }: CheckResult): string {
   const more = code === undefined ? '' : `<small>${escape(code)}</small>`;

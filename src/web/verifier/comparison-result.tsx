@@ -2,11 +2,10 @@
 import { useMemo } from 'preact/hooks';
 import { type ExportComparison } from '../../verify/saved/exports/compare.ts';
 import { Facts, Note, saveAs } from '../console/components.tsx';
+import { qualifyTitle, VERDICT_TONES } from '../console/format.ts';
 import { describeComparison } from './comparison/describe.ts';
 import { comparisonReport } from './comparison/report.ts';
 import { EventList } from './event-list.tsx';
-
-const TONES = { verified: 'good', partial: 'warn', incomplete: 'warn', failed: 'bad' } as const;
 
 export function ComparisonResult({ comparison }: { readonly comparison: ExportComparison }) {
   const { status, title, paragraphs, sections, files, limits } = useMemo(
@@ -20,7 +19,7 @@ export function ComparisonResult({ comparison }: { readonly comparison: ExportCo
   }
   return (
     <>
-      <Note tone={TONES[status]} title={title}>
+      <Note tone={VERDICT_TONES[status]} title={qualifyTitle(status, title)}>
         {paragraphs.map((paragraph) => (
           <p key={paragraph}>{paragraph}</p>
         ))}

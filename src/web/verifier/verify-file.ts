@@ -11,7 +11,7 @@ import { describePeriod } from '../../verify/queries/period.ts';
 import { type CheckedFile, type FileContent } from '../../verify/saved/file.ts';
 import { type ProofFile } from '../../verify/saved/format.ts';
 import { type TrustRoot } from '../../verify/trust.ts';
-import { sentence, formatCount, formatNumber, INCOMPLETE } from '../console/format.ts';
+import { sentence, formatCount, formatNumber, qualifyTitle, VERDICT_LABELS } from '../console/format.ts';
 import { formatInstant, describeLogged } from '../explorer/time.ts';
 import { scopeOf, type Fact } from './scope.ts';
 
@@ -23,8 +23,8 @@ interface Summary {
 }
 
 export interface FileReport extends Summary {
-  /** `bad` for evidence against the log, and `warn` for a search that may lack matches. */
-  readonly tone: 'good' | 'warn' | 'bad';
+  /** `bad` for evidence against the log, and otherwise the tone of the verdict. */
+  readonly tone: 'good' | 'partial' | 'warn' | 'bad';
   readonly verdict: ClientVerdict;
   /** The query that the file covers, if it has one. */
   readonly scope: readonly Fact[];
@@ -58,7 +58,7 @@ export function describeFile(
     const gone = events?.filter(({ payload }) => payload === 'erased' || payload === 'expired').length;
     const title = gone ? `${summary.title}; ${formatCount(gone, 'event')} erased or expired` : summary.title;
     const detail = [summary.detail, ...indexNotes(verdict).map(sentence)].join(' ');
-    return { ...summary, title, detail, tone: verified ? 'good' : 'warn', verdict, scope, events };
+    return { ...summary, title, detail, tone: verified ? 'good' : 'partial', verdict, scope, events };
   }
   const failure = verdict.checks.find(({ status }) => status === 'failed');
   if (failure)
@@ -81,13 +81,13 @@ export function describeFile(
   const detail = verdict.checks.some(({ code }) => code === 'payload-withheld')
     ? 'The file lacks the content of events that are neither erased nor expired.'
     : 'Some checks below could not be completed.';
-  return { title: INCOMPLETE, detail, tone: 'warn', scope, verdict, events };
+  return { title: 'A check is incomplete', detail, tone: 'warn', scope, verdict, events };
 }
 
 /** The verdict's word, then the title. Evidence gets no such word: it is no verdict on the log. */
 export function headingOf({ title, tone, verdict }: Pick<FileReport, 'title' | 'tone' | 'verdict'>): string {
-  if (tone === 'good') return `Verified: ${title}`;
-  return verdict.status === 'partial' ? `Partial: ${title}` : title;
+  if (tone === 'good') return `${VERDICT_LABELS.verified}: ${title}`;
+  return tone === 'bad' ? title : qualifyTitle(verdict.status, title);
 }
 
 export const TOO_LARGE =

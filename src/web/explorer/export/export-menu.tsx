@@ -122,7 +122,7 @@ function Result({ file, isVerifiable, onSave }: ResultProps) {
   }
   const isPartial = saved === 'inclusion' || verdict.status === 'partial';
   return (
-    <Note tone={isPartial ? 'plain' : 'good'} title={`Exported ${formatCount(matches, 'event')}`}>
+    <Note tone={isPartial ? 'partial' : 'good'} title={`Exported ${formatCount(matches, 'event')}`}>
       {isPartial && <p>The file cannot prove that no event is missing.</p>}
       {isVerifiable && widenedPeriod(query) && !file.isWidened && (
         <p>A wider period did not help, so it has only the one that you chose.</p>

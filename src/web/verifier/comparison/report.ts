@@ -2,27 +2,24 @@
 // to repeat the comparison from the files and the keys.
 import { shellQuote } from '../../../crypto/shell-quote.ts';
 import { type ExportComparison } from '../../../verify/saved/exports/compare.ts';
-import { formatNumber } from '../../console/format.ts';
+import { formatNumber, qualifyTitle, VERDICT_LABELS } from '../../console/format.ts';
 import { dateOf } from '../../report/date-of.ts';
 import { eventsSection } from '../../report/html-events.ts';
 import { escape, factsSection, notCheckedSection, page } from '../../report/html-page.ts';
 import { describeComparison, type ComparisonText, type EventSection, type FileText } from './describe.ts';
 
-const VERDICTS = { verified: 'OK', partial: 'Partial', incomplete: 'Incomplete', failed: 'Failed' } as const;
-
 const paragraph = (text: string): string => `<p>${escape(text)}</p>`;
 
 export function comparisonReport(comparison: ExportComparison, now: number): string {
   const text = describeComparison(comparison);
-  const tone = text.status === 'partial' ? 'incomplete' : text.status;
   const parts = [
-    `<div class="verdict ${tone}">${escape(text.title)}${text.paragraphs.map(paragraph).join('')}</div>`,
+    `<div class="verdict ${text.status}">${escape(qualifyTitle(text.status, text.title))}${text.paragraphs.map(paragraph).join('')}</div>`,
     ...text.sections.map(differenceSection),
     ...text.files.map(fileSection),
     repeatSection(comparison, text),
     notCheckedSection(text.limits),
     factsSection('This comparison', [
-      ['Verdict', VERDICTS[text.status]],
+      ['Verdict', VERDICT_LABELS[text.status]],
       ['When', dateOf(now)],
     ]),
   ];
