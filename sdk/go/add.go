@@ -20,7 +20,7 @@ const unverifiedHint = "The events may or may not be logged. Query their members
 
 // Event is an event to append.
 type Event struct {
-	Data []byte
+	Payload []byte
 	// Labels are up to 15 strings, such as user:alice, by which FindByLabel looks up the event.
 	Labels []string
 	// Tenant overrides the tenant of the call or client.
@@ -37,7 +37,7 @@ type addOptions struct {
 	tenant Tenant
 }
 
-// WithLabels attaches labels to the event, or to every event in AddAll.
+// WithLabels attaches labels to the event, or to every event in AddBulk.
 func WithLabels(labels ...string) AddOption {
 	return func(options *addOptions) { options.labels = append(options.labels, labels...) }
 }
@@ -61,8 +61,8 @@ type Added struct {
 	Time        time.Time
 	// Writer is the credential name, according to the log.
 	Writer string
-	// Stored reports whether the log must serve the payload, until ExpiresAt unless that is zero.
-	Stored         bool
+	// IsStored reports whether the log must serve the payload, until ExpiresAt unless that is zero.
+	IsStored       bool
 	ExpiresAt      time.Time
 	SignedSnapshot SignedSnapshot
 
@@ -71,7 +71,7 @@ type Added struct {
 	Incomplete error
 }
 
-// MarshalJSON writes the fields that the results of all SDKs have. That is not a proof: use Proof.
+// MarshalJSON writes the fields that the results of all SDKs have. That is not a proof: use Save.
 func (a Added) MarshalJSON() ([]byte, error) {
 	return json.Marshal(struct {
 		Version        int64          `json:"version"`
@@ -83,25 +83,25 @@ func (a Added) MarshalJSON() ([]byte, error) {
 	}{a.Version, a.Time.UnixMilli(), a.EventDigest, a.Writer, a.Incomplete == nil && a.proof != nil, a.SignedSnapshot})
 }
 
-// Proof returns the receipt as a document for [Verifier] or `qed verify`. It reveals the
+// Save returns the receipt as a document for [Verifier] or `qed verify`. It reveals the
 // labels, tenant keys and salts of the whole request. It contacts the log only for a quorum.
-func (a *Added) Proof(ctx context.Context) ([]byte, error) { return a.proof(ctx) }
+func (a *Added) Save(ctx context.Context) ([]byte, error) { return a.proof(ctx) }
 
 // Add appends an event exactly once. If the response is lost, it retries, on another node if
 // possible.
 //
 // With the codes receipt-time and payload-not-stored, it returns both a result and an error:
 // inclusion is proven, so the event must not be sent again.
-func (c *Client) Add(ctx context.Context, event []byte, options ...AddOption) (*Added, error) {
-	added, err := c.AddAll(ctx, []Event{{Data: event}}, options...)
+func (c *Client) Add(ctx context.Context, payload []byte, options ...AddOption) (*Added, error) {
+	added, err := c.AddBulk(ctx, []Event{{Payload: payload}}, options...)
 	if added == nil {
 		return nil, err
 	}
 	return &added[0], err
 }
 
-// AddAll is like Add for up to 10,000 events, which are appended atomically.
-func (c *Client) AddAll(ctx context.Context, events []Event, options ...AddOption) ([]Added, error) {
+// AddBulk is like Add for up to 10,000 events, which are appended atomically.
+func (c *Client) AddBulk(ctx context.Context, events []Event, options ...AddOption) ([]Added, error) {
 	chosen := addOptions{tenant: c.tenant}
 	for _, option := range options {
 		option(&chosen)
@@ -201,10 +201,10 @@ func (c *Client) addRequest(events []Event, key string) request {
 	for i, event := range events {
 		item := map[string]any{}
 		if c.digestsOnly {
-			item["eventDigest"] = hash(event.Data)
+			item["eventDigest"] = hash(event.Payload)
 		} else {
-			item["eventBase64"] = encodeBase64(event.Data)
-			if len(event.Data) == 0 {
+			item["eventBase64"] = encodeBase64(event.Payload)
+			if len(event.Payload) == 0 {
 				item["empty"] = true
 			}
 		}
@@ -229,7 +229,7 @@ func (c *Client) sentEvents(ctx context.Context, events []Event) ([]sentEvent, e
 		if err != nil {
 			return nil, err
 		}
-		sent[i] = sentEvent{sha256.Sum256(event.Data), event.Labels, tenant, !c.digestsOnly}
+		sent[i] = sentEvent{sha256.Sum256(event.Payload), event.Labels, tenant, !c.digestsOnly}
 	}
 	return sent, nil
 }

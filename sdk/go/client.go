@@ -2,7 +2,7 @@
 //
 //	log, err := qed.New(qed.Config{
 //		Endpoints: []string{"http://127.0.0.1:8800"},
-//		VKey:      "qed.local/…", // qed start prints it
+//		Trust:     "qed.local/…", // qed start prints it
 //	})
 //	added, err := log.Add(ctx, []byte("alice pays bob 10"))
 //	found, err := log.Membership(ctx, []byte("alice pays bob 10"))
@@ -23,17 +23,15 @@ import (
 	"time"
 )
 
-// Config configures a Client. It requires Endpoints, and either Trust or VKey.
+// Config configures a Client. It requires Endpoints and Trust.
 type Config struct {
 	// Endpoints are the node URLs, such as http://127.0.0.1:8800. List all nodes for failover.
 	Endpoints []string
-	// Trust is the content of the log's trust file, which lists its keys and the witness quorum that
-	// every snapshot requires. Get it from the operator.
-	Trust []byte
-	// VKey is the log's public key, printed by `qed start`: the shortest trust file.
-	VKey string
+	// Trust is the log's public key, which `qed start` prints, or the text of its trust file, which
+	// also lists the witnesses that must sign. Get it from the operator.
+	Trust string
 	// AllowIncomplete returns a partly verified result without an error. The caller must then read
-	// Added.Incomplete, LabelResult.Incomplete or LoggedEvent.Payload. A failed check is still an error.
+	// Added.Incomplete, LabelResult.Incomplete or LoggedEvent.PayloadStatus. A failed check is still an error.
 	AllowIncomplete bool
 	// Stale reads a node's local state, which may lack acknowledged changes. It works without a
 	// leader, for public proofs and local keys. By default reads are linearizable.
@@ -45,8 +43,9 @@ type Config struct {
 	HeadFile string
 	// Head is a saved result of Client.Head, as an alternative to HeadFile.
 	Head *SignedSnapshot
-	// DigestsOnly appends digests instead of payloads.
-	DigestsOnly bool
+	// SendPayloads is true if nil. If it is false, as with new(bool), payloads stay in the program,
+	// and the log gets only their digests and labels.
+	SendPayloads *bool
 	// Tenant applies to all appends, queries and membership checks that name none. On a log with
 	// tenants, reads need one, which can be DefaultTenant.
 	Tenant Tenant
@@ -90,7 +89,7 @@ type Client struct {
 
 // New checks the configuration. It sends nothing.
 func New(config Config) (*Client, error) {
-	trust, err := parseTrust(config.VKey, config.Trust)
+	trust, err := parseTrust(config.Trust)
 	if err != nil {
 		return nil, err
 	}
@@ -108,7 +107,7 @@ func New(config Config) (*Client, error) {
 		clock:       clock{config.Now, config.PayloadsAsOf},
 		tenant:      Tenant{Name: config.Tenant.Name, Key: slices.Clone(config.Tenant.Key), isSelected: config.Tenant.isSelected},
 		writer:      config.Writer,
-		digestsOnly: config.DigestsOnly,
+		digestsOnly: config.SendPayloads != nil && !*config.SendPayloads,
 		maxAge:      config.MaxAge,
 		timeout:     config.Timeout,
 
@@ -279,21 +278,22 @@ type Membership struct {
 	Time           time.Time
 	EventDigest    Digest
 	SignedSnapshot SignedSnapshot
-	// ReliesOnIndex is IndexFirstVersion if the event exists, and otherwise IndexAbsence.
-	ReliesOnIndex IndexClaim
-	// Proof is a document for [Verifier] or `qed verify`.
-	Proof []byte
+
+	proof []byte
 }
 
+// Save returns the proof as a document for [Verifier] or `qed verify`.
+func (m Membership) Save(context.Context) ([]byte, error) { return m.proof, nil }
+
 // Membership checks whether an event is in the log. The bytes must be those that were added.
-func (c *Client) Membership(ctx context.Context, event []byte) (*Membership, error) {
+func (c *Client) Membership(ctx context.Context, payload []byte) (*Membership, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	tenant, err := c.resolveTenant(ctx, c.tenant)
 	if err != nil {
 		return nil, err
 	}
-	digest, err := tenant.lookupDigest(event)
+	digest, err := tenant.lookupDigest(payload)
 	if err != nil {
 		return nil, err
 	}
@@ -322,7 +322,7 @@ func (c *Client) Membership(ctx context.Context, event []byte) (*Membership, err
 	if tenant.name != "" {
 		saved["tenantName"] = tenant.name
 	}
-	found.Proof, err = c.savedProof(ctx, "membership", saved, signed, savedResponse{Response: response})
+	found.proof, err = c.savedProof(ctx, "membership", saved, signed, savedResponse{Response: response})
 	if err != nil {
 		return nil, err
 	}
@@ -332,7 +332,7 @@ func (c *Client) Membership(ctx context.Context, event []byte) (*Membership, err
 // checkTenant verifies that the entry is in the tenant's chain, because a default-tenant writer
 // can log any digest.
 func (c *Client) checkTenant(ctx context.Context, version int64) error {
-	own, err := c.queryLabels(ctx, nil, FindOptions{From: version, Before: version + 1, DigestsOnly: true, Tenant: c.tenant})
+	own, err := c.queryLabels(ctx, nil, FindOptions{From: version, To: &version, DigestsOnly: true, Tenant: c.tenant})
 	if err == nil && len(own.Events) != 1 {
 		return fail("tenant-unproven", "the digest was first logged outside tenant %q, at version %d", c.tenant.Name, version)
 	}
@@ -343,9 +343,8 @@ func membershipOf(proof membershipProof, digest Digest, signed SignedSnapshot) (
 	if err := checkMembership(proof, digest, signed.Snapshot); err != nil {
 		return nil, err
 	}
-	found := &Membership{Exists: proof.exists, EventDigest: digest, SignedSnapshot: signed, ReliesOnIndex: IndexAbsence}
+	found := &Membership{Exists: proof.exists, EventDigest: digest, SignedSnapshot: signed}
 	if proof.exists {
-		found.ReliesOnIndex = IndexFirstVersion
 		found.Version, found.Time = *proof.version, time.UnixMilli(proof.entry.Time)
 	}
 	return found, nil
@@ -417,9 +416,20 @@ func (c *Client) fetchSnapshot(ctx context.Context, query request, since int64) 
 
 // Incremental is a verified result: the log at Start is a prefix of the log at End.
 type Incremental struct {
-	Start, End SignedSnapshot
-	// Proof is a document for [Verifier] or `qed verify`.
-	Proof []byte
+	// Start and End are the versions of the two snapshots, which cover the requested ones.
+	Start, End      int64
+	SignedSnapshots struct{ Start, End SignedSnapshot }
+
+	proof []byte
+}
+
+// Save returns the proof as a document for [Verifier] or `qed verify`.
+func (i Incremental) Save(context.Context) ([]byte, error) { return i.proof, nil }
+
+func incrementalOf(start, end SignedSnapshot, proof []byte) *Incremental {
+	grown := &Incremental{Start: start.Snapshot.Version, End: end.Snapshot.Version, proof: proof}
+	grown.SignedSnapshots.Start, grown.SignedSnapshots.End = start, end
+	return grown
 }
 
 // Incremental proves consistency between two versions. Only batch boundaries are signed, so the
@@ -446,7 +456,7 @@ func (c *Client) Incremental(ctx context.Context, start, end int64) (*Incrementa
 	if err != nil {
 		return nil, err
 	}
-	return &Incremental{*first, *last, saved}, nil
+	return incrementalOf(*first, *last, saved), nil
 }
 
 // consistencyProof fetches and verifies the proof between two verified snapshots.

@@ -30,10 +30,10 @@ type LoggedEvent struct {
 	Time        time.Time
 	Kind        Kind
 	EventDigest Digest
-	// Data is the payload. If it is nil, Payload gives the reason.
-	Data    []byte
-	Payload PayloadStatus
-	Erasure *Erasure
+	// Payload is the content of the event. If it is nil, PayloadStatus gives the reason.
+	Payload       []byte
+	PayloadStatus PayloadStatus
+	Erasure       *Erasure
 	// Labels has all label names, or is nil if they are unknown. Label and tenant names are stored
 	// and removed with the payload. The log may omit the label names of a large payload.
 	Labels []string
@@ -161,7 +161,7 @@ func (e *logEntry) account(erasures map[int64]*Erasure, isRequested bool, clock 
 		Time:        time.UnixMilli(e.Time),
 		Kind:        e.Kind,
 		EventDigest: e.EventDigest,
-		Data:        e.payload,
+		Payload:     e.payload,
 		Labels:      e.labels,
 		Tenant:      e.tenant.name,
 		Writer:      e.header.writer,
@@ -181,17 +181,17 @@ func (e *logEntry) account(erasures map[int64]*Erasure, isRequested bool, clock 
 	}
 	switch {
 	case !isRequested:
-		event.Payload = PayloadNotRequested
+		event.PayloadStatus = PayloadNotRequested
 	case e.header.stored == 0:
-		event.Payload = PayloadNotStored
+		event.PayloadStatus = PayloadNotStored
 	case e.payload != nil:
-		event.Payload = PayloadPresent
+		event.PayloadStatus = PayloadPresent
 	case e.erasedBy != nil:
-		event.Payload = PayloadErased
+		event.PayloadStatus = PayloadErased
 	case clock.hasExpired(e.header.expiresAt):
-		event.Payload = PayloadExpired
+		event.PayloadStatus = PayloadExpired
 	default:
-		event.Payload = PayloadWithheld
+		event.PayloadStatus = PayloadWithheld
 	}
 	return event, nil
 }
@@ -200,7 +200,7 @@ func (e *logEntry) account(erasures map[int64]*Erasure, isRequested bool, clock 
 func countPayloads(events []LoggedEvent) (map[PayloadStatus]int, error) {
 	counts := map[PayloadStatus]int{}
 	for _, event := range events {
-		counts[event.Payload]++
+		counts[event.PayloadStatus]++
 	}
 	if withheld := counts[PayloadWithheld]; withheld > 0 {
 		return counts, fail("payload-withheld", "%d of %d payloads are missing, but neither erased nor expired", withheld, len(events))

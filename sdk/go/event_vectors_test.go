@@ -72,7 +72,7 @@ func runCases(t *testing.T, file string, verify func(*testing.T, eventCase) erro
 		Receipts, Lists, Chains []eventCase
 	}
 	readVectors(t, file, &vectors)
-	trust, err := parseTrust(vectors.VKey, nil)
+	trust, err := parseTrust(vectors.VKey)
 	must(t, err)
 	cases := append(append(vectors.Receipts, vectors.Lists...), vectors.Chains...)
 	equal(t, len(cases) > 0, true)
@@ -189,7 +189,7 @@ func TestPayloadVectors(t *testing.T) {
 			return err
 		}
 		for i, status := range c.Statuses {
-			equal(t, events[i].Payload, cmp.Or(status, PayloadNotRequested))
+			equal(t, events[i].PayloadStatus, cmp.Or(status, PayloadNotRequested))
 		}
 		_, err = countPayloads(events)
 		return err
@@ -273,7 +273,7 @@ func TestLaterCosignatureDoesNotDateProof(t *testing.T) {
 		{start + string(later), 6 * time.Second, "head-stale"},
 	} {
 		_, err := Verifier{
-			Trust:  []byte("log " + e.log.String() + "\nwitness w " + e.witness.String() + "\nquorum w\n"),
+			Trust:  "log " + e.log.String() + "\nwitness w " + e.witness.String() + "\nquorum w\n",
 			MaxAge: c.maxAge,
 			Now:    func() time.Time { return time.Unix(1_700_000_010, 0) },
 		}.Snapshot([]byte(c.proof + "}\n"))

@@ -25,7 +25,7 @@ func TestGatewayQueuesAStandardEvent(t *testing.T) {
 	must(t, err)
 	equal(t, queued.Range, 7)
 	for client := connect(t, config); ; time.Sleep(50 * time.Millisecond) {
-		page, err := client.Search(ctx, "actor.id=u2 salt:*", SearchOptions{})
+		page, err := client.QuickSearch(ctx, "actor.id=u2 salt:*", QuickSearchOptions{})
 		must(t, err)
 		if len(page.Events) == 1 {
 			return

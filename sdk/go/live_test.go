@@ -44,7 +44,7 @@ func serialConfig(t *testing.T) Config {
 	}
 	return Config{
 		Endpoints: strings.Split(endpoints, ","),
-		VKey:      os.Getenv("QED_VKEY"),
+		Trust:     os.Getenv("QED_VKEY"),
 		APIKey:    os.Getenv("QED_API_KEY"),
 	}
 }
@@ -81,7 +81,7 @@ func TestManyEvents(t *testing.T) {
 	config := liveConfig(t)
 	config.Timeout = 2 * time.Minute
 	if policy, err := os.ReadFile(os.Getenv("QED_POLICY")); err == nil {
-		config.VKey, config.Trust = "", policy
+		config.Trust = string(policy)
 	}
 	client := connect(t, config)
 	ctx := context.Background()
@@ -95,9 +95,9 @@ func TestManyEvents(t *testing.T) {
 		for range min(max(100, count/30), count-len(events)) {
 			event := []byte(fmt.Sprintf("%s event %d", run, len(events)))
 			events = append(events, event)
-			batch = append(batch, Event{Data: event, Labels: []string{run}})
+			batch = append(batch, Event{Payload: event, Labels: []string{run}})
 		}
-		added, err := client.AddAll(ctx, batch)
+		added, err := client.AddBulk(ctx, batch)
 		must(t, err)
 		for _, one := range added {
 			versions[one.Version] = true
@@ -109,15 +109,15 @@ func TestManyEvents(t *testing.T) {
 		t.Fatalf("%d events were added at %d versions, and %d found", count, len(versions), len(found.Events))
 	}
 	for i, one := range found.Events {
-		if !versions[one.Version] || string(one.Data) != string(events[count-1-i]) {
+		if !versions[one.Version] || string(one.Payload) != string(events[count-1-i]) {
 			t.Fatalf("an event is not where it was added: %+v", one)
 		}
 	}
 	some, err := client.FindByLabel(ctx, run, FindOptions{Limit: 120})
 	must(t, err)
-	rest, err := client.FindByLabel(ctx, run, FindOptions{Before: some.From, From: found.Events[count-1].Version})
+	rest, err := client.FindByLabel(ctx, run, FindOptions{To: pointer(some.Proven.From - 1), From: found.Events[count-1].Version})
 	must(t, err)
-	if some.ReliesOnIndex != IndexCompleteness || !some.Truncated || some.Count != int64(count) || len(some.Events) != 120 || len(rest.Events) != count-120 {
+	if some.Verdict().ReliesOnIndex != IndexCompleteness || !some.IsTruncated || some.Count != int64(count) || len(some.Events) != 120 || len(rest.Events) != count-120 {
 		t.Errorf("%d and %d events on two pages", len(some.Events), len(rest.Events))
 	}
 }
@@ -165,28 +165,28 @@ func TestProofs(t *testing.T) {
 	must(t, err)
 	there, err := client.Membership(ctx, []byte(run))
 	must(t, err)
-	if !there.Exists || there.ReliesOnIndex != IndexFirstVersion || there.Version != first.Version || time.Since(there.Time) > time.Hour {
+	if !there.Exists || there.Verdict().ReliesOnIndex != IndexFirstVersion || there.Version != first.Version || time.Since(there.Time) > time.Hour {
 		t.Errorf("%+v", there)
 	}
-	save(t, "membership", there.Proof)
+	save(t, "membership", proofOf(t, there))
 	absent, err := client.Membership(ctx, []byte(run+" was never added"))
 	must(t, err)
-	if absent.Exists || absent.ReliesOnIndex != IndexAbsence {
+	if absent.Exists || absent.Verdict().ReliesOnIndex != IndexAbsence {
 		t.Error("an event exists that was never added")
 	}
 	found, err := client.FindByLabel(ctx, run, FindOptions{})
 	must(t, err)
-	if len(found.Events) != 1 || string(found.Events[0].Data) != run {
+	if len(found.Events) != 1 || string(found.Events[0].Payload) != run {
 		t.Errorf("%+v", found)
 	}
 	newest, err := client.Snapshot(ctx)
 	must(t, err)
 	grown, err := client.Incremental(ctx, 0, newest.Snapshot.Version)
 	must(t, err)
-	if grown.End.Snapshot.Version < newest.Snapshot.Version {
-		t.Errorf("%+v", grown.End.Snapshot)
+	if grown.End < newest.Snapshot.Version {
+		t.Errorf("%+v", grown.End)
 	}
-	save(t, "incremental", grown.Proof)
+	save(t, "incremental", proofOf(t, grown))
 	if _, err := client.SnapshotAt(ctx, 1<<40); CodeOf(err) != "version-unknown" || IsVerificationFailure(err) {
 		t.Error(err)
 	}
@@ -330,7 +330,7 @@ func TestPolicy(t *testing.T) {
 	if err != nil {
 		t.Skip("QED_POLICY is not set")
 	}
-	config.VKey, config.Trust = "", policy
+	config.Trust = string(policy)
 	ctx := context.Background()
 	client := connect(t, config)
 	_, err = client.Add(ctx, []byte("cosigned"))
@@ -340,22 +340,21 @@ func TestPolicy(t *testing.T) {
 	if !there.Exists {
 		t.Errorf("%+v", there)
 	}
-	save(t, "policy-membership", there.Proof)
+	save(t, "policy-membership", proofOf(t, there))
 	grown, err := client.Incremental(ctx, 0, 0)
 	must(t, err)
-	save(t, "policy-incremental", grown.Proof)
+	save(t, "policy-incremental", proofOf(t, grown))
 	// The witness of docs/reference/spec.md has never seen the log.
 	outsider := readExample(t).blocks["witness"]
-	config.Trust = []byte("log " + client.trust.log.String() + "\nwitness outsider " + outsider + "\nquorum outsider\n")
+	config.Trust = "log " + client.trust.log.String() + "\nwitness outsider " + outsider + "\nquorum outsider\n"
 	config.Timeout = time.Second
 	if _, err := connect(t, config).Snapshot(ctx); CodeOf(err) != "cosignatures-missing" {
 		t.Errorf("accepted without cosignatures: %v", err)
 	}
-	config.Trust, err = os.ReadFile(os.DevNull)
-	must(t, err)
+	config.Trust = "\n"
 	_, err = New(config)
 	wantCode(t, err, "option-malformed")
-	_, err = Verifier{Trust: config.Trust}.Incremental(grown.Proof)
+	_, err = Verifier{Trust: config.Trust}.Incremental(proofOf(t, grown))
 	wantCode(t, err, "option-malformed")
 }
 
@@ -390,4 +389,17 @@ func TestRejectsForgedResponses(t *testing.T) {
 			t.Errorf("accepted a forged response (%s): %v", name, err)
 		}
 	}
+}
+
+func pointer[T any](value T) *T { return &value }
+
+type savable interface {
+	Save(context.Context) ([]byte, error)
+}
+
+func proofOf(t *testing.T, result savable) []byte {
+	t.Helper()
+	proof, err := result.Save(context.Background())
+	must(t, err)
+	return proof
 }

@@ -10,10 +10,9 @@ import (
 )
 
 // Verifier verifies saved proofs offline. An attacker can edit the key and request in a file, so
-// both come from the caller. The fields are those of [Config]; Trust or VKey is required.
+// both come from the caller. The fields are those of [Config]; Trust is required.
 type Verifier struct {
-	Trust []byte
-	VKey  string
+	Trust string
 	// Tenant needs its Key if it has a Name.
 	Tenant       Tenant
 	MaxAge       time.Duration
@@ -43,7 +42,7 @@ type savedFile struct {
 
 func (v Verifier) open(proof []byte, kind string, requestFields ...string) *savedFile {
 	f := &savedFile{clock: clock{v.Now, v.PayloadsAsOf}, maxAge: v.MaxAge, unread: proof}
-	f.trust, f.err = parseTrust(v.VKey, v.Trust)
+	f.trust, f.err = parseTrust(v.Trust)
 	header := f.line("format", "kind", "vkey", "request", "head")
 	if header["format"] != proofFormat {
 		f.malformed("the format is not " + proofFormat)
@@ -171,11 +170,11 @@ func (v Verifier) Incremental(proof []byte) (*Incremental, error) {
 	if err := f.finish(); err != nil {
 		return nil, err
 	}
-	return &Incremental{start, f.head, proof}, nil
+	return incrementalOf(start, f.head, proof), nil
 }
 
 // Membership verifies a saved proof of the event's presence or absence. Check Exists.
-func (v Verifier) Membership(proof, event []byte) (*Membership, error) {
+func (v Verifier) Membership(proof, payload []byte) (*Membership, error) {
 	f := v.open(proof, "membership", "eventDigest", "version", "tenantName?")
 	tenant, err := v.Tenant.withKey()
 	f.record(err)
@@ -184,7 +183,7 @@ func (v Verifier) Membership(proof, event []byte) (*Membership, error) {
 			f.record(fail("tenant-unproven", "the proof is for the tenant %.80q, but none was specified", name))
 		}
 	}
-	digest, err := tenant.lookupDigest(event)
+	digest, err := tenant.lookupDigest(payload)
 	f.record(err)
 	found, err := membershipOf(f.membership(f.fields(f.nextResponse(), membershipFields...)), digest, f.head)
 	f.record(err)
@@ -194,7 +193,7 @@ func (v Verifier) Membership(proof, event []byte) (*Membership, error) {
 	if found.Exists && tenant.name != "" {
 		return nil, fail("tenant-unproven", "a membership proof does not prove the tenant: use a receipt or a saved query")
 	}
-	found.Proof = proof
+	found.proof = proof
 	return found, nil
 }
 
@@ -226,7 +225,7 @@ func (v Verifier) Receipt(proof []byte, event Event) (*Added, error) {
 	if err := f.finish(); err != nil {
 		return nil, err
 	}
-	digest := hash(event.Data)
+	digest := hash(event.Payload)
 	for i, one := range sent {
 		isMissing := func(label string) bool { return !slices.Contains(one.Labels, label) }
 		if one.PayloadDigest == digest && one.Tenant == tenant && !slices.ContainsFunc(event.Labels, isMissing) {
@@ -260,7 +259,8 @@ func (f *savedFile) withSavedBounds(options FindOptions) FindOptions {
 		}
 		return f.number(f.request[name])
 	}
-	options.From, options.Before = number("from", 0), number("to", numberMax)+1
+	to := number("to", numberMax)
+	options.From, options.To = number("from", 0), &to
 	options.LoggedSince, options.LoggedUntil = time.UnixMilli(number("since", 0)), time.UnixMilli(number("until", numberMax))
 	options.Limit, options.CountOnly = int(number("limit", 0)), number("limit", numberMax) == 0
 	return options
@@ -304,11 +304,11 @@ func (v Verifier) FindByLabels(proof []byte, clauses [][]string, options FindOpt
 	if err := f.finish(); err != nil {
 		return nil, err
 	}
-	if expectsWhole && (run.limit == 0 || run.isCut || found.Truncated) {
+	if expectsWhole && (run.limit == 0 || run.isCut || found.IsTruncated) {
 		partial := fail("result-incomplete", "the file proves only a part of the result")
 		partial.Hint = "To verify that part, pass the options with which it was saved."
 		incomplete = partial
 	}
-	found.SignedSnapshot, found.Proof, found.Incomplete = f.head, proof, incomplete
+	found.SignedSnapshot, found.proof, found.Incomplete = f.head, proof, incomplete
 	return found, requireComplete(incomplete, v.AllowIncomplete)
 }

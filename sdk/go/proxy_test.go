@@ -48,7 +48,7 @@ func TestReplayedReceipt(t *testing.T) {
 		return first
 	})
 	for i, code := range []string{"", "receipt-mismatch", "receipt-mismatch"} {
-		added, err := connect(t, config).AddAll(ctx, []Event{{Data: []byte{byte(i / 2)}}, {Data: []byte("last")}})
+		added, err := connect(t, config).AddBulk(ctx, []Event{{Payload: []byte{byte(i / 2)}}, {Payload: []byte("last")}})
 		wantCode(t, err, code)
 		equal(t, added != nil, code == "")
 	}
@@ -102,7 +102,7 @@ func TestReadsPastWitnessOutage(t *testing.T) {
 		"/snapshots/0":              uncosigned(*first),
 		"/snapshots?from=0&limit=8": `{"snapshots":[` + strings.Repeat(later+",", publishedMax-1) + later + "]}",
 	}
-	config.VKey, config.Trust = "", policy
+	config.Trust = string(policy)
 	config.HTTPClient = through(func(request *http.Request) (*http.Response, error) {
 		if body, has := bodies[request.URL.RequestURI()]; has {
 			return &http.Response{StatusCode: 200, Header: http.Header{}, Body: io.NopCloser(strings.NewReader(body))}, nil

@@ -31,7 +31,7 @@ const firstPageMax = 100
 
 func newQueryRun(clauses [][]string, options FindOptions, resolve func(Tenant) (keyedTenant, error)) (*queryRun, error) {
 	var err error
-	q := chainQuery{ascending: options.Ascending, payloads: !options.DigestsOnly && !options.CountOnly}
+	q := chainQuery{ascending: options.Order == OrderAsc, payloads: !options.DigestsOnly && !options.CountOnly}
 	if q.interval, err = options.interval(); err != nil {
 		return nil, err
 	}
@@ -53,10 +53,10 @@ func newQueryRun(clauses [][]string, options FindOptions, resolve func(Tenant) (
 		limit:           numberMax,
 		matchesMax:      numberMax,
 		readers:         []*chainReader{{next: &q}},
-		found:           LabelResult{From: q.from, To: q.to, Count: -1, ReliesOnIndex: IndexCompleteness},
+		found:           LabelResult{Proven: InclusiveRange{q.from, q.to}, Count: -1},
 	}
 	if len(ruleNames(clauses)) > 0 {
-		run.found.NotChecked = []string{unlabelledNotChecked}
+		run.found.notChecked = []string{unlabelledNotChecked}
 	}
 	if options.CountOnly {
 		run.limit = 0
@@ -127,13 +127,13 @@ func (run *queryRun) pageLimit(q chainQuery) int64 {
 
 func (run *queryRun) narrow(page *chainPage) {
 	found := &run.found
-	found.To = min(found.To, page.version)
+	found.Proven.To = min(found.Proven.To, page.version)
 	run.isCut = run.isCut || page.bounds.before != nil || page.bounds.after != nil
 	if before := page.bounds.before; before != nil {
-		found.From = max(found.From, before.version+1)
+		found.Proven.From = max(found.Proven.From, before.version+1)
 	}
 	if after := page.bounds.after; after != nil {
-		found.To = min(found.To, after.version-1)
+		found.Proven.To = min(found.Proven.To, after.version-1)
 	}
 	if len(run.first.chains) == 1 {
 		found.Count = page.count
@@ -182,15 +182,15 @@ func (run *queryRun) merge() {
 
 func (run *queryRun) result() (found *LabelResult, err error) {
 	found = &run.found
-	found.Truncated = slices.ContainsFunc(run.readers, func(r *chainReader) bool { return len(r.buffered) > 0 || r.next != nil })
+	found.IsTruncated = slices.ContainsFunc(run.readers, func(r *chainReader) bool { return len(r.buffered) > 0 || r.next != nil })
 	switch {
-	case found.Truncated && run.first.ascending:
-		found.To = found.Events[len(found.Events)-1].Version
-	case found.Truncated:
-		found.From = found.Events[len(found.Events)-1].Version
+	case found.IsTruncated && run.first.ascending:
+		found.Proven.To = found.Events[len(found.Events)-1].Version
+	case found.IsTruncated:
+		found.Proven.From = found.Events[len(found.Events)-1].Version
 	case found.Count < 0:
 		found.Count = run.matches
 	}
-	found.Payloads, err = countPayloads(found.Events)
+	found.payloads, err = countPayloads(found.Events)
 	return found, err
 }

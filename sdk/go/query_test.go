@@ -22,24 +22,24 @@ func otherLog(t *testing.T, name string) Config {
 	if len(words) < 3 {
 		t.Skip(name + " is not set")
 	}
-	return Config{Endpoints: words[:1], VKey: words[1], APIKey: words[2]}
+	return Config{Endpoints: words[:1], Trust: words[1], APIKey: words[2]}
 }
 
 func TestQueries(t *testing.T) {
 	config, ctx := liveConfig(t), context.Background()
-	client, verifier := connect(t, config), Verifier{VKey: config.VKey}
+	client, verifier := connect(t, config), Verifier{Trust: config.Trust}
 	run := randomKey()
 	two, three, five := run+":2", run+":3", run+":5"
 	events := make([]Event, 330)
 	for i := range events {
-		events[i].Data = fmt.Append(nil, i)
+		events[i].Payload = fmt.Append(nil, i)
 		for _, n := range []int{2, 3, 5} {
 			if i%n == 0 {
 				events[i].Labels = append(events[i].Labels, fmt.Sprint(run, ":", n))
 			}
 		}
 	}
-	added, err := client.AddAll(ctx, events)
+	added, err := client.AddBulk(ctx, events)
 	must(t, err)
 	first, at := added[0].Version, added[0].Time
 	// Many chains shorten the pages, so that the merge has to fetch further ones.
@@ -58,17 +58,17 @@ func TestQueries(t *testing.T) {
 		{[][]string{many}, func(i int) bool { return i%2 == 0 || i%3 == 0 }},
 	} {
 		for _, o := range []FindOptions{
-			{LoggedSince: at.Add(time.Millisecond)}, {Limit: 3}, {Limit: 3, Ascending: true}, {CountOnly: true},
-			{From: first + 7, Before: first + 30, LoggedSince: at, LoggedUntil: at}, {Ascending: true},
+			{LoggedSince: at.Add(time.Millisecond)}, {Limit: 3}, {Limit: 3, Order: OrderAsc}, {CountOnly: true},
+			{From: first + 7, To: pointer(first + 29), LoggedSince: at, LoggedUntil: at}, {Order: OrderAsc},
 		} {
 			want := []int64{}
 			for i, one := range added {
-				if c.matches(i) && one.Version >= o.From && (o.Before == 0 || one.Version < o.Before) && !o.LoggedSince.After(at) {
+				if c.matches(i) && one.Version >= o.From && (o.To == nil || one.Version <= *o.To) && !o.LoggedSince.After(at) {
 					want = append(want, one.Version)
 				}
 			}
 			count := int64(len(want))
-			if !o.Ascending {
+			if o.Order != OrderAsc {
 				slices.Reverse(want)
 			}
 			if o.CountOnly || o.Limit > 0 {
@@ -82,16 +82,16 @@ func TestQueries(t *testing.T) {
 			must(t, err)
 			equal(t, versionsOf(found.Events), want)
 			equal(t, found.Count, count)
-			offline, err := verifier.FindByLabels(found.Proof, c.clauses, o)
+			offline, err := verifier.FindByLabels(proofOf(t, found), c.clauses, o)
 			must(t, err)
 			// A saved proof has no label rules, so only the client explains an empty result.
 			equal(t, len(found.Notes) > 0, found.Count == 0)
 			found.Notes = nil
 			equal(t, offline, found)
-			save(t, "label", found.Proof)
+			save(t, "label", proofOf(t, found))
 		}
 	}
-	listed, err := client.List(ctx, first, first+6)
+	listed, err := client.List(ctx, ListOptions{From: first, To: pointer(first + 6)})
 	must(t, err)
 	equal(t, listed[6].Labels, []string{two, three})
 	_, err = client.Event(ctx, 1<<40)
@@ -104,48 +104,48 @@ func TestSavedProofs(t *testing.T) {
 	if err != nil {
 		t.Skip("QED_POLICY is not set")
 	}
-	for prefix, policy := range map[string][]byte{"": []byte(config.VKey), "policy-": policy} {
-		config.VKey, config.Trust, config.MaxAge = "", policy, time.Hour
+	for prefix, policy := range map[string]string{"": config.Trust, "policy-": string(policy)} {
+		config.Trust, config.MaxAge = policy, time.Hour
 		client, v := connect(t, config), Verifier{Trust: policy, MaxAge: time.Hour}
 		label := randomKey()
-		event := Event{Data: []byte(label), Labels: []string{label}}
-		added, err := client.Add(ctx, event.Data, WithLabels(label))
+		event := Event{Payload: []byte(label), Labels: []string{label}}
+		added, err := client.Add(ctx, event.Payload, WithLabels(label))
 		must(t, err)
-		receipt, err := added.Proof(ctx)
+		receipt, err := added.Save(ctx)
 		must(t, err)
 		save(t, prefix+"receipt", receipt)
 		offline, err := v.Receipt(receipt, event)
 		must(t, err)
 		equal(t, offline.Version, added.Version)
-		for _, other := range []Event{{}, {Data: event.Data, Labels: []string{"x"}}, {Data: event.Data, Tenant: Tenant{Name: "x", Key: make([]byte, 16)}}} {
+		for _, other := range []Event{{}, {Payload: event.Payload, Labels: []string{"x"}}, {Payload: event.Payload, Tenant: Tenant{Name: "x", Key: make([]byte, 16)}}} {
 			_, err = v.Receipt(receipt, other)
 			wantCode(t, err, "query-mismatch")
 		}
-		_, err = Verifier{VKey: readExample(t).log.String()}.Receipt(receipt, event)
+		_, err = Verifier{Trust: readExample(t).log.String()}.Receipt(receipt, event)
 		wantCode(t, err, "trust-outdated")
-		_, err = v.Membership(receipt, event.Data)
+		_, err = v.Membership(receipt, event.Payload)
 		wantCode(t, err, "bad-request")
 
-		member, err := client.Membership(ctx, event.Data)
+		member, err := client.Membership(ctx, event.Payload)
 		must(t, err)
-		_, err = v.Membership(member.Proof, event.Data)
+		_, err = v.Membership(proofOf(t, member), event.Payload)
 		must(t, err)
-		_, err = v.Membership(member.Proof, nil)
+		_, err = v.Membership(proofOf(t, member), nil)
 		wantCode(t, err, "query-mismatch")
 
 		grown, err := client.Incremental(ctx, 0, added.SignedSnapshot.Snapshot.Version)
 		must(t, err)
-		_, err = v.Incremental(grown.Proof)
+		_, err = v.Incremental(proofOf(t, grown))
 		must(t, err)
 
 		found, err := client.FindByLabel(ctx, label, FindOptions{KeepProof: true})
 		must(t, err)
 		if prefix != "" {
-			save(t, "policy-label", found.Proof)
+			save(t, "policy-label", proofOf(t, found))
 		}
-		_, err = v.FindByLabel(found.Proof, label, FindOptions{})
+		_, err = v.FindByLabel(proofOf(t, found), label, FindOptions{})
 		must(t, err)
-		_, err = v.FindByLabel(found.Proof, "x", FindOptions{})
+		_, err = v.FindByLabel(proofOf(t, found), "x", FindOptions{})
 		wantCode(t, err, "index-mismatch")
 	}
 }
@@ -171,14 +171,14 @@ func TestDigestOnlyLog(t *testing.T) {
 	config, ctx := otherLog(t, "QED_DIGEST_ONLY"), context.Background()
 	added, err := connect(t, config).Add(ctx, []byte("x"))
 	wantCode(t, err, "payload-not-stored")
-	equal(t, added.Stored, false)
+	equal(t, added.IsStored, false)
 	lenient := config
 	lenient.AllowIncomplete = true
 	added, err = connect(t, lenient).Add(ctx, []byte("x"))
 	must(t, err)
 	wantCode(t, added.Incomplete, "payload-not-stored")
 	requests := 0
-	config.DigestsOnly = true
+	config.SendPayloads = pointer(false)
 	config.HTTPClient = through(func(request *http.Request) (*http.Response, error) {
 		requests++
 		return http.DefaultTransport.RoundTrip(request)
@@ -200,7 +200,7 @@ func TestTenants(t *testing.T) {
 	config, ctx := otherLog(t, "QED_TENANTS"), context.Background()
 	config.Tenant, config.Writer = Tenant{Name: "go-a"}, "local:admin"
 	client, data, other := connect(t, config), []byte("same"), Tenant{Name: "go-é"}
-	added, err := client.AddAll(ctx, []Event{{Data: data}, {Data: data, Tenant: other}}, WithLabels("shared"))
+	added, err := client.AddBulk(ctx, []Event{{Payload: data}, {Payload: data, Tenant: other}}, WithLabels("shared"))
 	must(t, err)
 	member, err := client.Membership(ctx, data)
 	must(t, err)
@@ -211,16 +211,16 @@ func TestTenants(t *testing.T) {
 	found, err := client.FindByLabel(ctx, "shared", FindOptions{Tenant: other, KeepProof: true})
 	must(t, err)
 	equal(t, found.Events, []LoggedEvent{{
-		Version: added[1].Version, Time: added[1].Time, EventDigest: added[1].EventDigest, Data: data,
-		Payload: PayloadPresent, Labels: []string{"shared"}, Tenant: other.Name, Writer: "local:admin",
+		Version: added[1].Version, Time: added[1].Time, EventDigest: added[1].EventDigest, Payload: data,
+		PayloadStatus: PayloadPresent, Labels: []string{"shared"}, Tenant: other.Name, Writer: "local:admin",
 	}})
-	key, err := client.TenantKey(ctx, other.Name)
+	keyed, err := client.TenantKey(ctx, other.Name)
 	must(t, err)
-	for code, tenant := range map[string]Tenant{"": {Name: other.Name, Key: key}, "tenant-key-missing": other, "index-mismatch": {}} {
-		_, err = Verifier{VKey: config.VKey, Tenant: tenant}.FindByLabel(found.Proof, "shared", FindOptions{})
+	for code, tenant := range map[string]Tenant{"": keyed, "tenant-key-missing": other, "index-mismatch": {}} {
+		_, err = Verifier{Trust: config.Trust, Tenant: tenant}.FindByLabel(proofOf(t, found), "shared", FindOptions{})
 		wantCode(t, err, code)
 	}
-	_, err = client.Add(ctx, data, WithTenant(Tenant{Name: other.Name, Key: key}))
+	_, err = client.Add(ctx, data, WithTenant(keyed))
 	must(t, err)
 	_, err = client.Add(ctx, data, WithTenant(Tenant{Name: other.Name, Key: make([]byte, 16)}))
 	wantCode(t, err, "receipt-mismatch")
@@ -231,13 +231,13 @@ func TestPayloadAccounting(t *testing.T) {
 	config.Tenant = DefaultTenant
 	found, err := connect(t, config).FindByLabel(ctx, "accounting", FindOptions{})
 	must(t, err)
-	equal(t, found.Payloads, map[PayloadStatus]int{PayloadErased: 1, PayloadPresent: 1, PayloadNotStored: 1})
+	equal(t, found.Verdict().Payloads, map[PayloadStatus]int{PayloadErased: 1, PayloadPresent: 1, PayloadNotStored: 1})
 	equal(t, found.Events[2].Erasure.Reason, "test")
 
 	// The TypeScript client saved this proof.
 	proof, err := os.ReadFile(filepath.Join(os.Getenv("QED_SAVE"), "accounting.json"))
 	must(t, err)
-	offline, err := Verifier{VKey: config.VKey}.FindByLabels(proof, [][]string{{"accounting", "absent"}}, FindOptions{})
+	offline, err := Verifier{Trust: config.Trust}.FindByLabels(proof, [][]string{{"accounting", "absent"}}, FindOptions{})
 	must(t, err)
 	equal(t, offline.Events, found.Events)
 
@@ -252,16 +252,16 @@ func TestPayloadAccounting(t *testing.T) {
 	})
 	found, err = connect(t, config).FindByLabel(ctx, "accounting", FindOptions{})
 	wantCode(t, err, "payload-withheld")
-	equal(t, found.Events[2].Payload, PayloadWithheld)
+	equal(t, found.Events[2].PayloadStatus, PayloadWithheld)
 }
 
 func TestErasureBetweenPages(t *testing.T) {
 	config, ctx := otherLog(t, "QED_TENANTS"), context.Background()
 	config.Tenant.Name = "go-late"
 	admin := connect(t, config)
-	added, err := admin.AddAll(ctx, make([]Event, firstPageMax+1))
+	added, err := admin.AddBulk(ctx, make([]Event, firstPageMax+1))
 	must(t, err)
-	config.Tenant.Key, err = admin.TenantKey(ctx, "go-late")
+	config.Tenant, err = admin.TenantKey(ctx, "go-late")
 	must(t, err)
 	const reason = "\"<é>\"\\\n\x01\u2028"
 	config.HTTPClient = rewrite("/proofs/label", func(body []byte) []byte {
@@ -272,12 +272,12 @@ func TestErasureBetweenPages(t *testing.T) {
 	})
 	found, err := connect(t, config).FindByLabels(ctx, nil, FindOptions{KeepProof: true})
 	must(t, err)
-	equal(t, found.Payloads, map[PayloadStatus]int{PayloadErased: 1, PayloadPresent: firstPageMax})
+	equal(t, found.Verdict().Payloads, map[PayloadStatus]int{PayloadErased: 1, PayloadPresent: firstPageMax})
 	equal(t, found.Events[firstPageMax].Erasure.Reason, reason)
-	save(t, "late-erasure", found.Proof)
+	save(t, "late-erasure", proofOf(t, found))
 
 	// The header, two pages, and the consistency proof of the erasure.
-	lines := strings.SplitAfter(string(found.Proof), "\n")[:4]
+	lines := strings.SplitAfter(string(proofOf(t, found)), "\n")[:4]
 	for _, c := range []struct {
 		lines []string
 		code  string
@@ -290,7 +290,7 @@ func TestErasureBetweenPages(t *testing.T) {
 		{slices.Concat(lines[:3], []string{`{"consistency":[],`, lines[3][1:]}), "proof-malformed"},
 	} {
 		proof := []byte(strings.Join(c.lines, ""))
-		_, err = Verifier{VKey: config.VKey, Tenant: config.Tenant}.FindByLabels(proof, nil, FindOptions{})
+		_, err = Verifier{Trust: config.Trust, Tenant: config.Tenant}.FindByLabels(proof, nil, FindOptions{})
 		wantCode(t, err, c.code)
 	}
 }

@@ -138,7 +138,7 @@ func addedOf(entries []*logEntry, signed SignedSnapshot, proof func(context.Cont
 			EventDigest:    entry.EventDigest,
 			Time:           time.UnixMilli(entry.Time),
 			Writer:         entry.header.writer,
-			Stored:         entry.header.stored == 1,
+			IsStored:       entry.header.stored == 1,
 			ExpiresAt:      expiryOf(entry.header),
 			SignedSnapshot: signed,
 			proof:          proof,
@@ -187,7 +187,7 @@ func (q receiptQuery) checkComplete(added []Added, clock clock) error {
 		return withHint(err, "Do not add it again. Check the clocks of the client and the log.")
 	}
 	for i, one := range added {
-		if q.events[i].isPayloadSent && !one.Stored {
+		if q.events[i].isPayloadSent && !one.IsStored {
 			err := fail("payload-not-stored", "version %d is logged, but its payload is not stored", one.Version)
 			return withHint(err, "Do not add it again. For a log that stores only digests, set Config.DigestsOnly.")
 		}

@@ -68,7 +68,7 @@ func TestRecordRetry(t *testing.T) {
 	if len(log) == 0 {
 		t.Skip("QED_BOUND is not set")
 	}
-	config := Config{Endpoints: log[:1], VKey: log[1], APIKey: log[2], Timeout: 2 * time.Minute}
+	config := Config{Endpoints: log[:1], Trust: log[1], APIKey: log[2], Timeout: 2 * time.Minute}
 	// Each call has a new client, as after a restart.
 	record := func(key string, role string, at time.Time) (*Added, error) {
 		event := AuditEvent{Action: "go.retried", Actor: Entity{ID: "u", Metadata: map[string]any{"role": role}}, OccurredAt: at}
@@ -94,7 +94,7 @@ func TestRecordRetry(t *testing.T) {
 	}
 	_, err := record("dated", "admin", none)
 	wantCode(t, err, "key-reused")
-	config.DigestsOnly = true
+	config.SendPayloads = pointer(false)
 	_, err = record("digest", "admin", none)
 	wantCode(t, err, "bad-request")
 }
@@ -113,14 +113,14 @@ func TestRecordAndPartialProofs(t *testing.T) {
 		t.Skip("QED_BOUND is not set")
 	}
 	ctx := context.Background()
-	client := connect(t, Config{Endpoints: log[:1], VKey: log[1], APIKey: log[2], Timeout: 2 * time.Minute})
+	client := connect(t, Config{Endpoints: log[:1], Trust: log[1], APIKey: log[2], Timeout: 2 * time.Minute})
 	recorded, err := client.Record(ctx, AuditEvent{Action: "go.tested", Actor: Entity{ID: "u"}})
 	must(t, err)
-	found, err := client.FindByLabels(ctx, nil, FindOptions{From: recorded.Version, Before: recorded.Version + 1})
+	found, err := client.FindByLabels(ctx, nil, FindOptions{From: recorded.Version, To: &recorded.Version})
 	must(t, err)
-	equal(t, bytes.HasPrefix(found.Events[0].Data, []byte(`{"action":"go.tested"`)), true)
+	equal(t, bytes.HasPrefix(found.Events[0].Payload, []byte(`{"action":"go.tested"`)), true)
 
-	added, err := client.AddAll(ctx, []Event{{Data: []byte("a")}, {Data: []byte("b")}}, WithLabels("go:part"))
+	added, err := client.AddBulk(ctx, []Event{{Payload: []byte("a")}, {Payload: []byte("b")}}, WithLabels("go:part"))
 	must(t, err)
 	for _, c := range []struct {
 		options FindOptions
@@ -135,7 +135,7 @@ func TestRecordAndPartialProofs(t *testing.T) {
 		c.options.KeepProof = true
 		found, err := client.FindByLabel(ctx, "go:part", c.options)
 		must(t, err)
-		_, err = Verifier{VKey: log[1], Tenant: client.tenant}.FindByLabel(found.Proof, "go:part", FindOptions{})
+		_, err = Verifier{Trust: log[1], Tenant: client.tenant}.FindByLabel(proofOf(t, found), "go:part", FindOptions{})
 		wantCode(t, err, c.code)
 	}
 }

@@ -35,7 +35,7 @@ func (c *Client) explainEmpty(ctx context.Context, clauses [][]string, tenant Te
 	}
 	for _, name := range names {
 		if !slices.Contains(rules, labelRule{name}) {
-			notes = append(notes, fmt.Sprintf("No label rule is named %q, so only labels that writers gave were read. To search payloads, use Search.", name))
+			notes = append(notes, fmt.Sprintf("No label rule is named %q, so only labels that writers gave were read. To search payloads, use QuickSearch.", name))
 		}
 	}
 	return notes, nil
@@ -53,7 +53,7 @@ func (c *Client) currentRules(ctx context.Context, tenant Tenant) ([]labelRule, 
 		return c.currentRules(ctx, DefaultTenant)
 	}
 	var payload struct{ Rules []labelRule }
-	if json.Unmarshal(found.Events[0].Data, &payload) != nil {
+	if json.Unmarshal(found.Events[0].Payload, &payload) != nil {
 		return nil, fail("log-invalid", "the rules of version %d are malformed", found.Events[0].Version)
 	}
 	return payload.Rules, nil

@@ -10,29 +10,49 @@ import (
 // Searches that a node evaluates. This client has no evaluator, so it verifies only that each
 // returned event is in the log and in the requested scope.
 
+// TimeKind names one of the two times of an event.
+type TimeKind string
+
+const (
+	// TimeEvent is the time that the payload states.
+	TimeEvent TimeKind = "event"
+	// TimeLog is the time at which the event was logged, which a writer cannot backdate.
+	TimeLog TimeKind = "log"
+)
+
+// Sort is the sort key of a search.
+type Sort string
+
+const (
+	// SortVersion sorts by the position in the log.
+	SortVersion Sort = "version"
+	// SortTime sorts by the time that SearchScope.Time selects.
+	SortTime Sort = "time"
+)
+
 // SearchScope selects the events to search. All fields are optional, and the bounds are intersected.
 type SearchScope struct {
 	// Tenant overrides the tenant of the client. A log with tenants requires one, or AllTenants.
 	Tenant Tenant
 	// AllTenants searches every tenant. A client that has a tenant still searches only that one.
 	AllTenants bool
-	// Since and Until are inclusive bounds on the time that an event states.
+	// Since and Until are inclusive bounds on an event's time.
 	Since, Until time.Time
-	// LogTime uses the time at which events were logged instead, which a writer cannot backdate.
-	LogTime bool
-	// From excludes events before this version.
+	// Time selects the time for Since, Until and SortTime. The default is TimeEvent.
+	Time TimeKind
+	// From is the first version.
 	From int64
-	// Before excludes events from this version on, unless it is 0.
-	Before int64
+	// To is the last version, inclusive. Nil means the end of the log.
+	To *int64
 }
 
-// SearchOptions are all optional.
-type SearchOptions struct {
+// QuickSearchOptions are all optional.
+type QuickSearchOptions struct {
 	SearchScope
-	// SortByTime sorts by time. The default is the position in the log.
-	SortByTime bool
-	// Ascending returns the oldest event first. The default is the newest first.
-	Ascending bool
+	// Sort is SortVersion by default.
+	Sort Sort
+	// Order is OrderDesc by default.
+	Order Order
 	// Limit is the maximum number of events. 0 means no limit.
 	Limit int
 	// Cursor continues in the same snapshot, from a result with the same query and options.
@@ -57,32 +77,32 @@ type Unsearched struct {
 	Undecided int64
 }
 
-// Note describes a likely mistake in a query. It can quote events, so escape it for display.
-type Note struct {
+// NodeNote describes a likely mistake in a query. It can quote events, so escape it for display.
+type NodeNote struct {
 	Kind, Message string
 	// Query is the query to run instead, if there is one.
 	Query string
 }
 
-// SearchReport is what a node says about its own answer. It is not proven.
-type SearchReport struct {
+// QuickStatus is what a node says about its own answer. It is not proven.
+type QuickStatus struct {
 	// SnapshotVersion is the last version of the snapshot that was searched.
 	SnapshotVersion int64
 	// Language is the version of the node's query language.
 	Language   int64
 	Unsearched Unsearched
-	Notes      []Note
+	Notes      []NodeNote
 	// Incomplete is set if payloads are withheld. See Config.AllowIncomplete.
 	Incomplete error
 }
 
-// SearchResult has authentic events of the scope. That they match the query, and that no others do,
+// QuickSearchResult has authentic events of the scope. That they match the query, and that no others do,
 // is the node's word.
-type SearchResult struct {
+type QuickSearchResult struct {
 	Events []Match
-	// Cursor is for SearchOptions.Cursor. It is empty if there are no more matches.
+	// Cursor is for QuickSearchOptions.Cursor. It is empty if there are no more matches.
 	Cursor string
-	SearchReport
+	QuickStatus
 }
 
 const (
@@ -93,16 +113,22 @@ const (
 	searchTimeMin, searchTimeMax = 10 * time.Second, time.Minute
 )
 
-// Search returns the events whose payloads or labels match a query, such as
+// QuickSearch returns the events whose payloads or labels match a query, such as
 // `outcome:failure "not authorized"`. It needs no label rule.
 //
 // It verifies that each event is in the log and in the scope. It does not verify that they match, or
 // that no match is missing: for that, use `qed search`.
 //
 // With the code payload-withheld, it returns both a result and an error.
-func (c *Client) Search(ctx context.Context, query string, options SearchOptions) (*SearchResult, error) {
+func (c *Client) QuickSearch(ctx context.Context, query string, options QuickSearchOptions) (*QuickSearchResult, error) {
 	if options.Limit < 0 {
 		return nil, fail("bad-request", "the limit is negative")
+	}
+	if err := checkChoice("Sort", options.Sort, SortVersion, SortTime); err != nil {
+		return nil, err
+	}
+	if err := checkChoice("Order", options.Order, OrderAsc, OrderDesc); err != nil {
+		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
@@ -113,7 +139,7 @@ func (c *Client) Search(ctx context.Context, query string, options SearchOptions
 	run := searchRun{nodeSearch: search, options: options, last: -1, seen: map[int64]bool{}}
 	if options.Cursor != "" {
 		if _, err := fmt.Sscanf(options.Cursor, cursorFormat, &run.at, &run.last, &run.next); err != nil {
-			return nil, fail("bad-request", "the cursor is malformed: pass SearchResult.Cursor of the previous page")
+			return nil, fail("bad-request", "the cursor is malformed: pass QuickSearchResult.Cursor of the previous page")
 		}
 	}
 	result := &run.result
@@ -143,8 +169,11 @@ type nodeSearch struct {
 
 // beginSearch pins the latest snapshot, and thereby applies the maximum age.
 func (c *Client) beginSearch(ctx context.Context, query string, scope SearchScope) (s nodeSearch, err error) {
-	s = nodeSearch{client: c, query: query, byLogTime: scope.LogTime}
-	bounds := FindOptions{From: scope.From, Before: scope.Before, LoggedSince: scope.Since, LoggedUntil: scope.Until}
+	s = nodeSearch{client: c, query: query, byLogTime: scope.Time == TimeLog}
+	if err := checkChoice("Time", scope.Time, TimeEvent, TimeLog); err != nil {
+		return s, err
+	}
+	bounds := FindOptions{From: scope.From, To: scope.To, LoggedSince: scope.Since, LoggedUntil: scope.Until}
 	if s.interval, err = bounds.interval(); err != nil {
 		return s, err
 	}
@@ -194,8 +223,8 @@ func (s nodeSearch) ask(ctx context.Context, path string, parameters map[string]
 // searchRun collects the pages of a search.
 type searchRun struct {
 	nodeSearch
-	options SearchOptions
-	result  SearchResult
+	options QuickSearchOptions
+	result  QuickSearchResult
 	// next is the node's cursor. It is empty before the first page and after the last.
 	next string
 	// last is the version of the last match, or -1.
@@ -212,10 +241,10 @@ func (run *searchRun) pageLimit() int {
 
 func (run *searchRun) readPage(ctx context.Context) error {
 	parameters := map[string]any{"limit": run.pageLimit(), "cursor": unless(run.next, ""), "proofs": true, "encoding": "compact"}
-	if run.options.SortByTime {
+	if run.options.Sort == SortTime {
 		parameters["sort"] = "time"
 	}
-	if run.options.Ascending {
+	if run.options.Order == OrderAsc {
 		parameters["order"] = "asc"
 	}
 	response, err := run.ask(ctx, "/search", parameters)
@@ -237,7 +266,7 @@ func (run *searchRun) readPage(ctx context.Context) error {
 	if err := checkEntries(page.entries, page.history, page.signed.Snapshot); err != nil {
 		return err
 	}
-	run.result.add(page.report, run.options.SortByTime)
+	run.result.add(page.report, run.options.Sort == SortTime)
 	for i, entry := range page.entries {
 		if err := run.collect(entry, page.eventTimes[i]); err != nil {
 			return err
@@ -257,12 +286,13 @@ func (run *searchRun) collect(entry *logEntry, eventTime time.Time) error {
 		return err
 	}
 	// The order of event times cannot be checked without reading the payloads.
-	isOrdered := run.options.SortByTime && !run.byLogTime || run.last < 0 || (event.Version > run.last) == run.options.Ascending
+	isByEventTime := run.options.Sort == SortTime && !run.byLogTime
+	isOrdered := isByEventTime || run.last < 0 || (event.Version > run.last) == (run.options.Order == OrderAsc)
 	if !isOrdered || event.Version == run.last || run.seen[event.Version] {
 		return fail("query-mismatch", "the node returned version %d twice or out of order", event.Version)
 	}
 	run.last, run.seen[event.Version] = event.Version, true
-	if event.Data == nil {
+	if event.Payload == nil {
 		run.result.Unsearched.Withheld++
 	} else {
 		run.result.Events = append(run.result.Events, Match{event, eventTime})
@@ -289,7 +319,7 @@ func (s nodeSearch) checkScope(e *logEntry) error {
 
 // add merges the report of a page. Pages by version are disjoint, but each page by time covers the
 // whole scope.
-func (s *SearchReport) add(page SearchReport, overlaps bool) {
+func (s *QuickStatus) add(page QuickStatus, overlaps bool) {
 	merge := func(a, b int64) int64 {
 		if overlaps {
 			return max(a, b)
@@ -318,7 +348,7 @@ func (u Unsearched) incomplete(clock clock) error {
 
 // searchPage is well-formed, but not verified.
 type searchPage struct {
-	report     SearchReport
+	report     QuickStatus
 	entries    []*logEntry
 	eventTimes []time.Time
 	history    []Digest
@@ -348,17 +378,17 @@ func (r *reader) searchPage(value any) searchPage {
 }
 
 // searchResponse reads an object with these fields and those that both routes return.
-func (r *reader) searchResponse(value any, names ...string) (map[string]any, SearchReport) {
+func (r *reader) searchResponse(value any, names ...string) (map[string]any, QuickStatus) {
 	object := r.fields(value, append(names, "at", "language", "unsearched", "notes")...)
 	counts := r.fields(object["unsearched"], "erased", "expired", "notStored", "withheld", "undecided")
 	count := func(cause string) int64 { return r.number(counts[cause]) }
-	return object, SearchReport{
+	return object, QuickStatus{
 		SnapshotVersion: r.number(object["at"]),
 		Language:        r.number(object["language"]),
 		Unsearched:      Unsearched{count("erased"), count("expired"), count("notStored"), count("withheld"), count("undecided")},
-		Notes: listOf(r, object["notes"], notesMax, func(value any) Note {
+		Notes: listOf(r, object["notes"], notesMax, func(value any) NodeNote {
 			note := r.fields(value, "kind", "message", "query")
-			return Note{r.text(note["kind"]), r.text(note["message"]), r.optionalText(note["query"])}
+			return NodeNote{r.text(note["kind"]), r.text(note["message"]), r.optionalText(note["query"])}
 		}),
 	}
 }

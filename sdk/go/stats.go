@@ -18,8 +18,8 @@ type StatsOptions struct {
 	Fields bool
 }
 
-// SearchStats are figures that a node reports. None of them is proven.
-type SearchStats struct {
+// QuickStats are figures that a node reports. None of them is proven.
+type QuickStats struct {
 	// Count is the number of matches.
 	Count int64
 	// By has an element for each field of StatsOptions.By.
@@ -27,7 +27,7 @@ type SearchStats struct {
 	// Histogram and Fields are nil unless requested.
 	Histogram *Histogram
 	Fields    *FieldNames
-	SearchReport
+	QuickStatus
 }
 
 // ValueCount is a value or field name, and the number of events that have it.
@@ -42,8 +42,8 @@ type TopValues struct {
 	Values []ValueCount
 	// Other counts the occurrences of unlisted values, and Missing the matches without a value.
 	Other, Missing int64
-	// Approximate reports that there were too many values: counts may be too low, and values absent.
-	Approximate bool
+	// IsApproximate reports that there were too many values: counts may be too low, and values absent.
+	IsApproximate bool
 }
 
 // Histogram counts the matches by time.
@@ -63,18 +63,18 @@ type Bucket struct {
 type FieldNames struct {
 	// Names has the most frequent first.
 	Names []ValueCount
-	// Truncated reports whether there are more.
-	Truncated bool
+	// IsTruncated reports whether there are more.
+	IsTruncated bool
 }
 
 // statsItemsMax bounds every list of a response.
 const statsItemsMax = 10_000
 
-// SearchStats lets the node count the matches of a query, also by field and by time. Nothing proves
+// QuickSearchStats lets the node count the matches of a query, also by field and by time. Nothing proves
 // these figures: for a proven count, use FindByLabel or `qed search --count`.
 //
 // With the code payload-withheld, it returns both a result and an error.
-func (c *Client) SearchStats(ctx context.Context, query string, options StatsOptions) (*SearchStats, error) {
+func (c *Client) QuickSearchStats(ctx context.Context, query string, options StatsOptions) (*QuickStats, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	search, err := c.beginSearch(ctx, query, options.SearchScope)
@@ -100,9 +100,9 @@ func (c *Client) SearchStats(ctx context.Context, query string, options StatsOpt
 	return stats, requireComplete(stats.Incomplete, c.allowIncomplete)
 }
 
-func (r *reader) searchStats(value any, options StatsOptions) *SearchStats {
+func (r *reader) searchStats(value any, options StatsOptions) *QuickStats {
 	object, report := r.searchResponse(value, "count", "by", "histogram", "fields")
-	stats := &SearchStats{Count: r.number(object["count"]), By: map[string]TopValues{}, SearchReport: report}
+	stats := &QuickStats{Count: r.number(object["count"]), By: map[string]TopValues{}, QuickStatus: report}
 	by, _ := object["by"].(map[string]any)
 	for _, field := range options.By {
 		top := r.fields(by[field], "values", "other", "missing", "isApproximate")

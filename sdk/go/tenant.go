@@ -87,11 +87,11 @@ func (t keyedTenant) blind(digest Digest) Digest {
 
 // lookupDigest rejects a payload whose plain digest can be a tenant's blinded digest. A membership
 // proof has no header, so it would present that tenant's event as this payload.
-func (t keyedTenant) lookupDigest(event []byte) (Digest, error) {
-	if len(event) == sha256.BlockSize && strings.HasPrefix(string(event), blindingTag) {
+func (t keyedTenant) lookupDigest(payload []byte) (Digest, error) {
+	if len(payload) == sha256.BlockSize && strings.HasPrefix(string(payload), blindingTag) {
 		return Digest{}, fail("tenant-unproven", "cannot look up the event: it is a tenant's blinding input")
 	}
-	return t.blind(hash(event)), nil
+	return t.blind(hash(payload)), nil
 }
 
 func (t keyedTenant) labelDigest(label string) id {
@@ -114,13 +114,18 @@ func (r *reader) tenant(value any) keyedTenant {
 	return tenantFromKey(name, r.id(object["key"]))
 }
 
-// TenantKey derives a named tenant's key from the log's proven tenant secret.
-func (c *Client) TenantKey(ctx context.Context, name string) ([]byte, error) {
-	tenant, err := c.tenantWithKey(ctx, Tenant{Name: name}, true)
-	if err != nil || name == "" {
-		return nil, err
+// TenantKey returns a named tenant with its key, derived from the log's proven tenant secret.
+func (c *Client) TenantKey(ctx context.Context, name string) (Tenant, error) {
+	if name == "" {
+		return Tenant{}, fail("bad-request", "the tenant name is empty")
 	}
-	return tenant.key[:], nil
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+	tenant, err := c.tenantWithKey(ctx, Tenant{Name: name}, true)
+	if err != nil {
+		return Tenant{}, err
+	}
+	return Tenant{Name: name, Key: tenant.key[:]}, nil
 }
 
 // checkSelection rejects DefaultTenant for a client with a named tenant. With a bound key, the node
@@ -209,7 +214,7 @@ func (c *Client) fetchSecret(ctx context.Context) error {
 		err.withoutTenants = &found.SignedSnapshot
 		return err
 	}
-	match := secretPayload.FindSubmatch(found.Events[0].Data)
+	match := secretPayload.FindSubmatch(found.Events[0].Payload)
 	if match == nil || found.Count > 1 {
 		return fail("log-invalid", "the tenant secret is malformed or was logged more than once")
 	}

@@ -64,8 +64,8 @@ func TestBoundKey(t *testing.T) {
 		}
 		return http.DefaultTransport.RoundTrip(req)
 	})
-	client := connect(t, Config{Endpoints: log[:1], VKey: log[1], APIKey: log[2], HTTPClient: &http.Client{Transport: inspect}})
-	_, err := client.AddAll(context.Background(), []Event{{Data: []byte("bound"), Labels: []string{"go"}}})
+	client := connect(t, Config{Endpoints: log[:1], Trust: log[1], APIKey: log[2], HTTPClient: &http.Client{Transport: inspect}})
+	_, err := client.AddBulk(context.Background(), []Event{{Payload: []byte("bound"), Labels: []string{"go"}}})
 	must(t, err)
 	found, err := client.FindByLabel(context.Background(), "go", FindOptions{Tenant: Tenant{Name: "acme"}})
 	must(t, err)
@@ -80,7 +80,7 @@ func TestMissingSuffix(t *testing.T) {
 		t.Skip("QED_BOUND is not set")
 	}
 	ctx, event := context.Background(), []byte("present in go")
-	config := Config{Endpoints: log[:1], VKey: log[1], APIKey: log[2]}
+	config := Config{Endpoints: log[:1], Trust: log[1], APIKey: log[2]}
 	client := connect(t, config)
 	_, err := client.Add(ctx, event)
 	must(t, err)
@@ -104,9 +104,9 @@ func TestViewerToken(t *testing.T) {
 		t.Skip("QED_BOUND is not set")
 	}
 	ctx, label := context.Background(), "go:a&b c"
-	config := Config{Endpoints: log[:1], VKey: log[1], APIKey: log[2]}
+	config := Config{Endpoints: log[:1], Trust: log[1], APIKey: log[2]}
 	client := connect(t, config)
-	_, err := client.AddAll(ctx, []Event{{Data: []byte("viewed"), Labels: []string{label}}})
+	_, err := client.AddBulk(ctx, []Event{{Payload: []byte("viewed"), Labels: []string{label}}})
 	must(t, err)
 	created, err := client.CreateViewerToken(ctx, ViewerTokenOptions{Label: &label, TTL: 10 * time.Minute})
 	must(t, err)
@@ -115,7 +115,7 @@ func TestViewerToken(t *testing.T) {
 	if fields.Get("token") != created.Token || fields.Get("vkey") != log[1] || fields.Get("label") != label {
 		t.Errorf("link %s", created.Link)
 	}
-	viewer := connect(t, Config{Endpoints: log[:1], VKey: log[1], APIKey: created.Token})
+	viewer := connect(t, Config{Endpoints: log[:1], Trust: log[1], APIKey: created.Token})
 	found, err := viewer.FindByLabel(ctx, label, FindOptions{})
 	must(t, err)
 	if found.Count != 1 || found.Events[0].Tenant != "acme" {
@@ -161,7 +161,7 @@ func TestStaleTenantKeysAreNotPassedOn(t *testing.T) {
 		}
 		return http.DefaultTransport.RoundTrip(req)
 	})
-	client := connect(t, Config{Endpoints: log[:1], VKey: log[1], APIKey: log[2], HTTPClient: counting})
+	client := connect(t, Config{Endpoints: log[:1], Trust: log[1], APIKey: log[2], HTTPClient: counting})
 	_, err := client.Add(ctx, []byte("issued"), WithTenant(tenant))
 	must(t, err)
 	queries = 0
@@ -184,22 +184,22 @@ func TestMembershipChecksTheTenant(t *testing.T) {
 		t.Skip("QED_TENANTS is not set")
 	}
 	ctx, own, foreign := context.Background(), []byte("own"), []byte("foreign")
-	config := Config{Endpoints: log[:1], VKey: log[1], APIKey: log[2]}
+	config := Config{Endpoints: log[:1], Trust: log[1], APIKey: log[2]}
 	writer := connect(t, config)
 	_, err := writer.Add(ctx, own, WithTenant(Tenant{Name: "go-member"}))
 	must(t, err)
-	key, err := writer.TenantKey(ctx, "go-member")
+	keyed, err := writer.TenantKey(ctx, "go-member")
 	must(t, err)
 	digest := hash(foreign)
-	_, err = writer.Add(ctx, slices.Concat([]byte("qed blinding v2\x00"), key, digest[:]))
+	_, err = writer.Add(ctx, slices.Concat([]byte("qed blinding v2\x00"), keyed.Key, digest[:]))
 	must(t, err)
 	digest = hash(own)
-	input := slices.Concat([]byte(blindingTag), key, digest[:])
+	input := slices.Concat([]byte(blindingTag), keyed.Key, digest[:])
 	if _, err := writer.Membership(ctx, input); CodeOf(err) != "tenant-unproven" {
 		t.Errorf("blinding input: %v", err)
 	}
 
-	config.Tenant = Tenant{Name: "go-member", Key: key}
+	config.Tenant = keyed
 	reader := connect(t, config)
 	found, err := reader.Membership(ctx, own)
 	if err != nil || !found.Exists {
@@ -212,10 +212,10 @@ func TestMembershipChecksTheTenant(t *testing.T) {
 	if _, err := connect(t, config).Membership(ctx, foreign); CodeOf(err) != "unauthorized" {
 		t.Errorf("denied query: %v", err)
 	}
-	if _, err := (Verifier{VKey: log[1], Tenant: config.Tenant}).Membership(found.Proof, own); CodeOf(err) != "tenant-unproven" {
+	if _, err := (Verifier{Trust: log[1], Tenant: config.Tenant}).Membership(proofOf(t, found), own); CodeOf(err) != "tenant-unproven" {
 		t.Errorf("offline: %v", err)
 	}
-	if _, err := (Verifier{VKey: log[1]}).Membership(found.Proof, own); CodeOf(err) != "tenant-unproven" {
+	if _, err := (Verifier{Trust: log[1]}).Membership(proofOf(t, found), own); CodeOf(err) != "tenant-unproven" {
 		t.Errorf("offline, without the tenant: %v", err)
 	}
 }
@@ -229,7 +229,7 @@ func TestWhitespaceAroundTheKey(t *testing.T) {
 }
 
 func TestViewerTokenRejectsInvalidScope(t *testing.T) {
-	client := connect(t, Config{Endpoints: []string{"http://127.0.0.1:1"}, VKey: "ex.org/a+5d54d7a6+AcmvMcjIO9Oi9kMdWZLjzz3NwQP4aZTHzOOGHHhT+nF4",
+	client := connect(t, Config{Endpoints: []string{"http://127.0.0.1:1"}, Trust: "ex.org/a+5d54d7a6+AcmvMcjIO9Oi9kMdWZLjzz3NwQP4aZTHzOOGHHhT+nF4",
 		HTTPClient: &http.Client{Transport: transport(func(*http.Request) (*http.Response, error) {
 			body := `{"token":"a.b.c","expiresAt":1}`
 			return &http.Response{StatusCode: http.StatusCreated, Body: io.NopCloser(strings.NewReader(body))}, nil
@@ -280,10 +280,10 @@ func TestTenantSecretVectors(t *testing.T) {
 			node := through(func(*http.Request) (*http.Response, error) {
 				return &http.Response{StatusCode: 200, Body: io.NopCloser(bytes.NewReader(c.Response))}, nil
 			})
-			client := connect(t, Config{Endpoints: []string{"http://a.example"}, VKey: vectors.VKey, HTTPClient: node})
-			key, err := client.TenantKey(context.Background(), vectors.Tenant.Name)
+			client := connect(t, Config{Endpoints: []string{"http://a.example"}, Trust: vectors.VKey, HTTPClient: node})
+			keyed, err := client.TenantKey(context.Background(), vectors.Tenant.Name)
 			if wantCode(t, err, c.Code); err == nil {
-				equal(t, hex.EncodeToString(key), vectors.Tenant.Key)
+				equal(t, hex.EncodeToString(keyed.Key), vectors.Tenant.Key)
 			}
 		})
 	}

@@ -29,7 +29,7 @@ func TestAGatewayResponseIsNotAVerificationFailure(t *testing.T) {
 		io.WriteString(w, `{"range":1,"offsets":[0,0]}`)
 	}))
 	defer gateway.Close()
-	client := connect(t, Config{Endpoints: []string{gateway.URL}, VKey: someVKey})
+	client := connect(t, Config{Endpoints: []string{gateway.URL}, Trust: someVKey})
 	if _, err := client.Add(context.Background(), []byte("a")); CodeOf(err) != "outcome-unknown" {
 		t.Error(err)
 	}
@@ -51,12 +51,12 @@ func TestMalformedEndpointsAndKeysAreRejected(t *testing.T) {
 		{Endpoints: []string{"http://a.example/#token=secret"}},
 		{Endpoints: []string{"http://a.example"}, APIKey: "secret\n"},
 	} {
-		config.VKey = someVKey
+		config.Trust = someVKey
 		if _, err := New(config); CodeOf(err) != "bad-request" || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%v: %v", config.Endpoints, err)
 		}
 	}
-	client := connect(t, Config{Endpoints: []string{"http://127.0.0.1:1/a@b/"}, VKey: someVKey, Timeout: time.Millisecond})
+	client := connect(t, Config{Endpoints: []string{"http://127.0.0.1:1/a@b/"}, Trust: someVKey, Timeout: time.Millisecond})
 	if _, err := client.Add(context.Background(), nil, WithIdempotencyKey("")); CodeOf(err) != "bad-request" {
 		t.Errorf("empty idempotency key: %v", err)
 	}

@@ -24,16 +24,15 @@ type pastKey struct {
 	isRevoked bool
 }
 
-// parseTrust takes a trust file or a bare vkey, in either argument.
-func parseTrust(vkey string, file []byte) (*trust, error) {
-	if (vkey == "") == (file == nil) {
-		return nil, fail("bad-request", "set either Trust or VKey")
+// parseTrust takes a trust file or a bare vkey.
+func parseTrust(text string) (*trust, error) {
+	if text == "" {
+		return nil, withHint(fail("vkey-unknown", "Trust is not set"), "Set it to the log's vkey, which qed start prints.")
 	}
-	text := vkey + string(file)
 	// Every vkey has plus signs, and so has every trust file.
 	if strings.ContainsAny(text, `./\`) && !strings.ContainsAny(text, "+\n") {
-		err := fail("option-malformed", "Trust or VKey looks like a path, but must be a vkey or the text of a trust file")
-		return nil, withHint(err, "Read the file with os.ReadFile, and pass its content as Trust.")
+		err := fail("option-malformed", "Trust looks like a path, but must be a vkey or the text of a trust file")
+		return nil, withHint(err, "Read the file with os.ReadFile, and pass its text as Trust.")
 	}
 	if words := strings.Fields(text); len(words) == 1 {
 		if _, err := parseVkey(words[0]); err != nil {

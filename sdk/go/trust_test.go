@@ -45,7 +45,7 @@ func TestTrustVectors(t *testing.T) {
 	equal(t, min(len(vectors.Parse), len(vectors.Saved), len(vectors.Live)) > 0, true)
 	for _, c := range vectors.Parse {
 		t.Run(c.Why, func(t *testing.T) {
-			trust, err := parseTrust("", []byte(c.Trust))
+			trust, err := parseTrust(c.Trust)
 			if wantCode(t, err, c.Code); err == nil {
 				equal(t, len(trust.keys), len(c.VKeys))
 				equal(t, trust.log.String(), c.VKeys[len(c.VKeys)-len(trust.past)-1])
@@ -56,13 +56,13 @@ func TestTrustVectors(t *testing.T) {
 		t.Run(c.Why, func(t *testing.T) {
 			line, err := json.Marshal(proofHeader{proofFormat, "snapshot", "", map[string]any{}, c.SignedSnapshot})
 			must(t, err)
-			_, err = Verifier{Trust: []byte(c.Trust)}.Snapshot(append(line, '\n'))
+			_, err = Verifier{Trust: c.Trust}.Snapshot(append(line, '\n'))
 			wantCode(t, err, c.Code)
 		})
 	}
 	for _, c := range vectors.Live {
 		t.Run(c.Why, func(t *testing.T) {
-			client, err := New(Config{Endpoints: []string{"http://a.example"}, Trust: []byte(c.Trust), Head: c.Stored, HTTPClient: &http.Client{Transport: c}})
+			client, err := New(Config{Endpoints: []string{"http://a.example"}, Trust: c.Trust, Head: c.Stored, HTTPClient: &http.Client{Transport: c}})
 			if err != nil {
 				wantCode(t, err, c.Code)
 				return
@@ -92,7 +92,7 @@ func readRecovered(t *testing.T) (log recoveredLog, config Config) {
 		t.Skip("QED_RECOVERED is not set")
 	}
 	must(t, json.Unmarshal([]byte(os.Getenv("QED_RECOVERED")), &log))
-	return log, Config{Endpoints: []string{log.URL}, Trust: []byte(log.Trust)}
+	return log, Config{Endpoints: []string{log.URL}, Trust: log.Trust}
 }
 
 func TestAppendsAfterRecovery(t *testing.T) {
@@ -112,7 +112,7 @@ func TestAppendsAfterRecovery(t *testing.T) {
 		{standby, log.KeptHead, ""},
 		{standby, log.LostHead, "trust-outdated"},
 	} {
-		config.Trust, config.Head = []byte(c.trust), c.head
+		config.Trust, config.Head = c.trust, c.head
 		client, event := connect(t, config), []byte(randomKey())
 		_, err := client.Add(ctx, event)
 		wantCode(t, err, c.code)
@@ -127,7 +127,7 @@ func TestAppendsAfterRecovery(t *testing.T) {
 
 func TestViewerTokenFollowsStandbyKey(t *testing.T) {
 	log, config := readRecovered(t)
-	config.Trust = []byte("log " + log.Old.VKey + "\nnext " + log.VKey + "\nquorum none\n")
+	config.Trust = "log " + log.Old.VKey + "\nnext " + log.VKey + "\nquorum none\n"
 	client := connect(t, config)
 	// This log has no API keys, so it refuses the token once the origin is right.
 	_, err := client.CreateViewerToken(context.Background(), ViewerTokenOptions{})
@@ -139,7 +139,7 @@ func TestReportsLostHistoryOnce(t *testing.T) {
 	log, config := readRecovered(t)
 	ctx := context.Background()
 	config.HeadFile = filepath.Join(t.TempDir(), "head")
-	lost, err := connect(t, Config{Endpoints: []string{log.Old.URL}, VKey: log.Old.VKey, HeadFile: config.HeadFile}).Snapshot(ctx)
+	lost, err := connect(t, Config{Endpoints: []string{log.Old.URL}, Trust: log.Old.VKey, HeadFile: config.HeadFile}).Snapshot(ctx)
 	must(t, err)
 	client := connect(t, config)
 	_, err = client.SnapshotAt(ctx, 0)
@@ -162,7 +162,7 @@ func TestSavedProofsAfterRecovery(t *testing.T) {
 		{log.Revoked, log.Refreshed, "kept", ""},
 		{log.VKey, log.Kept, "kept", "trust-outdated"},
 	} {
-		_, err := Verifier{Trust: []byte(c.trust)}.Membership([]byte(c.proof), []byte(c.event))
+		_, err := Verifier{Trust: c.trust}.Membership([]byte(c.proof), []byte(c.event))
 		wantCode(t, err, c.code)
 	}
 }
@@ -175,12 +175,12 @@ func TestSavedVectors(t *testing.T) {
 	equal(t, len(vectors.Cases) > 0, true)
 	for _, c := range vectors.Cases {
 		t.Run(c.Why, func(t *testing.T) {
-			verifier, file := Verifier{Trust: []byte(c.Trust)}, []byte(c.File)
+			verifier, file := Verifier{Trust: c.Trust}, []byte(c.File)
 			_, err := verifier.Membership(file, []byte("b"))
 			if bytes.Contains(file, []byte(`"kind":"incremental"`)) {
 				_, err = verifier.Incremental(file)
 			} else if bytes.Contains(file, []byte(`"kind":"receipt"`)) {
-				_, err = verifier.Receipt(file, Event{Data: []byte("b")})
+				_, err = verifier.Receipt(file, Event{Payload: []byte("b")})
 			}
 			wantCode(t, err, c.Code)
 		})
@@ -189,12 +189,9 @@ func TestSavedVectors(t *testing.T) {
 
 func TestTrustIsNotAPath(t *testing.T) {
 	for _, path := range []string{"trust.txt", "/etc/qed/trust", `C:\My logs\trust`} {
-		_, asVKey := parseTrust(path, nil)
-		_, asTrust := parseTrust("", []byte(path))
-		for _, err := range []error{asVKey, asTrust} {
-			if CodeOf(err) != "option-malformed" || !strings.Contains(err.Error(), "os.ReadFile") {
-				t.Errorf("%s: got %v, want the advice to read the file", path, err)
-			}
+		_, err := parseTrust(path)
+		if CodeOf(err) != "option-malformed" || !strings.Contains(err.Error(), "os.ReadFile") {
+			t.Errorf("%s: got %v, want the advice to read the file", path, err)
 		}
 	}
 }

@@ -308,7 +308,7 @@ func TestMLDSAIsRefusedInPoliciesAndIgnoredInNotes(t *testing.T) {
 	}
 }
 
-func TestTrustHasOneSource(t *testing.T) {
-	_, err := parseTrust(someVKey, []byte{})
-	wantCode(t, err, "bad-request")
+func TestTrustIsRequired(t *testing.T) {
+	_, err := parseTrust("")
+	wantCode(t, err, "vkey-unknown")
 }

@@ -2,7 +2,7 @@
 
     from qed_client import Client
 
-    log = Client("http://127.0.0.1:8800", vkey="qed.local/…")  # qed start prints the vkey
+    log = Client("http://127.0.0.1:8800", trust="qed.local/…")  # qed start prints the vkey
     added = log.add("alice pays bob 10")
     assert log.membership("alice pays bob 10").exists
 
@@ -21,9 +21,9 @@ from .headers import Kind, Tenant
 from .payloads import Erasure, LoggedEvent
 from .proofs import SignedSnapshot, Snapshot
 from .receipts import Added, Event
-from .results import Found, Incremental, LabelResult, Membership
+from .results import Incremental, LabelResult, Membership
 from .saved import Verifier
-from .search_results import Match, SearchResult, SearchStats
+from .search_results import Match, QuickSearchResult, QuickStats
 from .verdict import Verdict
 from .viewer import ViewerToken
 
@@ -33,7 +33,6 @@ __all__ = [
     "Client",
     "Erasure",
     "Event",
-    "Found",
     "GatewayClient",
     "IncompleteError",
     "Incremental",
@@ -44,8 +43,8 @@ __all__ = [
     "Membership",
     "QedError",
     "Queued",
-    "SearchResult",
-    "SearchStats",
+    "QuickSearchResult",
+    "QuickStats",
     "SignedSnapshot",
     "Snapshot",
     "Tenant",

@@ -60,8 +60,10 @@ class Interval:
 
     def __post_init__(self) -> None:
         for low, high in (self.first, self.last), (self.since, self.until):
-            if not 0 <= (low or 0) <= (NUMBER_LIMIT - 1 if high is None else high) < NUMBER_LIMIT:
+            if not all(0 <= (bound or 0) < NUMBER_LIMIT for bound in (low, high)):
                 raise QedError("bad-request", f"invalid bounds: {low} to {high}")
+            if high is not None and (low or 0) > high:
+                raise QedError("range-reversed", f"invalid interval: {low} is after {high}")
 
     def starts_after(self, one: Member | Entry) -> bool:
         return one.version < (self.first or 0) or one.time < (self.since or 0)

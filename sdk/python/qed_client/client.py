@@ -1,5 +1,6 @@
 """The client of a log: appends events, queries them, and fetches proofs."""
 
+import builtins  # In the signatures of Client, `list` is the method.
 import os
 import secrets
 import time
@@ -25,10 +26,11 @@ from .errors import (
 )
 from .head import Tracker
 from .headers import Payload, Tenant, bytes_of, lookup_digest
-from .payloads import LoggedEvent, check_list, parse_tenant_secret
+from .payloads import LoggedEvent, check_list, parse_tenant_secret, withheld_error
 from .proofs import (
     LIST,
     MEMBERSHIP,
+    NUMBER_LIMIT,
     PAGE_MAX,
     SignedSnapshot,
     read_membership,
@@ -40,15 +42,15 @@ from .receipts import (
     Event,
     SentEvent,
     batch_of,
-    idempotency_key,
+    key_bytes,
     mark_incomplete,
     open_append,
     read_append,
 )
-from .results import Found, Incremental, LabelResult, Membership, membership_of
+from .results import Incremental, LabelResult, Membership, SnapshotPair, membership_of
 from .rules import explain_empty
 from .search import NodeSearch, Owner, Position, Sort, TimeKind, parse_cursor
-from .search_results import SearchResult, SearchStats
+from .search_results import QuickSearchResult, QuickStats
 from .session import Accepted, Session
 from .times import Time, now_ms, to_ms
 from .transport import RETRY_HINT, NodePool, Request, get, post
@@ -66,10 +68,10 @@ class Client:
     """A thread-safe client that verifies every response.
 
     - `endpoints`: the URLs of the nodes, such as `http://127.0.0.1:8800`, tried in turn.
-    - `trust`: the text of the operator's trust file, or a bare vkey. Its quorum must cosign every
-      result. `vkey` is another name for it.
+    - `trust`: the log's public key, which `qed start` prints, or the text of its trust file, which
+      also lists the witnesses that must sign.
     - `allow_incomplete`: returns a partly verified result instead of raising `IncompleteError`.
-      The caller must then read its `incomplete`, or the `status` of a single event.
+      The caller must then read its `incomplete`, or the `payload_status` of a single event.
     - `stale`: reads a node's local state, which may lack acknowledged changes. Works without a
       leader, for public proofs and local keys. By default reads are linearizable.
     - `api_key`: an API key or viewer token. A bound credential also sets `tenant`.
@@ -91,8 +93,7 @@ class Client:
         self,
         endpoints: str | Sequence[str],
         *,
-        trust: str | None = None,
-        vkey: str | None = None,
+        trust: str,
         allow_incomplete: bool = False,
         stale: bool = False,
         api_key: str | None = None,
@@ -114,7 +115,7 @@ class Client:
         self._console_url = endpoints[0]
         unbound = expects_unbound(api_key, tenant)
         self._pool = NodePool(endpoints, api_key, ssl_context, unbound, stale)
-        self._head = Tracker(read_trust(trust, vkey), head_file, head)
+        self._head = Tracker(read_trust(trust), head_file, head)
         self._session = Session(self._pool, self._head, max_age, to_ms(payloads_as_of))
         self._tenant = tenant
         self._is_viewer = bool(token_claims(api_key))
@@ -137,7 +138,7 @@ class Client:
 
     # --- tenants
 
-    def tenant(self, name: str) -> Tenant:
+    def tenant_key(self, name: str) -> Tenant:
         """Derives a tenant's key from the log's proven tenant secret."""
         return self._derive(name, self._deadline(), refetch=True)
 
@@ -178,9 +179,13 @@ class Client:
         tenant = self._tenant if tenant is None else tenant
         return self._derive(tenant, deadline, refetch) if isinstance(tenant, str) else tenant
 
+    def _has_tenant(self, tenant: object) -> bool:
+        """Whether the call, the client or a viewer token selects a tenant."""
+        return tenant is not None or self._tenant is not None or self._is_viewer
+
     def _require_tenant(self, tenant: object, deadline: float) -> None:
         """An empty result of the default tenant would verify, so it is never a guess."""
-        if tenant is not None or self._tenant is not None or self._is_viewer:
+        if self._has_tenant(tenant):
             return
         query = Query([["qed:tenant-secret"]], limit=0)
         if self._session.query_labels(query, deadline, False).count:
@@ -248,23 +253,24 @@ class Client:
         context: Mapping[str, object] | None = None,
         metadata: Mapping[str, object] | None = None,
         tenant: str | Tenant | None = None,
-        key: str | None = None,
+        idempotency_key: str | None = None,
     ) -> Added:
         """Appends a standard audit event, with a random salt.
 
         The actor and each target have an `id`, and optionally a `type`, `name`, `email` and
         `metadata`. Use opaque identifiers: indexed values remain searchable after erasure.
 
-        `key` is the idempotency key. Calls with the same key, event and credential within ten
-        minutes log it once, also from another process. Without one, each call logs a new event.
+        Calls with the same `idempotency_key`, event and credential within ten minutes log it once,
+        also from another process. Without one, each call logs a new event.
         """
         payload = audit_payload(action, actor, targets, occurred_at, outcome, context, metadata)
+        has_key = idempotency_key is not None
         # A log that never sees the payload must not choose its salt.
-        if key is not None and not self._send_payloads:
+        if has_key and not self._send_payloads:
             message = "cannot record with an idempotency key if payloads are not sent"
             raise QedError("bad-request", message, "Pass the same salted(event) to add instead.")
-        send = partial(self.add, tenant=tenant, key=key)
-        return record_once(send, payload, has_key=key is not None, has_time=occurred_at is not None)
+        send = partial(self.add, tenant=tenant, idempotency_key=idempotency_key)
+        return record_once(send, payload, has_key=has_key, has_time=occurred_at is not None)
 
     def add(
         self,
@@ -272,33 +278,32 @@ class Client:
         *,
         labels: Sequence[str] = (),
         tenant: str | Tenant | None = None,
-        key: str | None = None,
+        idempotency_key: str | None = None,
         keep_proof: bool = False,
     ) -> Added:
         """Appends an event exactly once, with up to 15 labels such as `user:alice`.
 
-        `key` is the idempotency key, such as `order-4711`; the default is random. Retries with the
-        same key and credential within ten minutes return the original event.
+        Calls with the same `idempotency_key`, such as `order-4711`, and the same credential within
+        ten minutes return the original event. The default is random.
         """
-        return self.add_all([Event(payload, labels, tenant)], key=key, keep_proof=keep_proof)[0]
+        event = Event(payload, labels, tenant)
+        return self.add_bulk([event], idempotency_key=idempotency_key, keep_proof=keep_proof)[0]
 
-    def add_all(
+    def add_bulk(
         self,
         events: Iterable[Event | Payload],
         *,
-        key: str | None = None,
+        idempotency_key: str | None = None,
         keep_proof: bool = False,
-    ) -> list[Added]:
+    ) -> builtins.list[Added]:
         """Appends up to 10,000 events atomically."""
         check_switches(keep_proof=keep_proof)
         batch = batch_of(events)
         deadline = self._deadline(INTERACTIVE_TIMEOUT if len(batch) == 1 else TIMEOUT)
         # A retry with a caller-supplied key returns the original receipt, which may be old.
-        since, created_at = (self._head.version, now_ms()) if key is None else (-1, None)
-        key = secrets.token_hex(16) if key is None else key
-        request = AppendRequest(
-            [], idempotency_key(key), created_at, self._writer, self._lifetime_ms
-        )
+        since, created_at = (self._head.version, now_ms()) if idempotency_key is None else (-1, None)
+        key = secrets.token_hex(16) if idempotency_key is None else idempotency_key
+        request = AppendRequest([], key_bytes(key), created_at, self._writer, self._lifetime_ms)
         try:
             sent = self._sent_events(batch, deadline)
         except QedError as error:
@@ -322,7 +327,7 @@ class Client:
             hint = f"The events may be logged. {RETRY_HINT} {key}: duplicates are ignored."
             raise type(error)(error.code, message, hint) from error
 
-    def _sent_events(self, batch: list[Event], deadline: float) -> list[SentEvent]:
+    def _sent_events(self, batch: builtins.list[Event], deadline: float) -> builtins.list[SentEvent]:
         tenants = {one: self._resolve(one, deadline) for one in {event.tenant for event in batch}}
         return [
             SentEvent(
@@ -334,7 +339,7 @@ class Client:
             for one in batch
         ]
 
-    def _append_request(self, batch: list[Event], key: str) -> Request:
+    def _append_request(self, batch: builtins.list[Event], key: str) -> Request:
         items = []
         for event in batch:
             payload = bytes_of(event.payload)
@@ -361,7 +366,7 @@ class Client:
         deadline: float,
         keep_proof: bool,
         incremental: object,
-    ) -> list[Added]:
+    ) -> builtins.list[Added]:
         response, signed = read_append(value)
         check_snapshot(signed, self._head.trust)
         receipt = open_append(response, request, signed.snapshot)
@@ -378,7 +383,7 @@ class Client:
 
     # --- searches
 
-    def search(
+    def quick_search(
         self,
         query: str = "",
         *,
@@ -387,13 +392,13 @@ class Client:
         since: Time | None = None,
         until: Time | None = None,
         time: TimeKind = "event",
-        first: int | None = None,
-        last: int | None = None,
+        from_: int | None = None,
+        to: int | None = None,
         sort: Sort = "version",
         order: Order = "desc",
         limit: int | None = None,
         cursor: str | None = None,
-    ) -> SearchResult:
+    ) -> QuickSearchResult:
         """Returns the events that match a query, such as `outcome:failure "not authorized"`.
 
         It reads payloads, so it needs no label rule. It verifies that each event is in the log and
@@ -401,16 +406,17 @@ class Client:
         `qed search`.
 
         `since` and `until` bound the time that events state or, with `time="log"`, their log time.
-        `first` and `last` bound the version. A log with tenants requires a tenant or `all_tenants`.
+        `from_` and `to` bound the version. A log with tenants requires a tenant or `all_tenants`.
         After `limit` events, pass the result's `cursor` with the same arguments to continue.
         """
         if limit is not None and limit < 1:
-            raise QedError("bad-request", "limit must be at least 1", "To count, use search_stats.")
-        search = self._begin(query, tenant, all_tenants, since, until, time, first, last, cursor)
+            hint = "To count, use quick_search_stats."
+            raise QedError("bad-request", "limit must be at least 1", hint)
+        search = self._begin(query, tenant, all_tenants, since, until, time, from_, to, cursor)
         found = search.matches(sort, order, limit)
         return require_complete(found, found.incomplete, self._allow_incomplete)
 
-    def search_stats(
+    def quick_search_stats(
         self,
         query: str = "",
         *,
@@ -423,17 +429,17 @@ class Client:
         since: Time | None = None,
         until: Time | None = None,
         time: TimeKind = "event",
-        first: int | None = None,
-        last: int | None = None,
-    ) -> SearchStats:
-        """Lets the node count the matches of a `search`. Nothing proves these figures.
+        from_: int | None = None,
+        to: int | None = None,
+    ) -> QuickStats:
+        """Lets the node count the matches of a `quick_search`. Nothing proves these figures.
 
         It adds the `top` values of each field in `by`, a histogram of at most `buckets`, and with
         `fields` the field names of the scope.
         """
         check_is_list("by", by)
         check_switches(fields=fields)
-        search = self._begin(query, tenant, all_tenants, since, until, time, first, last, None)
+        search = self._begin(query, tenant, all_tenants, since, until, time, from_, to, None)
         stats = search.stats(list(by), top, buckets, fields)
         return require_complete(stats, stats.incomplete, self._allow_incomplete)
 
@@ -445,21 +451,19 @@ class Client:
         since: Time | None,
         until: Time | None,
         time: TimeKind,
-        first: int | None,
-        last: int | None,
+        from_: int | None,
+        to: int | None,
         cursor: str | None,
     ) -> NodeSearch:
         """Resolves the scope of a search, and pins a snapshot that satisfies the maximum age."""
-        check_switches(all_tenants=all_tenants)
+        _check_scope(tenant, all_tenants)
         if not isinstance(query, str):
             raise QedError("bad-request", "the query must be a string")
-        if all_tenants and tenant is not None:
-            raise QedError("bad-request", "specify tenant or all_tenants, not both")
         start = None if cursor is None else parse_cursor(cursor)
         now = start.now if start else now_ms()
-        interval = Interval(first, last, to_ms(since, now=now), to_ms(until, is_end=True, now=now))
+        interval = Interval(from_, to, to_ms(since, now=now), to_ms(until, is_end=True, now=now))
         deadline, owner, empty = self._deadline(), None, None
-        if not all_tenants or self._tenant is not None or self._is_viewer:
+        if not all_tenants or self._has_tenant(tenant):
             resolved, empty = self._resolve_for_read(tenant, deadline)
             owner = Owner(resolved, self._token_label)
         pinned = empty.signed_snapshot if empty else self._session.latest(deadline)
@@ -473,36 +477,36 @@ class Client:
         labels: Labels = (),
         *,
         tenant: str | Tenant | DefaultTenant | None = None,
-        first: int | None = None,
-        last: int | None = None,
+        from_: int | None = None,
+        to: int | None = None,
         logged_since: Time | None = None,
         logged_until: Time | None = None,
         order: Order = "desc",
         limit: int | None = None,
-        payloads: bool = True,
+        digests_only: bool = False,
         keep_proof: bool = False,
     ) -> LabelResult:
         """Returns the events with these labels, and verifies that none in the index is omitted.
 
         `["a", ["b", "c"]]` means a AND (b OR c). No labels selects all events of the tenant, and
-        `qed:<type>` a system chain. `first` and `last` bound the version, `logged_since` and
+        `qed:<type>` a system chain. `from_` and `to` bound the version, `logged_since` and
         `logged_until` the log time; all are inclusive. A time is a datetime, a timestamp, a UTC day
         or an age such as `1h`. `limit=0` only counts. A log with tenants requires a tenant.
 
         It covers labels only: an event that was logged before a rule, or that the rule could not
         index, lacks the derived label. A verified result for `targets.id:inv_7` can thus lack an
-        event with that target among more than 16. To search payloads, use `search`.
+        event with that target among more than 16. To search payloads, use `quick_search`.
         """
-        check_switches(payloads=payloads, keep_proof=keep_proof)
-        if keep_proof and not payloads and limit != 0:
+        check_switches(digests_only=digests_only, keep_proof=keep_proof)
+        if keep_proof and digests_only and limit != 0:
             raise QedError("bad-request", "a saved proof requires payloads")
         clauses, deadline = clauses_of(labels), self._deadline()
         now = now_ms()
         since, until = to_ms(logged_since, now=now), to_ms(logged_until, is_end=True, now=now)
-        interval, resolved, empty = Interval(first, last, since, until), None, None
+        interval, resolved, empty = Interval(from_, to, since, until), None, None
         if has_tenant(clauses):
             resolved, empty = self._resolve_for_read(tenant, deadline)
-        query = Query(clauses, resolved, interval, order, limit, payloads)
+        query = Query(clauses, resolved, interval, order, limit, payloads=not digests_only)
         if empty:
             message = "cannot save a proof: the log has no named tenants yet"
             require(not keep_proof, "tenant-key-missing", message)
@@ -511,14 +515,37 @@ class Client:
         if found.count == 0:
             found = replace(found, notes=explain_empty(self._session, query, deadline))
             if not self._is_confirmed(resolved, deadline):
-                found = replace(found, not_checked=(*found.not_checked, "tenant key"))
+                found = replace(found, _not_checked=(*found._not_checked, "tenant key"))
         return require_complete(found, found.incomplete, self._allow_incomplete)
 
-    def events(self, first: int, last: int) -> Found:
-        """Returns versions `first` to `last` of all tenants, or up to the end of the log."""
-        if not 0 <= first <= last:
-            raise QedError("bad-request", "invalid version range")
-        deadline = self._deadline()
+    def list(
+        self,
+        *,
+        from_: int | None = None,
+        to: int | None = None,
+        tenant: str | Tenant | DefaultTenant | None = None,
+        all_tenants: bool = False,
+    ) -> builtins.list[LoggedEvent]:
+        """Returns the versions `from_` to `to`, inclusive, and verifies that none is omitted.
+
+        With a tenant, it returns only that tenant's events, and completeness relies on the log's
+        index. Otherwise it includes system events. A log with tenants requires a tenant or
+        `all_tenants`. A client that has a tenant lists only that one, even with `all_tenants`.
+        """
+        _check_scope(tenant, all_tenants)
+        interval, deadline = Interval(from_, to), self._deadline()
+        if self._has_tenant(tenant):
+            resolved, empty = self._resolve_for_read(tenant, deadline)
+            query = Query([], resolved, interval, "asc")
+            events = (empty or self._session.query_labels(query, deadline, False)).events
+        else:
+            if not all_tenants:
+                self._require_tenant(None, deadline)
+            events = self._read_range(from_ or 0, NUMBER_LIMIT - 1 if to is None else to, deadline)
+        return require_complete(events, withheld_error(events), self._allow_incomplete)
+
+    def _read_range(self, first: int, last: int, deadline: float) -> builtins.list[LoggedEvent]:
+        """Returns the events of all tenants and kinds, as far as they exist."""
         events: list[LoggedEvent] = []
         while (start := first + len(events)) <= last:
             limit = min(last - start + 1, PAGE_MAX)
@@ -526,19 +553,24 @@ class Client:
             page, accepted = self._session.fetch(request, LIST, deadline)
             state = accepted.signed.snapshot
             if not events:
-                signed, last = accepted.signed, min(last, state.version)
+                last = min(last, state.version)
             context = self._session.context(deadline)
             events += check_list(page, start, limit, "payloads", state, context)
-        found = Found(events, len(events), signed, relies_on_index=None)
-        return require_complete(found, found.incomplete, self._allow_incomplete)
+        return events
 
     def event(self, version: int) -> LoggedEvent:
-        """Returns the event at a version."""
-        events = self.events(version, version).events
+        """Returns the event at a version.
+
+        For a client with a tenant, the event of another tenant raises `version-unknown`.
+        """
+        events = self.list(from_=version, to=version, all_tenants=True)
         if not events:
             # The node may be lagging. This advances the head, or raises `version-unknown`.
             self.snapshot(version)
-            events = self.events(version, version).events
+            events = self.list(from_=version, to=version, all_tenants=True)
+        if not events:
+            message = f"the tenant has no event at version {version}, according to the log's index"
+            raise QedError("version-unknown", message)
         return events[0]
 
     def membership(
@@ -574,7 +606,7 @@ class Client:
                 # Membership proofs can be public. A denied caller can look up no other tenant.
                 if error.code not in ("unauthorized", "forbidden"):
                     raise
-        return replace(found, proof=saved)
+        return replace(found, _proof=saved)
 
     def _check_tenant(self, version: int, tenant: Tenant, deadline: float) -> None:
         """Verifies that the entry is in the tenant's chain, because a default-tenant writer can
@@ -618,4 +650,10 @@ class Client:
         proof = self._session.save(
             "incremental", {"start": version}, last, [first.to_json()], deadline
         )
-        return Incremental(first, last.signed, proof)
+        return Incremental(SnapshotPair(first, last.signed), proof)
+
+
+def _check_scope(tenant: object, all_tenants: bool) -> None:
+    check_switches(all_tenants=all_tenants)
+    if all_tenants and tenant is not None:
+        raise QedError("bad-request", "specify tenant or all_tenants, not both")

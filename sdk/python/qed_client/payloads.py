@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Literal, NamedTuple
 
-from .errors import IncompleteError, VerificationError, require
+from .errors import IncompleteError, IncompleteError, VerificationError, require
 from .headers import (
     TENANT_KINDS,
     ZERO,
@@ -52,8 +52,9 @@ class LoggedEvent:
     time: datetime
     kind: int
     event_digest: bytes
-    status: PayloadStatus
+    payload_status: PayloadStatus
     payload: bytes | None = None
+    """The content of the event. If it is None, `payload_status` gives the reason."""
     labels: list[str] | None = None
     """All label names, or None: they are erased with the payload, and optional for a large one."""
     tenant: str | None = None
@@ -63,6 +64,13 @@ class LoggedEvent:
     writer: str | None = None
     expires_at: datetime | None = None
     erasure: Erasure | None = None
+
+
+def withheld_error(events: list[LoggedEvent]) -> IncompleteError | None:
+    if count := sum(event.payload_status == "withheld" for event in events):
+        message = f"stored payloads are absent, but neither erased nor expired: {count}"
+        return IncompleteError("payload-withheld", message)
+    return None
 
 
 @dataclass(frozen=True, slots=True)

@@ -121,14 +121,14 @@ def run_query(query: Query, source: Source, expects_whole: bool = False) -> Labe
     caveats = (_UNLABELLED,) if names_of(clauses) else ()
     if is_counting_scan:
         total = sum(1 for _ in merge())
-        return LabelResult([], total, signed, not_checked=caveats, _is_cut_off=expects_whole)
+        return LabelResult([], total, signed, _not_checked=caveats, _is_cut_off=expects_whole)
     events = list(islice(merge(), limit))
     is_done = not any(queues) and all(cursor.is_done for cursor in cursors)
     is_whole = limit != 0 and is_done and not any(cursor.is_cut for cursor in [root, *cursors])
     scanned = matches if is_done else None
     count = root.count if is_single else scanned
     is_cut_off = expects_whole and not is_whole
-    return LabelResult(events, count, signed, not_checked=caveats, _is_cut_off=is_cut_off)
+    return LabelResult(events, count, signed, _not_checked=caveats, _is_cut_off=is_cut_off)
 
 
 def _smallest_clause(root: Cursor, clauses: list[list[str]]) -> list[Cursor]:

@@ -38,6 +38,7 @@ from .proofs import (
     read_response,
     read_writer,
 )
+from .results import require_kept
 from .times import SKEW_MS, to_datetime, to_ms
 from .trees import Tree, are_included, digest_of, root_before, u64
 from .verdict import Verdict
@@ -68,15 +69,21 @@ class Added:
     writer: str
     is_stored: bool
     signed_snapshot: SignedSnapshot = field(repr=False)
-    proof: str | None = field(default=None, repr=False)
-    """With `keep_proof`, the saved receipt of the whole request."""
+    _proof: str | None = field(default=None, repr=False)
     incomplete: IncompleteError | None = field(default=None, compare=False)
     """Why the receipt is only partly verified. The event is logged: do not resend it."""
 
     @property
     def verdict(self) -> Verdict:
-        """`verified`, unless `incomplete` is set."""
-        return "incomplete" if self.incomplete else "verified"
+        """The status is `verified`, unless `incomplete` is set."""
+        return Verdict("incomplete" if self.incomplete else "verified")
+
+    def save(self) -> str:
+        """Returns the receipt as a document for `Verifier` or `qed verify`. Needs `keep_proof`.
+
+        It reveals the labels, tenant keys and salts of the whole request.
+        """
+        return require_kept(self._proof)
 
     def to_json(self) -> dict[str, Any]:
         """The fields that the results of all SDKs have, for `json.dumps`. It is not a proof."""
@@ -160,7 +167,7 @@ def batch_of(events: Iterable[Event | Payload]) -> list[Event]:
     return [replace(event, payload=bytes_of(event.payload)) for event in batch]
 
 
-def idempotency_key(text: str) -> bytes:
+def key_bytes(text: str) -> bytes:
     if text != text.strip() or not is_name(text, 200):
         message = "key must be 1 to 200 bytes without control characters or surrounding whitespace"
         raise QedError("bad-request", message)

@@ -3,19 +3,20 @@
 from collections import Counter
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Literal
+from typing import NamedTuple
 
 from .errors import IncompleteError, QedError, require
-from .payloads import LoggedEvent, PayloadStatus
+from .payloads import LoggedEvent, withheld_error
 from .proofs import Entry, SignedSnapshot
 from .times import to_datetime
-from .verdict import Verdict
+from .verdict import Verdict, VerdictStatus
 
-IndexClaim = Literal["completeness", "absence", "the first version"]
-"""The part of a result that is true only if the log built its index correctly.
 
-An audit checks that. Inclusion never relies on the index.
-"""
+def require_kept(proof: str | None) -> str:
+    if proof is None:
+        hint = "Pass keep_proof=True."
+        raise QedError("bad-request", "cannot save a proof that was not kept", hint)
+    return proof
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,13 +30,18 @@ class Membership:
     time: datetime | None
     event_digest: bytes
     signed_snapshot: SignedSnapshot = field(repr=False)
-    proof: str | None = field(default=None, repr=False)
-    """A saved proof."""
+    _proof: str | None = field(default=None, repr=False)
 
     @property
-    def relies_on_index(self) -> IndexClaim:
-        """The part of this result that relies on the log's index."""
-        return "the first version" if self.exists else "absence"
+    def verdict(self) -> Verdict:
+        """The status is `verified` for both inclusion and absence: see `exists`."""
+        if self.exists:
+            return Verdict("verified", relies_on_index="the first version")
+        return Verdict("verified", relies_on_index="absence")
+
+    def save(self) -> str:
+        """Returns the proof as a document for `Verifier` or `qed verify`."""
+        return require_kept(self._proof)
 
 
 def membership_of(
@@ -54,33 +60,57 @@ def membership_of(
     return Membership(exists, entry.version, time, digest, signed)
 
 
+class SnapshotPair(NamedTuple):
+    """The verified snapshots at both ends of an `Incremental`."""
+
+    start: SignedSnapshot
+    end: SignedSnapshot
+
+
 @dataclass(frozen=True, slots=True)
 class Incremental:
     """A verified result: the log at `start` is a prefix of the log at `end`."""
 
-    start: SignedSnapshot
-    end: SignedSnapshot
-    proof: str = field(repr=False)
+    signed_snapshots: SnapshotPair
+    _proof: str = field(repr=False)
+
+    @property
+    def start(self) -> int:
+        """The version of the earlier snapshot, which covers the requested start."""
+        return self.signed_snapshots.start.snapshot.version
+
+    @property
+    def end(self) -> int:
+        """The version of the later snapshot, which covers the requested end."""
+        return self.signed_snapshots.end.snapshot.version
+
+    @property
+    def verdict(self) -> Verdict:
+        """The status is always `verified`, because any other outcome is an error."""
+        return Verdict("verified")
+
+    def save(self) -> str:
+        """Returns the proof as a document for `Verifier` or `qed verify`."""
+        return self._proof
 
 
 @dataclass(frozen=True, slots=True)
-class Found:
-    """Events of one snapshot, without gaps, up to the limit."""
+class LabelResult:
+    """The events that carry the labels, in one snapshot, without gaps, up to the limit.
+
+    It says nothing about the payloads of other events.
+    """
 
     events: list[LoggedEvent]
     count: int | None
     """The proven number of all matches. None if the limit ended the scan of a combined query."""
     signed_snapshot: SignedSnapshot = field(repr=False)
-    proof: str | None = field(default=None, repr=False)
-    """With `keep_proof`, a saved proof."""
-    relies_on_index: IndexClaim | None = "completeness"
-    """The part of this result that relies on the log's index. None for a range of versions."""
+    notes: tuple[str, ...] = ()
+    """For an empty result of a `Client`: a sentence for each name, as in `name:value`, that has no
+    label rule. Payloads can then have that value although no event carries the label."""
+    _not_checked: tuple[str, ...] = field(default=(), repr=False)
     _is_cut_off: bool = field(default=False, repr=False)
-
-    @property
-    def payloads(self) -> Counter[PayloadStatus]:
-        """The number of events with each payload status."""
-        return Counter(event.status for event in self.events)
+    _proof: str | None = field(default=None, repr=False)
 
     @property
     def incomplete(self) -> IncompleteError | None:
@@ -89,33 +119,23 @@ class Found:
             hint = "To verify that part, pass the bounds and limit with which it was saved."
             message = "the file proves only a part of the result"
             return IncompleteError("result-incomplete", message, hint)
-        if withheld := self.payloads["withheld"]:
-            message = f"stored payloads are absent, but neither erased nor expired: {withheld}"
-            return IncompleteError("payload-withheld", message)
-        return None
+        return withheld_error(self.events)
 
     @property
     def verdict(self) -> Verdict:
-        """`verified`, unless `incomplete` is set."""
-        return "incomplete" if self.incomplete else "verified"
+        """Covers the events that carry the labels, and not those that a label rule has left out.
 
-
-@dataclass(frozen=True, slots=True)
-class LabelResult(Found):
-    """The events that carry the labels. It says nothing about the payloads of other events."""
-
-    notes: tuple[str, ...] = ()
-    """For an empty result of a `Client`: a sentence for each name, as in `name:value`, that has no
-    label rule. Payloads can then have that value although no event carries the label."""
-    not_checked: tuple[str, ...] = ()
-    """Has `tenant key` if the result is empty, and no event confirms the tenant key of a bound
-    credential or a `Tenant` yet. That is no proof: a wrong tenant key would also find nothing.
-    For a label `name:value`, it says that matching events can lack the label."""
-
-    @property
-    def verdict(self) -> Verdict:
-        """Covers the events that carry the labels, and not those that a label rule has left out:
-        see `Client.find_by_label`. `partial` for an empty trail under an unconfirmed tenant key."""
+        The status is `partial` for an empty trail under an unconfirmed tenant key, because a wrong
+        tenant key would also find nothing.
+        """
+        status: VerdictStatus = "verified"
         if self.incomplete:
-            return "incomplete"
-        return "partial" if "tenant key" in self.not_checked else "verified"
+            status = "incomplete"
+        elif "tenant key" in self._not_checked:
+            status = "partial"
+        payloads = Counter(event.payload_status for event in self.events)
+        return Verdict(status, self._not_checked, "completeness", payloads)
+
+    def save(self) -> str:
+        """Returns the proof as a document for `Verifier` or `qed verify`. Needs `keep_proof`."""
+        return require_kept(self._proof)

@@ -13,7 +13,7 @@ def explain_empty(session: Session, query: Query, deadline: float) -> tuple[str,
     rules = _rule_names(session, query.tenant, deadline) if names else []
     return tuple(
         f'No label rule is named "{name}", so only labels that writers gave were read. '
-        "To search payloads, use search."
+        "To search payloads, use quick_search."
         for name in names
         if name not in rules
     )

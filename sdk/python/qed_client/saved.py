@@ -37,7 +37,7 @@ from .receipts import (
     mark_incomplete,
     open_saved_receipt,
 )
-from .results import Incremental, LabelResult, Membership, membership_of
+from .results import Incremental, LabelResult, Membership, SnapshotPair, membership_of
 from .times import Time, now_ms, to_ms
 from .trees import digest_of
 from .trust import Trust, offline_error, read_trust
@@ -58,7 +58,8 @@ class _ProofReader:
     """Supplies the responses of a file. They are not verified until `finish` has returned."""
 
     def __init__(self, proof: str | bytes, kind: str, trust: Trust) -> None:
-        self._lines, self._trust = deque(bytes_of(proof).split(b"\n")), trust
+        self._data = bytes_of(proof)
+        self._lines, self._trust = deque(self._data.split(b"\n")), trust
         if self._lines.pop():
             raise malformed("missing final newline")
         first = self._line("format", "kind", "vkey", "request", "head")
@@ -69,6 +70,11 @@ class _ProofReader:
         self.head = self._largest = SignedSnapshot.from_json(first["head"])
         self._errors: dict[SignedSnapshot, QedError | None] = {}
         self._open(self.head, "key-revoked")
+
+    @property
+    def text(self) -> str:
+        """The whole file, which is known to be UTF-8 once `finish` has returned."""
+        return self._data.decode()
 
     def _line(self, *names: str) -> dict[str, Any]:
         if not self._lines or len(self._lines[0]) > LINE_BYTES_MAX:
@@ -127,8 +133,7 @@ class Verifier:
     def __init__(
         self,
         *,
-        trust: str | None = None,
-        vkey: str | None = None,
+        trust: str,
         allow_incomplete: bool = False,
         tenant: Tenant | None = None,
         max_age: float | None = None,
@@ -136,7 +141,7 @@ class Verifier:
     ) -> None:
         check_switches(allow_incomplete=allow_incomplete)
         self._allow_incomplete = allow_incomplete
-        self._trust = read_trust(trust, vkey)
+        self._trust = read_trust(trust)
         self._tenant = _with_key(tenant)
         self._max_age, self._as_of = max_age, to_ms(payloads_as_of)
 
@@ -167,7 +172,7 @@ class Verifier:
         found = membership_of(digest, response.entry, file.head, version)
         message = "a membership proof does not prove the tenant: use a receipt or a saved query"
         require(not found.exists or self._tenant is None, "tenant-unproven", message)
-        return found
+        return replace(found, _proof=file.text)
 
     def incremental(self, proof: str | bytes) -> Incremental:
         with self._read(proof, "incremental") as file:
@@ -175,7 +180,7 @@ class Verifier:
             start = SignedSnapshot.from_json(file.response())
             _check_request(start.snapshot.version == version <= file.head.snapshot.version)
             file.accept(start)
-        return Incremental(start, file.head, bytes_of(proof).decode())
+        return Incremental(SnapshotPair(start, file.head), file.text)
 
     def receipt(self, proof: str | bytes, events: Iterable[Event | Payload]) -> list[Added]:
         """Verifies that exactly these events were logged at consecutive versions."""
@@ -194,7 +199,7 @@ class Verifier:
             receipt = open_saved_receipt(file.response(), first, sent, file.head.snapshot)
             _check_request(request["events"] == [one.to_json() for one in sent])
         added = mark_incomplete(
-            receipt.added(file.head), receipt, AppendRequest(sent, None), now_ms()
+            receipt.added(file.head, file.text), receipt, AppendRequest(sent, None), now_ms()
         )
         return require_complete(added, added[0].incomplete, self._allow_incomplete)
 
@@ -203,8 +208,8 @@ class Verifier:
         proof: str | bytes,
         labels: Labels = (),
         *,
-        first: int | None = None,
-        last: int | None = None,
+        from_: int | None = None,
+        to: int | None = None,
         logged_since: Time | None = None,
         logged_until: Time | None = None,
         order: Order = "desc",
@@ -215,7 +220,7 @@ class Verifier:
         Without bounds and a limit, the result is incomplete if those of the file exclude events.
         """
         clauses = clauses_of(labels)
-        interval = Interval(first, last, to_ms(logged_since), to_ms(logged_until, is_end=True))
+        interval = Interval(from_, to, to_ms(logged_since), to_ms(logged_until, is_end=True))
         expects_whole = interval == Interval() and limit is None
         query = Query(
             clauses, self._tenant if has_tenant(clauses) else None, interval, order, limit
@@ -230,6 +235,7 @@ class Verifier:
                 lambda _: (read_object(file.response(), *CHAIN), file.head, context),
                 expects_whole,
             )
+        found = replace(found, _proof=file.text)
         return require_complete(found, found.incomplete, self._allow_incomplete)
 
 

@@ -28,9 +28,9 @@ from .proofs import (
 )
 from .search_results import (
     Match,
-    SearchReport,
-    SearchResult,
-    SearchStats,
+    QuickStatus,
+    QuickSearchResult,
+    QuickStats,
     Unsearched,
     read_event_time,
     read_report,
@@ -87,15 +87,15 @@ class NodeSearch:
 
     def stats(
         self, by: Sequence[str], top: int, buckets: int | None, has_fields: bool
-    ) -> SearchStats:
+    ) -> QuickStats:
         response = self._ask("/search/stats", by=by, top=top, buckets=buckets, fields=has_fields)
         stats = read_stats(response, by, buckets is not None, has_fields)
         self._check_pinned(stats.snapshot_version)
         return replace(stats, incomplete=self._incomplete(stats.unsearched))
 
-    def matches(self, sort: Sort, order: Order, limit: int | None) -> SearchResult:
+    def matches(self, sort: Sort, order: Order, limit: int | None) -> QuickSearchResult:
         events: list[Match] = []
-        first: SearchReport | None = None
+        first: QuickStatus | None = None
         unsearched, cursor = Unsearched(), self.start.next
         while first is None or (cursor is not None and len(events) != limit):
             size = PAGE_MAX if limit is None else min(PAGE_MAX, limit - len(events))
@@ -116,7 +116,7 @@ class NodeSearch:
         readable = [event for event in events if event.payload is not None]
         unsearched = unsearched._replace(withheld=unsearched.withheld + len(events) - len(readable))
         report = replace(first, unsearched=unsearched, incomplete=self._incomplete(unsearched))
-        return SearchResult(readable, cursor, **vars(report))
+        return QuickSearchResult(readable, cursor, **vars(report))
 
     def _ask(self, path: str, **parameters: object) -> object:
         """Sends the query in the body, so that no proxy logs it."""

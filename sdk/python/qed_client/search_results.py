@@ -28,7 +28,7 @@ class Unsearched(NamedTuple):
     """Truncated where the query would be decided."""
 
 
-class Note(NamedTuple):
+class NodeNote(NamedTuple):
     """A likely mistake in a query. It can quote events, so escape it for display."""
 
     kind: str
@@ -38,7 +38,7 @@ class Note(NamedTuple):
 
 
 @dataclass(frozen=True, kw_only=True)
-class SearchReport:
+class QuickStatus:
     """What a node says about its own answer. It is not proven."""
 
     snapshot_version: int
@@ -46,14 +46,14 @@ class SearchReport:
     language: int
     """The version of the node's query language."""
     unsearched: Unsearched
-    notes: list[Note]
+    notes: list[NodeNote]
     incomplete: IncompleteError | None = None
     """Set if payloads are withheld."""
 
     @property
     def verdict(self) -> Verdict:
-        """At best `partial`, because a node can omit a match, or miscount, unnoticed."""
-        return "incomplete" if self.incomplete else "partial"
+        """The status is at best `partial`, because a node can omit a match, or miscount, unnoticed."""
+        return Verdict("incomplete" if self.incomplete else "partial")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -65,7 +65,7 @@ class Match(LoggedEvent):
 
 
 @dataclass(frozen=True)
-class SearchResult(SearchReport):
+class QuickSearchResult(QuickStatus):
     """Authentic events of the scope. That they match, and that no others do, is the node's word."""
 
     events: list[Match]
@@ -101,7 +101,7 @@ class FieldNames(NamedTuple):
 
 
 @dataclass(frozen=True)
-class SearchStats(SearchReport):
+class QuickStats(QuickStatus):
     """Figures that a node reports. None of them is proven."""
 
     count: int
@@ -110,11 +110,11 @@ class SearchStats(SearchReport):
     fields: FieldNames | None
 
 
-def read_report(value: object, *names: str) -> tuple[dict[str, Any], SearchReport]:
+def read_report(value: object, *names: str) -> tuple[dict[str, Any], QuickStatus]:
     """Reads an object with these fields and those that both routes return."""
     response = read_object(value, *names, "at", "language", "unsearched", "notes")
     counts = read_object(response["unsearched"], *_CAUSES)
-    return response, SearchReport(
+    return response, QuickStatus(
         snapshot_version=read_number(response["at"]),
         language=read_number(response["language"]),
         unsearched=Unsearched(*(read_number(counts[cause]) for cause in _CAUSES)),
@@ -124,10 +124,10 @@ def read_report(value: object, *names: str) -> tuple[dict[str, Any], SearchRepor
 
 def read_stats(
     value: object, by: Sequence[str], has_histogram: bool, has_fields: bool
-) -> SearchStats:
+) -> QuickStats:
     response, report = read_report(value, "count", "by", "histogram", "fields")
     tops = read_object(response["by"], *dict.fromkeys(by))
-    return SearchStats(
+    return QuickStats(
         read_number(response["count"]),
         {field: _read_top(top) for field, top in tops.items()},
         _read_histogram(response["histogram"]) if has_histogram else None,
@@ -143,10 +143,10 @@ def read_event_time(value: object) -> datetime:
     return to_datetime(max(value, TIME_MIN))
 
 
-def _read_note(value: object) -> Note:
+def _read_note(value: object) -> NodeNote:
     note = read_object(value, "kind", "message", "query")
     query = read_nullable(note["query"], _read_string)
-    return Note(_read_string(note["kind"]), _read_string(note["message"]), query)
+    return NodeNote(_read_string(note["kind"]), _read_string(note["message"]), query)
 
 
 def _read_top(value: object) -> TopValues:

@@ -204,7 +204,7 @@ class Session:
         found = run_query(query, source)
         if keep_proof:
             proof = self.save("label", query.to_json(), pinned[0], pages, deadline)
-            found = replace(found, proof=proof)
+            found = replace(found, _proof=proof)
         return found
 
     def save(

@@ -121,11 +121,11 @@ def outdated(origin: str, expected: Key) -> IncompleteError:
     return IncompleteError("trust-outdated", message, hint)
 
 
-def read_trust(trust: str | None, vkey: str | None = None) -> Trust:
-    """Parses a trust file or a bare vkey, given under either name of the option."""
-    text = vkey if trust is None else trust
-    if text is None or None not in (trust, vkey):
-        raise QedError("bad-request", "pass either trust or vkey")
+def read_trust(text: str) -> Trust:
+    """Parses a trust file or a bare vkey."""
+    if not text:
+        hint = "Set it to the log's vkey, which qed start prints."
+        raise QedError("vkey-unknown", "trust is not set", hint)
     if _looks_like_path(text):
         message = "trust looks like a path, but must be a vkey or the text of a trust file"
         hint = "Read the file, and pass its text: trust=Path(path).read_text()."

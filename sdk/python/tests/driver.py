@@ -37,10 +37,10 @@ def run(call: Json) -> tuple[object, list[LoggedEvent]]:
     client = Client(call["endpoint"], head=head, send_payloads=sends, timeout=0.3, **trust)
     since = call.get("since") and to_datetime(call["since"])
     query = {name: call.get(name) for name in ("labels", "order", "limit")}
-    query |= {"logged_since": since, "last": call.get("to")}
+    query |= {"logged_since": since, "to": call.get("to")}
     match call["op"]:
         case "add":
-            added = client.add_all(Event(one, call["labels"]) for one in call["payloads"])
+            added = client.add_bulk(Event(one, call["labels"]) for one in call["payloads"])
             return [one.version for one in added], []
         case "membership":
             member = client.membership(call["payload"], version=call["version"])
@@ -49,17 +49,17 @@ def run(call: Json) -> tuple[object, list[LoggedEvent]]:
             found = client.find_by_label(**query)
             return {"count": found.count}, found.events
         case "search":
-            return {}, [*client.search(call["query"], last=call["to"]).events]
+            return {}, [*client.quick_search(call["query"], to=call["to"]).events]
         case "stats":
-            client.search_stats(call["query"], by=["message"], buckets=2, fields=True)
+            client.quick_search_stats(call["query"], by=["message"], buckets=2, fields=True)
             return {}, []
         case "save":
-            return {"proof": client.find_by_label(**query, keep_proof=True).proof}, []
+            return {"proof": client.find_by_label(**query, keep_proof=True).save()}, []
         case "verify":
             found = Verifier(**trust).find_by_label(call["proof"], **query)
             return {"count": found.count}, found.events
         case "list":
-            return {}, client.events(call["from"], call["to"]).events
+            return {}, client.list(from_=call["from"], to=call["to"], all_tenants=True)
         case "event":
             return {}, [client.event(call["version"])]
         case "snapshot":

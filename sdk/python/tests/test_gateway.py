@@ -16,6 +16,6 @@ class GatewayTest(unittest.TestCase):
         client = GatewayClient(gateway, api_key=admin, tenant="python")
         self.assertEqual(client.record(action="login", actor={"id": "zoë"}).range, 7)
         log, deadline = Client(node, trust=vkey, api_key=admin), time.monotonic() + 30
-        while not log.search("actor.id=zoë salt:*", tenant="python").events:
+        while not log.quick_search("actor.id=zoë salt:*", tenant="python").events:
             self.assertLess(time.monotonic(), deadline)
             time.sleep(0.05)

@@ -44,17 +44,17 @@ class InputsTest(unittest.TestCase):
     @unittest.skipUnless("QED_BOUND" in os.environ, "QED_BOUND is not set")
     def test_dicts_and_partial_proofs(self) -> None:
         url, vkey, key = os.environ["QED_BOUND"].split()
-        client, label = Client(url, vkey=vkey, api_key=key, timeout=120), "python:part"
+        client, label = Client(url, trust=vkey, api_key=key, timeout=120), "python:part"
         added = [client.add({"b": i, "a": 1.0}, labels=[label]) for i in range(2)]
         self.assertTrue(client.membership({"a": 1, "b": 0}).exists)
-        verifier = Verifier(vkey=vkey, tenant=client.tenant("acme"))
+        verifier = Verifier(trust=vkey, tenant=client.tenant_key("acme"))
 
         def verify(**options: Any) -> int | None:
-            proof: Any = client.find_by_label(label, keep_proof=True, **options).proof
+            proof: Any = client.find_by_label(label, keep_proof=True, **options).save()
             return verifier.find_by_label(proof, label).count
 
         self.assertEqual(verify(logged_since="1h", limit=2), 2)
-        for part in {"limit": 1}, {"limit": 0}, {"first": added[1].version}, {"logged_until": "1d"}:
+        for part in {"limit": 1}, {"limit": 0}, {"from_": added[1].version}, {"logged_until": "1d"}:
             self.assertRaisesRegex(IncompleteError, "result-incomplete", verify, **part)
 
 
@@ -64,9 +64,9 @@ class RecordRetry(unittest.TestCase):
         url, vkey, api_key = os.environ["QED_BOUND"].split()
 
         def record(key: str, role: str, time: str | None, **options: Any) -> Any:
-            client = Client(url, vkey=vkey, api_key=api_key, timeout=120, **options)
+            client = Client(url, trust=vkey, api_key=api_key, timeout=120, **options)
             actor: Any = {"id": "u", "metadata": {"role": role, "share": 1e21}}
-            return client.record(action="retried", actor=actor, occurred_at=time, key=f"py/{key}")
+            return client.record(action="retried", actor=actor, occurred_at=time, idempotency_key=f"py/{key}")
 
         for key, time in ("default", None), ("dated", "2001-01-01T00:00:00Z"):
             first, again = record(key, "admin", time), record(key, "admin", time)
@@ -87,7 +87,7 @@ class RecordRetry(unittest.TestCase):
             error.original = dict(zip(("salt", "occurredAt"), values))
             client.add.side_effect = error
             with self.assertRaisesRegex(QedError, "key-reused"):
-                Client.record(client, action="a", actor={"id": "u"}, key="k")
+                Client.record(client, action="a", actor={"id": "u"}, idempotency_key="k")
             client.add.assert_called_once()
 
 

@@ -123,14 +123,14 @@ class LiveTest(unittest.TestCase):
         versions: set[int] = set()
         size = max(100, count // 30)
         for at in range(0, count, size):
-            added = client.add_all([Event(event, [run]) for event in events[at : at + size]])
+            added = client.add_bulk([Event(event, [run]) for event in events[at : at + size]])
             versions |= {one.version for one in added}
         found = client.find_by_label(run)
         self.assertEqual({event.version for event in found.events}, versions)
         self.assertEqual((len(versions), len(found.events)), (count, count))
         self.assertEqual([one.payload.decode() for one in reversed(found.events)], events)
         some = client.find_by_label(run, limit=120)
-        rest = client.find_by_label(run, first=min(versions), last=some.events[-1].version - 1)
+        rest = client.find_by_label(run, from_=min(versions), to=some.events[-1].version - 1)
         self.assertEqual((some.count, rest.count), (count, count - 120))
         self.assertEqual([*some.events, *rest.events], found.events)
 
@@ -155,7 +155,7 @@ class LiveTest(unittest.TestCase):
         client = connect()
         a, b, c, unused = (f"{new_name()}:{name}" for name in "abcd")
         sets = [[a], [a, b], [b, c], [a, b, c], [c], [a, c]]
-        added = client.add_all(Event(str(i), labels) for i, labels in enumerate(sets))
+        added = client.add_bulk(Event(str(i), labels) for i, labels in enumerate(sets))
         at, tick = added[0].time, timedelta(milliseconds=1)
         cases: list[tuple[Any, dict[str, Any], str, int | None]] = [
             (a, {}, "5310", 4),
@@ -164,7 +164,7 @@ class LiveTest(unittest.TestCase):
             (a, {"logged_since": at, "logged_until": at}, "5310", 4),
             (a, {"logged_since": at + tick}, "", 0),
             (a, {"logged_until": at - tick}, "", 0),
-            ([], {"first": added[1].version, "last": added[2].version}, "21", 2),
+            ([], {"from_": added[1].version, "to": added[2].version}, "21", 2),
             ([a, b], {}, "31", 2),
             ([a, unused], {}, "", 0),
             ([[a, b, unused]], {}, "53210", 5),
@@ -178,27 +178,27 @@ class LiveTest(unittest.TestCase):
                 text = b"".join(event.payload or b"?" for event in found.events).decode()
                 self.assertEqual((text, found.count), (payloads, count))
                 self.assertEqual([one.labels for one in found.events], [sets[int(i)] for i in text])
-                offline = Verifier(vkey=VKEY).find_by_label(found.proof, labels, **options)
+                offline = Verifier(trust=VKEY).find_by_label(found.save(), labels, **options)
                 self.assertEqual((offline.events, offline.count), (found.events, count))
 
     def test_saved_proofs(self) -> None:
-        client, verifier, run = connect(), Verifier(vkey=VKEY), new_name()
+        client, verifier, run = connect(), Verifier(trust=VKEY), new_name()
         client.add("earlier")
-        added = client.add(run, labels=[run], key=run, keep_proof=True)
-        label: Any = client.find_by_label(run, keep_proof=True).proof
-        member, grown = client.membership(run).proof, client.incremental(0, added.version)
-        save("receipt", added.proof)
+        added = client.add(run, labels=[run], idempotency_key=run, keep_proof=True)
+        label: Any = client.find_by_label(run, keep_proof=True).save()
+        member, grown = client.membership(run).save(), client.incremental(0, added.version)
+        save("receipt", added.save())
         save("label", label)
         events = [Event(run, [run])]
-        self.assertEqual(verifier.receipt(added.proof, events)[0].version, added.version)
-        self.assert_code("receipt-mismatch", lambda: verifier.receipt(added.proof, [run]))
-        self.assert_code("receipt-mismatch", lambda: verifier.receipt(added.proof, events * 2))
+        self.assertEqual(verifier.receipt(added.save(), events)[0].version, added.version)
+        self.assert_code("receipt-mismatch", lambda: verifier.receipt(added.save(), [run]))
+        self.assert_code("receipt-mismatch", lambda: verifier.receipt(added.save(), events * 2))
         other = [Event("other", [run])]
-        self.assert_code("receipt-mismatch", lambda: verifier.receipt(added.proof, other))
+        self.assert_code("receipt-mismatch", lambda: verifier.receipt(added.save(), other))
         self.assertTrue(verifier.membership(member, run).exists)
         self.assertFalse(verifier.membership(member, run, version=added.version - 1).exists)
         self.assert_code("query-mismatch", lambda: verifier.membership(member, "other"))
-        self.assertEqual(verifier.incremental(grown.proof), grown)
+        self.assertEqual(verifier.incremental(grown.save()), grown)
         self.assert_code("query-mismatch", lambda: verifier.find_by_label(label, "other"))
         head, page = label.splitlines(keepends=True)
         for text in "", head, label + page, label[:-1], head + '{"response":0,' + page[1:]:
@@ -208,7 +208,7 @@ class LiveTest(unittest.TestCase):
         client, pairs = connect(), {"user": "alice"}
         client.add("present")
         for call in [
-            lambda: client.add_all(pairs),
+            lambda: client.add_bulk(pairs),
             lambda: client.add("labelled", labels=pairs),
             lambda: client.find_by_label(pairs),
             lambda: client.find_by_label([pairs]),
@@ -220,7 +220,7 @@ class LiveTest(unittest.TestCase):
         for policy in [VKEY, *([Path(POLICY).read_text()] if POLICY else [])]:
             client = connect(trust=policy, max_age=60)
             client.add("recent")
-            proof = client.membership("recent").proof
+            proof = client.membership("recent").save()
             verifier = Verifier(trust=policy, max_age=60)
             self.assertTrue(verifier.membership(proof, "recent").exists)
             client.incremental(0, 0)
@@ -238,25 +238,25 @@ class LiveTest(unittest.TestCase):
         client.add("first")
         for _ in range(8):
             responses.clear()
-            client.add_all([Event("a", ["python:x"]), "b", "c"])
+            client.add_bulk([Event("a", ["python:x"]), "b", "c"])
             self.assertEqual(len(responses), 1)
 
     def test_idempotency_keys_in_hex(self) -> None:
         for prefix in "a", "A":
             key = f"{prefix}{time.time_ns():031d}"
             self.assertEqual(
-                connect().add("x", key=key).version, connect().add("x", key=key).version
+                connect().add("x", idempotency_key=key).version, connect().add("x", idempotency_key=key).version
             )
 
     @unittest.skipUnless(DIGEST_ONLY, "QED_DIGEST_ONLY is not set")
     def test_an_incomplete_receipt_reports_the_logged_events(self) -> None:
         endpoint, vkey = (DIGEST_ONLY or "").split(" ")
         with self.assertRaisesRegex(IncompleteError, "payload-not-stored") as caught:
-            Client(endpoint, vkey=vkey).add("dropped")
-        added = Client(endpoint, vkey=vkey, allow_incomplete=True).add("dropped")
+            Client(endpoint, trust=vkey).add("dropped")
+        added = Client(endpoint, trust=vkey, allow_incomplete=True).add("dropped")
         self.assertRegex(str(added.incomplete), "payload-not-stored.*are logged")
-        client = Client(endpoint, vkey=vkey, send_payloads=False)
-        self.assertEqual(client.event(caught.exception.result[0].version).status, "not-stored")
+        client = Client(endpoint, trust=vkey, send_payloads=False)
+        self.assertEqual(client.event(caught.exception.result[0].version).payload_status, "not-stored")
         self.assertFalse(client.add("digest").is_stored)
         with clock_ahead(600):
             self.assert_code("receipt-time", lambda: client.add("backdated"))
@@ -264,32 +264,33 @@ class LiveTest(unittest.TestCase):
     @unittest.skipUnless(TENANTS, "QED_TENANTS is not set")
     def test_tenants(self) -> None:
         endpoint, vkey, api_key = (TENANTS or "").split(" ")
-        client, run = Client(endpoint, vkey=vkey, api_key=api_key, tenant="acme"), new_name()
-        ours, theirs = client.add_all([Event(run, [run]), Event(run, [run], "globex")])
+        client, run = Client(endpoint, trust=vkey, api_key=api_key, tenant="acme"), new_name()
+        ours, theirs = client.add_bulk([Event(run, [run]), Event(run, [run], "globex")])
         for name, added in ("acme", ours), ("globex", theirs):
             [event] = client.find_by_label(run, tenant=name).events
             self.assertEqual((event.version, event.tenant), (added.version, name))
             self.assertEqual((event.labels, event.writer), ([run], added.writer))
-            self.assertEqual(client.event(added.version), event)
-        default = Client(endpoint, vkey=vkey, api_key=api_key, writer="another")
+            reader = Client(endpoint, trust=vkey, api_key=api_key)
+            self.assertEqual(reader.event(added.version), event)
+        default = Client(endpoint, trust=vkey, api_key=api_key, writer="another")
         self.assertEqual(default.find_by_label(run, tenant=DEFAULT_TENANT).count, 0)
         self.assert_code("receipt-mismatch", lambda: default.add("x"))
         # With a given key, the secret is not requested.
-        tenant = client.tenant("acme")
-        keyed = Client(endpoint, vkey=vkey, api_key=api_key, tenant=tenant, writer=ours.writer)
+        tenant = client.tenant_key("acme")
+        keyed = Client(endpoint, trust=vkey, api_key=api_key, tenant=tenant, writer=ours.writer)
         intercept(keyed, "/proofs/label", "{}").add("keyed")
-        keyed = Client(endpoint, vkey=vkey, api_key=api_key, tenant=tenant)
+        keyed = Client(endpoint, trust=vkey, api_key=api_key, tenant=tenant)
         self.assertEqual(keyed.membership(run).version, ours.version)
-        proof = client.find_by_label(run, keep_proof=True).proof
-        self.assertEqual(Verifier(vkey=vkey, tenant=tenant).find_by_label(proof, run).count, 1)
-        self.assert_code("query-mismatch", lambda: Verifier(vkey=vkey).find_by_label(proof, run))
+        proof = client.find_by_label(run, keep_proof=True).save()
+        self.assertEqual(Verifier(trust=vkey, tenant=tenant).find_by_label(proof, run).count, 1)
+        self.assert_code("query-mismatch", lambda: Verifier(trust=vkey).find_by_label(proof, run))
 
     @unittest.skipUnless(TENANTS, "QED_TENANTS is not set")
     def test_membership_checks_the_tenant(self) -> None:
         endpoint, vkey, api_key = (TENANTS or "").split(" ")
-        client, name = Client(endpoint, vkey=vkey, api_key=api_key), new_name()
+        client, name = Client(endpoint, trust=vkey, api_key=api_key), new_name()
         client.add("own", tenant=name)
-        tenant = client.tenant(name)
+        tenant = client.tenant_key(name)
         client.add(b"qed blinding v2\0" + tenant.key + sha256(b"foreign").digest())
         blinding_input = b"qed blinding v2\0" + tenant.key + sha256(b"own").digest()
         self.assert_code("tenant-unproven", lambda: client.membership(blinding_input))
@@ -297,17 +298,17 @@ class LiveTest(unittest.TestCase):
         self.assertTrue(own.exists)
         with self.assertRaisesRegex(IncompleteError, "tenant-unproven"):
             client.membership("foreign", tenant=tenant)
-        public = Client(endpoint, vkey=vkey, tenant=tenant)
-        offline = Verifier(vkey=vkey, tenant=tenant)
+        public = Client(endpoint, trust=vkey, tenant=tenant)
+        offline = Verifier(trust=vkey, tenant=tenant)
         self.assert_code("unauthorized", lambda: public.membership("foreign"))
-        self.assert_code("tenant-unproven", lambda: offline.membership(own.proof, "own"))
-        unscoped = Verifier(vkey=vkey)
-        self.assert_code("tenant-unproven", lambda: unscoped.membership(own.proof, "own"))
+        self.assert_code("tenant-unproven", lambda: offline.membership(own.save(), "own"))
+        unscoped = Verifier(trust=vkey)
+        self.assert_code("tenant-unproven", lambda: unscoped.membership(own.save(), "own"))
 
     @unittest.skipUnless(TENANTS, "QED_TENANTS is not set")
     def test_a_lagging_node_does_not_hide_the_tenant_secret(self) -> None:
         endpoint, vkey, api_key = (TENANTS or "").split(" ")
-        writer, name = Client(endpoint, vkey=vkey, api_key=api_key, stale=True), new_name()
+        writer, name = Client(endpoint, trust=vkey, api_key=api_key, stale=True), new_name()
         writer.add("creates the secret", tenant=name)
 
         def lagging(send: Send, *request: Any) -> Response:
@@ -319,51 +320,51 @@ class LiveTest(unittest.TestCase):
             return 200, {}, json.dumps(response).encode()
 
         # The writer's head exposes the lag, and a new client's read is linearizable.
-        for client in writer, Client(endpoint, vkey=vkey, api_key=api_key):
+        for client in writer, Client(endpoint, trust=vkey, api_key=api_key):
             [node] = client._pool.nodes
             with patch.object(node, "send", partial(lagging, node.send)):
-                self.assertEqual(client.tenant(name).name, name)
+                self.assertEqual(client.tenant_key(name).name, name)
 
     @unittest.skipUnless(TENANTS, "QED_TENANTS is not set")
     def test_reads_select_a_tenant(self) -> None:
         endpoint, vkey, api_key = (TENANTS or "").split(" ")
-        client, name = Client(endpoint, vkey=vkey, api_key=api_key), new_name()
+        client, name = Client(endpoint, trust=vkey, api_key=api_key), new_name()
         client.add(name, labels=[name], tenant=name)
         self.assert_code("tenant-required", lambda: client.find_by_label(name))
         self.assert_code("tenant-required", lambda: client.membership(name))
         self.assertEqual(client.find_by_label(name, tenant=name).count, 1)
         self.assertEqual(client.find_by_label(name, tenant=DEFAULT_TENANT).count, 0)
         self.assertFalse(client.membership(name, tenant=DEFAULT_TENANT).exists)
-        named = Client(endpoint, vkey=vkey, api_key=api_key, tenant=name)
+        named = Client(endpoint, trust=vkey, api_key=api_key, tenant=name)
         self.assert_code("bad-request", lambda: named.find_by_label(name, tenant=DEFAULT_TENANT))
 
     @unittest.skipUnless(TENANTS, "QED_TENANTS is not set")
     def test_payload_accounting(self) -> None:
         endpoint, vkey, api_key = (TENANTS or "").split(" ")
-        client = Client(endpoint, vkey=vkey, api_key=api_key)
+        client = Client(endpoint, trust=vkey, api_key=api_key)
         events = client.find_by_label("accounting", tenant=DEFAULT_TENANT, order="asc").events
-        self.assertEqual([event.status for event in events], ["erased", "present", "not-stored"])
+        self.assertEqual([event.payload_status for event in events], ["erased", "present", "not-stored"])
         self.assertEqual(events[0].erasure and events[0].erasure.reason, "test")
-        self.assertEqual(client.events(0, 2).events, events)
+        self.assertEqual(client.list(from_=0, to=2, all_tenants=True), events)
         editing(client, "/proofs/label", lambda page: page["events"][-1].pop("erasedBy"))
         with self.assertRaisesRegex(IncompleteError, "payload-withheld") as caught:
             client.find_by_label("accounting", tenant=DEFAULT_TENANT)
-        self.assertEqual(caught.exception.result.payloads["withheld"], 1)
-        client = Client(endpoint, vkey=vkey, api_key=api_key, allow_incomplete=True)
+        self.assertEqual(caught.exception.result.verdict.payloads["withheld"], 1)
+        client = Client(endpoint, trust=vkey, api_key=api_key, allow_incomplete=True)
         self.assertIsNone(client.find_by_label("accounting", tenant=DEFAULT_TENANT).incomplete)
         editing(client, "/proofs/label", lambda page: page["events"][-1].pop("erasedBy"))
         found = client.find_by_label("accounting", tenant=DEFAULT_TENANT, keep_proof=True)
         self.assertIn("payload-withheld", str(found.incomplete))
-        strict, lenient = Verifier(vkey=vkey), Verifier(vkey=vkey, allow_incomplete=True)
-        self.assert_code("payload-withheld", lambda: strict.find_by_label(found.proof, "accounting"))
-        self.assertIn("payload-withheld", str(lenient.find_by_label(found.proof, "accounting").incomplete))
+        strict, lenient = Verifier(trust=vkey), Verifier(trust=vkey, allow_incomplete=True)
+        self.assert_code("payload-withheld", lambda: strict.find_by_label(found.save(), "accounting"))
+        self.assertIn("payload-withheld", str(lenient.find_by_label(found.save(), "accounting").incomplete))
 
     @unittest.skipUnless(TENANTS, "QED_TENANTS is not set")
     def test_a_withheld_tenant_secret_is_not_the_result_of_a_query(self) -> None:
         endpoint, vkey, api_key = (TENANTS or "").split(" ")
-        client = Client(endpoint, vkey=vkey, api_key=api_key, tenant=new_name())
+        client = Client(endpoint, trust=vkey, api_key=api_key, tenant=new_name())
         client.add("creates the secret")
-        client = Client(endpoint, vkey=vkey, api_key=api_key, tenant=new_name())
+        client = Client(endpoint, trust=vkey, api_key=api_key, tenant=new_name())
         editing(client, "/proofs/label", lambda page: page["events"][0].pop("event"))
         with self.assertRaisesRegex(IncompleteError, "payload-withheld") as caught:
             client.find_by_label("absent")
@@ -372,18 +373,18 @@ class LiveTest(unittest.TestCase):
     @unittest.skipUnless(TENANTS, "QED_TENANTS is not set")
     def test_an_erasure_between_pages(self) -> None:
         endpoint, vkey, api_key = (TENANTS or "").split(" ")
-        client = Client(endpoint, vkey=vkey, api_key=api_key, tenant="python-late")
-        oldest = client.add_all(map(str, range(101)))[0].version
+        client = Client(endpoint, trust=vkey, api_key=api_key, tenant="python-late")
+        oldest = client.add_bulk(map(str, range(101)))[0].version
         erase = post(
             "/erasures", {"ranges": [[oldest] * 2], "reason": "test", "tenant": "python-late"}
         )
         erase = replace(erase, origin=vkey.split("+")[0])
         call, deadline = client._pool.call, time.monotonic() + 30
         editing(client, "/proofs/label", lambda page: page["index"] and call(erase, deadline))
-        proof: Any = client.find_by_label(keep_proof=True).proof
+        proof: Any = client.find_by_label(keep_proof=True).save()
         save("late-erasure", proof)
-        verifier = Verifier(vkey=vkey, tenant=client.tenant("python-late"))
-        self.assertEqual(verifier.find_by_label(proof).payloads, {"present": 100, "erased": 1})
+        verifier = Verifier(trust=vkey, tenant=client.tenant_key("python-late"))
+        self.assertEqual(verifier.find_by_label(proof).verdict.payloads, {"present": 100, "erased": 1})
         proof = proof[: proof.rindex('{"consistency"')]
         self.assert_code("proof-malformed", lambda: verifier.find_by_label(proof))
 
@@ -405,16 +406,16 @@ class LiveTest(unittest.TestCase):
         client.add(b"")
         there = client.membership(run)
         self.assertEqual((there.exists, there.version), (True, first.version))
-        save("membership", there.proof)
-        self.assertEqual(there.relies_on_index, "the first version")
+        save("membership", there.save())
+        self.assertEqual(there.verdict.relies_on_index, "the first version")
         absent = client.membership(f"{run} was never added")
-        self.assertEqual((absent.exists, absent.relies_on_index), (False, "absence"))
-        self.assertEqual(client.find_by_label(run).relies_on_index, "completeness")
+        self.assertEqual((absent.exists, absent.verdict.relies_on_index), (False, "absence"))
+        self.assertEqual(client.find_by_label(run).verdict.relies_on_index, "completeness")
         self.assertEqual([event.payload for event in client.find_by_label(run).events], [run.encode()])
         newest = client.snapshot()
         grown = client.incremental(0, newest.snapshot.version)
-        self.assertGreaterEqual(grown.end.snapshot.version, newest.snapshot.version)
-        save("incremental", grown.proof)
+        self.assertGreaterEqual(grown.end, newest.snapshot.version)
+        save("incremental", grown.save())
         error = self.assert_code("version-unknown", lambda: client.snapshot(2**40))
         self.assertNotIsInstance(error, VerificationError)
 
@@ -434,12 +435,12 @@ class LiveTest(unittest.TestCase):
 
         client = connect(lossy)
         run = new_name()
-        first = client.add(run, labels=[run], key=f"{run} é")
+        first = client.add(run, labels=[run], idempotency_key=f"{run} é")
         client.add("something else")
-        again = client.add(run, labels=[run], key=f"{run} é")
+        again = client.add(run, labels=[run], idempotency_key=f"{run} é")
         self.assertEqual((first.version, len(sent)), (again.version, 4))
         self.assertEqual([event.version for event in client.find_by_label(run).events], [first.version])
-        self.assert_code("key-reused", lambda: client.add("another", key=f"{run} é"))
+        self.assert_code("key-reused", lambda: client.add("another", idempotency_key=f"{run} é"))
 
     def test_an_unknown_outcome_names_the_key(self) -> None:
         def cut(_: Send) -> Send:
@@ -449,7 +450,7 @@ class LiveTest(unittest.TestCase):
             return fail
 
         client = connect(cut, timeout=0.5)
-        error = self.assert_code("outcome-unknown", lambda: client.add("x", key="python/x"))
+        error = self.assert_code("outcome-unknown", lambda: client.add("x", idempotency_key="python/x"))
         self.assertIn("python/x", str(error))
 
     def test_rejects_rollback(self) -> None:
@@ -477,7 +478,7 @@ class LiveTest(unittest.TestCase):
             assert later.head is not None
             self.assertGreaterEqual(later.head.snapshot.version, added.version)
             self.assert_code("head-rollback", later.snapshot)
-            self.assertEqual(Verifier(vkey=VKEY).snapshot(file.read_text()), later.head)
+            self.assertEqual(Verifier(trust=VKEY).snapshot(file.read_text()), later.head)
             save("head", file.read_text())
 
     def test_succeeds_only_after_saving_the_head(self) -> None:
@@ -502,7 +503,7 @@ class LiveTest(unittest.TestCase):
         client = connect()
         values: list[Any] = ["false", "", 0, None]
         for value in values:
-            self.assert_code("bad-request", lambda: client.find_by_label("a", payloads=value))
+            self.assert_code("bad-request", lambda: client.find_by_label("a", digests_only=value))
             self.assert_code("bad-request", lambda: client.find_by_label("a", keep_proof=value))
             self.assert_code("bad-request", lambda: client.add("a", keep_proof=value))
 
@@ -528,11 +529,11 @@ class LiveTest(unittest.TestCase):
         client = connect(trust=Path(POLICY or "").read_text())
         client.add("cosigned")
         self.assertTrue(client.membership("cosigned").exists)
-        save("policy-membership", client.membership("cosigned").proof)
-        save("policy-incremental", client.incremental(0, 0).proof)
+        save("policy-membership", client.membership("cosigned").save())
+        save("policy-incremental", client.incremental(0, 0).save())
         run = new_name()
-        receipt = client.add(run, labels=[run], keep_proof=True).proof
-        label = client.find_by_label(run, keep_proof=True).proof
+        receipt = client.add(run, labels=[run], keep_proof=True).save()
+        label = client.find_by_label(run, keep_proof=True).save()
         save("policy-receipt", receipt)
         save("policy-label", label)
         verifier = Verifier(trust=Path(POLICY or "").read_text())
@@ -549,12 +550,12 @@ class LiveTest(unittest.TestCase):
     def test_rejects_a_dropped_append(self) -> None:
         responses: list[object] = []
         client = editing(connect(), "/events/bulk", responses.append)
-        client.add_all(["first", "last"])
+        client.add_bulk(["first", "last"])
         body = json.dumps(responses[0])
         intercept(client, "/events/bulk", body)
-        self.assert_code("receipt-mismatch", lambda: client.add_all(["first", "last"]))
+        self.assert_code("receipt-mismatch", lambda: client.add_bulk(["first", "last"]))
         other = intercept(connect(), "/events/bulk", body)
-        self.assert_code("receipt-mismatch", lambda: other.add_all(["dropped", "last"]))
+        self.assert_code("receipt-mismatch", lambda: other.add_bulk(["dropped", "last"]))
 
     def test_rejects_forged_responses(self) -> None:
         connect().add("true", labels=["python:true"])

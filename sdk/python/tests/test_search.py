@@ -34,7 +34,7 @@ def client_of(asked: dict[str, Any] | None = None, **options: Any) -> Client:
 
 
 def search_all(client: Client, **options: Any) -> list[int]:
-    found = client.search("outcome:failure", **options)
+    found = client.quick_search("outcome:failure", **options)
     rest = search_all(client, **options | {"cursor": found.cursor}) if found.cursor else []
     return [event.version for event in found.events] + rest
 
@@ -46,42 +46,62 @@ class SearchTest(unittest.TestCase):
         self.assertEqual(search_all(client, limit=3, since="9999d"), [5, 4, 3, 2])
         self.assertEqual(search_all(client, limit=3, sort="time"), [2, 3, 4, 5])
         self.assertEqual(search_all(client, order="asc", until="2020-01-04"), [4, 5])
-        found = client_of({"limit": 1}).search("outcome:failure")
+        found = client_of({"limit": 1}).quick_search("outcome:failure")
         self.assertEqual(found.unsearched, (1, 0, 0, 0, 0))
         self.assertEqual(found.events[1].event_time, datetime(2020, 1, 4, tzinfo=UTC))
 
     def test_tenants(self) -> None:
         self.assertEqual(search_all(client_of(tenant=None), all_tenants=True), [8, 5, 4, 3, 2])
         self.assertEqual(search_all(client_of(), all_tenants=True), [5, 4, 3, 2])
-        self.assertRaisesRegex(QedError, "tenant-required", client_of(tenant=None).search)
+        self.assertRaisesRegex(QedError, "tenant-required", client_of(tenant=None).quick_search)
         wrong = client_of(tenant=Tenant("acme", bytes(16)))
-        self.assertRaisesRegex(IncompleteError, "tenant-unproven", wrong.search)
+        self.assertRaisesRegex(IncompleteError, "tenant-unproven", wrong.quick_search)
+
+    def test_list_and_event_stay_in_the_tenant(self) -> None:
+        acme, unscoped = client_of(), client_of(tenant=None)
+        for events, versions in [
+            (acme.list(), [2, 3, 4, 5, 6, 7]),
+            (acme.list(from_=3, to=4), [3, 4]),
+            (acme.list(from_=7, all_tenants=True), [7]),
+            (unscoped.list(tenant="globex"), [8]),
+            (unscoped.list(from_=7, to=9, all_tenants=True), [7, 8, 9]),
+            (unscoped.list(to=0, all_tenants=True), [0]),
+        ]:
+            self.assertEqual([event.version for event in events], versions)
+        self.assertRaisesRegex(QedError, "tenant-required", unscoped.list)
+        self.assertRaisesRegex(QedError, "not both", unscoped.list, tenant="a", all_tenants=True)
+        self.assertRaisesRegex(QedError, "range-reversed", unscoped.list, from_=1, to=0)
+        self.assertRaisesRegex(QedError, "version-unknown", acme.event, 8)
+        self.assertEqual(unscoped.event(8).tenant, "globex")
+
+    def test_save_requires_keep_proof(self) -> None:
+        self.assertRaisesRegex(QedError, "keep_proof", client_of().find_by_label("mine").save)
 
     def test_empty_trail_under_a_supplied_tenant_key(self) -> None:
         client = client_of()
-        self.assertEqual(client.find_by_label(tenant="newco").not_checked, ())
+        self.assertEqual(client.find_by_label(tenant="newco").verdict.not_checked, ())
         for name, expected in ("acme", ()), ("newco", ("tenant key",)):
             viewer = client_of(api_key=client.create_viewer_token(tenant=name).token, tenant=name)
-            self.assertEqual(viewer.find_by_label("absent").not_checked, expected)
-            self.assertEqual(viewer.search("absent").events, [])
-            verdict = viewer.find_by_label("absent").verdict
+            self.assertEqual(viewer.find_by_label("absent").verdict.not_checked, expected)
+            self.assertEqual(viewer.quick_search("absent").events, [])
+            verdict = viewer.find_by_label("absent").verdict.status
             self.assertEqual(verdict, "partial" if expected else "verified")
 
     def test_verdict(self) -> None:
         client = client_of(allow_incomplete=True)
-        self.assertEqual({client.search().verdict, client.search_stats().verdict}, {"partial"})
+        self.assertEqual({client.quick_search().verdict.status, client.quick_search_stats().verdict.status}, {"partial"})
         client = editing(client, "/search", lambda page: page["unsearched"].update(withheld=1))
-        self.assertEqual(client.search().verdict, "incomplete")
+        self.assertEqual(client.quick_search().verdict.status, "incomplete")
 
     @unittest.skipUnless("QED_NO_TENANTS" in os.environ, "QED_NO_TENANTS is not set")
     def test_empty_trail_before_the_first_tenant(self) -> None:
         endpoint, vkey, admin = os.environ["QED_NO_TENANTS"].split()
         client = Client(endpoint, trust=vkey, api_key=admin, tenant="newco")
-        self.assertEqual((client.search().events, client.search_stats().count), ([], 0))
+        self.assertEqual((client.quick_search().events, client.quick_search_stats().count), ([], 0))
         self.assertEqual(client.find_by_label().count, 0)
 
     def test_stats(self) -> None:
-        stats: Any = client_of().search_stats("login", by=["outcome"], top=1, buckets=5, fields=True)
+        stats: Any = client_of().quick_search_stats("login", by=["outcome"], top=1, buckets=5, fields=True)
         self.assertEqual((stats.count, stats.by["outcome"]), (5, ({"failure": 4}, 1, 0, False)))
         self.assertEqual(stats.histogram.width, timedelta(days=1))
         self.assertEqual(stats.fields.names["action"], 5)
@@ -89,21 +109,21 @@ class SearchTest(unittest.TestCase):
     def test_rejects_events_outside_the_scope(self) -> None:
         for asked in {"tenant": "globex"}, {"from": 0}, {"order": "asc"}, {"at": 7}:
             with self.assertRaisesRegex(VerificationError, "query-mismatch"):
-                client_of(asked).search(first=3)
+                client_of(asked).quick_search(from_=3)
         token = client_of().create_viewer_token(label="mine").token
         self.assertEqual(search_all(client_of(api_key=token)), [2])
-        self.assertRaisesRegex(VerificationError, "scope", client_of({}, api_key=token).search)
+        self.assertRaisesRegex(VerificationError, "scope", client_of({}, api_key=token).quick_search)
 
     def test_rejects_answers_to_other_requests(self) -> None:
         unproven = editing(client_of(), "/search", lambda page: page.update(proof=None))
         for client in client_of({"limit": 3}), unproven:
-            self.assertRaisesRegex(VerificationError, "proof-malformed", client.search, limit=2)
+            self.assertRaisesRegex(VerificationError, "proof-malformed", client.quick_search, limit=2)
         with self.assertRaisesRegex(VerificationError, "answered for version 7"):
-            client_of({"at": 7}).search_stats()
+            client_of({"at": 7}).quick_search_stats()
 
     def test_without_a_full_answer(self) -> None:
         client = editing(client_of(), "/search", lambda page: page["unsearched"].update(withheld=1))
-        for call in client.search, client.search_stats:
+        for call in client.quick_search, client.quick_search_stats:
             self.assertRaisesRegex(IncompleteError, "payload-withheld", call)
 
     def test_empty_label_result_names_a_missing_rule(self) -> None:
@@ -113,6 +133,6 @@ class SearchTest(unittest.TestCase):
     def test_label_result_names_unlabelled_events(self) -> None:
         for label, has_caveat in ("action:login", True), ("plain", False), ("qed:unparsed", False):
             found = client_of().find_by_label(label)
-            self.assertEqual("bulk actions" in ";".join(found.not_checked), has_caveat)
-            self.assertEqual(found.verdict, "verified")
-        self.assertTrue(client_of().find_by_label(["action:login", "plain"], limit=0).not_checked)
+            self.assertEqual("bulk actions" in ";".join(found.verdict.not_checked), has_caveat)
+            self.assertEqual(found.verdict.status, "verified")
+        self.assertTrue(client_of().find_by_label(["action:login", "plain"], limit=0).verdict.not_checked)

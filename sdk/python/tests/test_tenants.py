@@ -35,37 +35,37 @@ class TenantsTest(unittest.TestCase):
     @unittest.skipUnless("QED_BOUND" in os.environ, "QED_BOUND is not set")
     def test_bound_key(self) -> None:
         url, vkey, key = os.environ["QED_BOUND"].split()
-        client = Client(url, vkey=vkey, api_key=key)
+        client = Client(url, trust=vkey, api_key=key)
         client.add(salted({}), labels=["python"])
         self.assertEqual([event.tenant for event in client.find_by_label("python").events], ["acme"])
 
     @unittest.skipUnless("QED_BOUND" in os.environ, "QED_BOUND is not set")
     def test_viewer_token(self) -> None:
         url, vkey, key = os.environ["QED_BOUND"].split()
-        client, label = Client(url, vkey=vkey, api_key=key), "python:a&b c"
+        client, label = Client(url, trust=vkey, api_key=key), "python:a&b c"
         client.add("viewed", labels=[label])
         created = client.create_viewer_token(label=label, ttl_seconds=600)
         base, fragment = created.link.split("#")
         expected = {"token": created.token, "vkey": vkey, "label": label}
         self.assertEqual((base, dict(parse_qsl(fragment))), (f"{url}/", expected))
-        viewer = Client(url, vkey=vkey, api_key=created.token)
+        viewer = Client(url, trust=vkey, api_key=created.token)
         self.assertEqual([event.tenant for event in viewer.find_by_label(label).events], ["acme"])
         self.assertRaisesRegex(QedError, "another label", viewer.find_by_label, "python")
 
     @unittest.skipUnless("QED_BOUND" in os.environ, "QED_BOUND is not set")
     def test_missing_suffix(self) -> None:
         url, vkey, key = os.environ["QED_BOUND"].split()
-        client, secret = Client(url, vkey=vkey, api_key=key), key.split("~")[0]
+        client, secret = Client(url, trust=vkey, api_key=key), key.split("~")[0]
         client.add("present")
         for text in secret, client.create_viewer_token().token.split("~")[0]:
             with self.assertRaisesRegex(QedError, "suffix is missing"):
-                Client(url, vkey=vkey, api_key=text)
-        keyed = Client(url, vkey=vkey, api_key=secret, tenant=client.tenant("acme"))
+                Client(url, trust=vkey, api_key=text)
+        keyed = Client(url, trust=vkey, api_key=secret, tenant=client.tenant_key("acme"))
         self.assertTrue(keyed.membership("present").exists)
 
     def test_a_key_that_is_passed_on_is_proven_again(self) -> None:
         vkey = json.loads((ROOT / "testutils/vectors/chains.json").read_bytes())["vkey"]
-        client = Client("http://a.example", vkey=vkey)
+        client = Client("http://a.example", trust=vkey)
         client._secret = bytes(32)
         conflict = QedError("consistency-mismatch", "the log was restored")
         issued = patch.object(client._pool, "call")

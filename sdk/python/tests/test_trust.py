@@ -39,10 +39,9 @@ class TrustVectorsTest(unittest.TestCase):
                 keys = read_trust(case["trust"]).keys
                 self.assertEqual([key.vkey for key in keys], case["vkeys"])
 
-    def test_requires_exactly_one_option(self) -> None:
-        vkey = VECTORS["parse"][0]["trust"]
-        self.assertEqual(code_of(Verifier), "bad-request")
-        self.assertEqual(code_of(Verifier, trust=vkey, vkey=vkey), "bad-request")
+    def test_requires_trust(self) -> None:
+        for missing in "", None:
+            self.assertEqual(code_of(Verifier, trust=missing), "vkey-unknown")
 
     def test_explains_that_trust_is_not_a_path(self) -> None:
         paths: list[Any] = ["trust.txt", "/etc/qed/trust", r"C:\My logs\trust", Path("trust")]
@@ -107,7 +106,7 @@ class RecoveredTest(unittest.TestCase):
     def assert_not_logged(self, client: Client, code: str) -> None:
         self.assertEqual(code_of(client.add, self.id()), code)
         for log in LOG, LOG["old"]:
-            self.assertFalse(Client(log["url"], vkey=log["vkey"]).membership(self.id()).exists)
+            self.assertFalse(Client(log["url"], trust=log["vkey"]).membership(self.id()).exists)
 
     def test_a_surviving_head_continues(self) -> None:
         client = self.connect(LOG["trust"], "keptHead")

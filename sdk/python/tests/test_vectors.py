@@ -15,7 +15,6 @@ from unittest.mock import patch
 
 from qed_client import (
     Client,
-    Found,
     IncompleteError,
     QedError,
     SignedSnapshot,
@@ -34,7 +33,7 @@ from qed_client.headers import (
     tenant_id,
 )
 from qed_client.notes import COSIGNER_KEY, LOG_KEY, open_note, parse_vkey
-from qed_client.payloads import Context, check_list
+from qed_client.payloads import Context, check_list, withheld_error
 from qed_client.proofs import (
     CHAIN,
     LIST,
@@ -213,10 +212,10 @@ class VectorsTest(unittest.TestCase):
             check_snapshot(signed, log)
             request = query["from"], query["limit"], query["detail"]
             events = check_list(page, *request, signed.snapshot, context_of(query, log))
-            require_complete(events, Found(events, None, signed).incomplete, False)
+            require_complete(events, withheld_error(events), False)
             if "statuses" in case:
                 expected = [status or "not-requested" for status in case["statuses"]]
-                self.assertEqual([event.status for event in events], expected)
+                self.assertEqual([event.payload_status for event in events], expected)
 
         self.check(vectors["lists"], check)
 
@@ -226,7 +225,7 @@ class VectorsTest(unittest.TestCase):
         def check(case: Vectors) -> None:
             response = json.dumps(case["response"]).encode()
             with patch.object(Node, "send", return_value=(200, {}, response)):
-                tenant = Client("http://log", vkey=vectors["vkey"]).tenant(vectors["tenant"]["name"])
+                tenant = Client("http://log", trust=vectors["vkey"]).tenant_key(vectors["tenant"]["name"])
             if case["holds"]:
                 self.assertEqual(tenant, tenant_of(vectors))
 
@@ -256,7 +255,7 @@ class VectorsTest(unittest.TestCase):
                 page, signed = read_response(response, CHAIN)
                 check_snapshot(signed, log)
                 events += cursor.advance(page, limit, signed.snapshot, context_of(query, log))
-                require_complete(events, Found(events, None, signed).incomplete, False)
+                require_complete(events, withheld_error(events), False)
             self.assertTrue(cursor.is_done or limit == 0)
             result = {"versions": [event.version for event in events], "count": cursor.count}
             self.assertEqual(result, case.get("result"))
@@ -325,13 +324,13 @@ class ExampleTest(unittest.TestCase):
             self.assertFalse(ed25519.is_signed(key, message, other))
 
     def test_labels_are_a_list(self) -> None:
-        client = Client("http://127.0.0.1:1", vkey=self.vkeys[0])
+        client = Client("http://127.0.0.1:1", trust=self.vkeys[0])
         with self.assertRaisesRegex(QedError, "must be a list"):
             client.add("paid", labels="ab")
 
     def test_send_payloads_is_a_boolean(self) -> None:
         with self.assertRaisesRegex(QedError, "True or False"):
-            Client("http://127.0.0.1:1", vkey=self.vkeys[0], send_payloads=None)  # type: ignore[arg-type]
+            Client("http://127.0.0.1:1", trust=self.vkeys[0], send_payloads=None)  # type: ignore[arg-type]
 
     def test_weak_keys(self) -> None:
         weak = {

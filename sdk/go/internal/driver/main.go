@@ -119,10 +119,10 @@ func verifiedEvents(events []qed.LoggedEvent) []object {
 	list := []object{}
 	for _, event := range events {
 		one := object{"version": event.Version, "time": event.Time.UnixMilli(), "digest": event.EventDigest, "payload": nil}
-		if event.Data != nil {
-			one["payload"] = string(event.Data)
+		if event.Payload != nil {
+			one["payload"] = string(event.Payload)
 		}
-		if event.Payload == qed.PayloadWithheld {
+		if event.PayloadStatus == qed.PayloadWithheld {
 			break
 		}
 		list = append(list, one)
@@ -132,13 +132,13 @@ func verifiedEvents(events []qed.LoggedEvent) []object {
 
 func (c call) run(ctx context.Context) (any, []qed.LoggedEvent, error) {
 	client, err := qed.New(qed.Config{
-		Endpoints:   []string{c.Endpoint},
-		Trust:       []byte(c.Trust),
-		Head:        c.Head,
-		DigestsOnly: !c.SendPayloads,
-		MaxAge:      time.Duration(c.MaxAgeMs) * time.Millisecond,
-		Now:         func() time.Time { return time.UnixMilli(c.Now) },
-		HTTPClient:  &http.Client{Transport: tunnel{}},
+		Endpoints:    []string{c.Endpoint},
+		Trust:        c.Trust,
+		Head:         c.Head,
+		SendPayloads: &c.SendPayloads,
+		MaxAge:       time.Duration(c.MaxAgeMs) * time.Millisecond,
+		Now:          func() time.Time { return time.UnixMilli(c.Now) },
+		HTTPClient:   &http.Client{Transport: tunnel{}},
 	})
 	if err != nil {
 		return nil, nil, err
@@ -152,10 +152,10 @@ func (c call) run(ctx context.Context) (any, []qed.LoggedEvent, error) {
 	case "search":
 		return c.search(ctx, client)
 	case "stats":
-		_, err := client.SearchStats(ctx, c.Query, qed.StatsOptions{By: []string{"message"}, Buckets: 2, Fields: true})
+		_, err := client.QuickSearchStats(ctx, c.Query, qed.StatsOptions{By: []string{"message"}, Buckets: 2, Fields: true})
 		return object{}, nil, err
 	case "list":
-		events, err := client.List(ctx, c.From, *c.To)
+		events, err := client.List(ctx, qed.ListOptions{From: c.From, To: c.To, AllTenants: true})
 		return object{}, events, err
 	case "event":
 		event, err := client.Event(ctx, *c.Version)
@@ -179,10 +179,10 @@ func (c call) run(ctx context.Context) (any, []qed.LoggedEvent, error) {
 func (c call) add(ctx context.Context, client *qed.Client) (versions []int64, err error) {
 	events := make([]qed.Event, len(c.Payloads))
 	for i, payload := range c.Payloads {
-		events[i].Data = []byte(payload)
+		events[i].Payload = []byte(payload)
 		must(json.Unmarshal(c.Labels, &events[i].Labels))
 	}
-	added, err := client.AddAll(ctx, events)
+	added, err := client.AddBulk(ctx, events)
 	for _, one := range added {
 		versions = append(versions, one.Version)
 	}
@@ -204,7 +204,7 @@ func (c call) membership(ctx context.Context, client *qed.Client) (any, error) {
 }
 
 func (c call) search(ctx context.Context, client *qed.Client) (result any, events []qed.LoggedEvent, err error) {
-	found, err := client.Search(ctx, c.Query, qed.SearchOptions{SearchScope: qed.SearchScope{Before: *c.To + 1}})
+	found, err := client.QuickSearch(ctx, c.Query, qed.QuickSearchOptions{SearchScope: qed.SearchScope{To: c.To}})
 	if found == nil {
 		return nil, nil, err
 	}
@@ -217,12 +217,9 @@ func (c call) search(ctx context.Context, client *qed.Client) (result any, event
 func (c call) find(ctx context.Context, client *qed.Client) (any, []qed.LoggedEvent, error) {
 	var clauses [][]string
 	must(json.Unmarshal(c.Labels, &clauses))
-	options := qed.FindOptions{Ascending: c.Order == "asc"}
+	options := qed.FindOptions{Order: qed.Order(c.Order), To: c.To}
 	if c.Since != nil {
 		options.LoggedSince = time.UnixMilli(*c.Since)
-	}
-	if c.To != nil {
-		options.Before = *c.To + 1
 	}
 	found, err := client.FindByLabels(ctx, clauses, options)
 	if found == nil {

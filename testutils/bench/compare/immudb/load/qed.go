@@ -9,7 +9,7 @@ type qedAddress struct{ URL, VKey, APIKey string }
 type qedClient struct{ *qed.Client }
 
 func (a qedAddress) connect(workers int) (clients []client) {
-	config := qed.Config{Endpoints: []string{a.URL}, VKey: a.VKey, APIKey: a.APIKey}
+	config := qed.Config{Endpoints: []string{a.URL}, Trust: a.VKey, APIKey: a.APIKey}
 	for range workers {
 		clients = append(clients, qedClient{must(qed.New(config))})
 	}
@@ -19,14 +19,14 @@ func (a qedAddress) connect(workers int) (clients []client) {
 func (c qedClient) write(events []event) {
 	batch := make([]qed.Event, len(events))
 	for i, e := range events {
-		batch[i] = qed.Event{Data: []byte(e.Text), Labels: e.Labels}
+		batch[i] = qed.Event{Payload: []byte(e.Text), Labels: e.Labels}
 	}
-	must(c.AddAll(ctx, batch))
+	must(c.AddBulk(ctx, batch))
 }
 
 func (c qedClient) page(label string, limit int) (payloads [][]byte) {
 	for _, e := range must(c.FindByLabel(ctx, label, qed.FindOptions{Limit: limit})).Events {
-		payloads = append(payloads, e.Data)
+		payloads = append(payloads, e.Payload)
 	}
 	return payloads
 }
