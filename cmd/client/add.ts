@@ -70,7 +70,7 @@ export const add: Command<typeof options> = {
       await saveProof(flags['save-receipt'], await added.save(), context);
     if (!wantsProof(flags)) return;
     const found = await client
-      .membership({ event }, { tenant: client.tenant ?? null })
+      .membership({ payload: event }, { tenant: client.tenant ?? null })
       .catch(explainMissingProof);
     if ((found.version ?? Infinity) > version)
       throw new QedError(

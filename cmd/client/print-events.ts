@@ -25,12 +25,12 @@ function attributesOf(event: LoggedEvent): string {
 const quoted = (text: string): string => (/^[\w.:/@-]+$/.test(text) ? text : JSON.stringify(text));
 
 /** The payload on one line, or why it is absent. */
-export function contentOf({ text, event, payload, erasure, eventDigest }: LoggedEvent): string {
+export function contentOf({ text, payload, payloadStatus, erasure, eventDigest }: LoggedEvent): string {
   if (text !== undefined) return visible(text);
-  if (event !== undefined) return `base64 ${encodeBase64(event)}`;
+  if (payload !== undefined) return `base64 ${encodeBase64(payload)}`;
   const digest = `digest ${encodeHex(eventDigest)}`;
   if (erasure) return `(erased at version ${erasure.version}: ${visible(erasure.reason)}) ${digest}`;
-  return payload === 'not-stored' ? digest : `(${payload}) ${digest}`;
+  return payloadStatus === 'not-stored' ? digest : `(${payloadStatus}) ${digest}`;
 }
 
 /**

@@ -83,7 +83,7 @@ it('prints the result as JSON', async () => {
       {
         kind: 'removed',
         count: 1,
-        events: [{ event: expect.stringContaining(REMOVED_ACTION) as string, file: 0, other: 1 }],
+        events: [{ payload: expect.stringContaining(REMOVED_ACTION) as string, file: 0, other: 1 }],
       },
       { kind: 'rewritten', count: 2 },
       { kind: 'added', count: 3 },

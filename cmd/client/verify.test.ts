@@ -113,7 +113,7 @@ describe('membership', () => {
       expect([exitCode, err]).toEqual([2, expect.stringContaining('outside tenant "acme"')]);
       // The earlier entry must not backdate the event.
       await client.add('paid', { tenant });
-      const backdated = client.membership({ event: 'paid', version }, { tenant });
+      const backdated = client.membership({ payload: 'paid', version }, { tenant });
       expect(await codeOfPromise(backdated)).toBe('tenant-unproven');
 
       const { verdict } = await client.membership('first', { tenant });

@@ -27,7 +27,7 @@ test('serves audited events of several tenants, and deletes them on exit', () =>
     expect((await viewer.suggestLabels('role.gr'))[0]).toBe('action:role.grant');
     expect(await viewer.suggestLabels('actor.id:user_9')).toEqual([]);
     const statuses = new Set<string>();
-    for await (const { payload } of viewer.findByLabel('actor.id:user_9')) statuses.add(payload);
+    for await (const { payloadStatus } of viewer.findByLabel('actor.id:user_9')) statuses.add(payloadStatus);
     expect([...statuses]).toEqual(['erased']);
 
     const { snapshot } = await operator.snapshot();

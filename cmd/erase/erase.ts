@@ -200,8 +200,8 @@ async function countGuessable(client: Client, ranges: Ranges): Promise<number | 
   let count = 0;
   try {
     for (const [from, to] of ranges)
-      for await (const { event } of client.findByLabel([], { tenant: null, from, to }))
-        if (event && !hasSalt(event)) count++;
+      for await (const { payload } of client.findByLabel([], { tenant: null, from, to }))
+        if (payload && !hasSalt(payload)) count++;
     return count;
   } catch (error) {
     if (error instanceof QedError) return null;
@@ -231,8 +231,8 @@ async function areErased(
     .filter((version) => !skipped.has(version));
   let erased = 0;
   for (const [from, to] of rangesOf(claimed))
-    for await (const { payload } of client.list({ ...tenantOrAll(tenant), from, to }))
-      if (payload === 'erased') erased++;
+    for await (const { payloadStatus } of client.list({ ...tenantOrAll(tenant), from, to }))
+      if (payloadStatus === 'erased') erased++;
   return erased === claimed.length;
 }
 

@@ -226,7 +226,7 @@ describe('a list', () => {
       expect(lines['all']).toHaveLength(7);
       // The query is unknown for the erased event, also under NOT.
       expect(lines['even']).toHaveLength(2);
-      expect(lines['all']![2]).toMatchObject({ payload: 'erased', tenant: 'acme' });
+      expect(lines['all']![2]).toMatchObject({ payloadStatus: 'erased', tenant: 'acme' });
     }));
 
   it('confines failures to their feeds, reports them, and applies edits', () =>

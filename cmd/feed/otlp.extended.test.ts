@@ -127,7 +127,7 @@ itWith('victoria-logs', 'go install github.com/VictoriaMetrics/VictoriaLogs/app/
               'qed.labels': '["account:42","kind:payment"]',
             },
           ]);
-          expect(await query('qed.payload:=erased')).toMatchObject([
+          expect(await query('qed.payload_status:=erased')).toMatchObject([
             { 'qed.version': String(secret.version) },
           ]);
           expect(await query('user:bob')).toEqual([]);

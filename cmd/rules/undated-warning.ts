@@ -25,10 +25,10 @@ export async function warnOfUndated(
   try {
     const { client } = await connect({ ...flags, forget: false }, context);
     const options = { ...tenantOrAll(client.tenant), limit: RECENT_EVENTS, notes: false };
-    for await (const { event, tenant = '' } of client.search('', options))
+    for await (const { payload, tenant = '' } of client.search('', options))
       // Rules do not affect the time of text.
-      if (event && !unaffectedTenants.includes(tenant) && parseDocument(decodePayload(event)).length > 0)
-        counter.add(event);
+      if (payload && !unaffectedTenants.includes(tenant) && parseDocument(decodePayload(payload)).length > 0)
+        counter.add(payload);
   } catch (error) {
     if (!(error instanceof QedError) || error.kind === 'verification') throw error;
     context.err(`qed: warning: cannot compare the date rule with recent events: ${error.message}`);

@@ -159,7 +159,7 @@ it('names the tenant of an erased event', () =>
     await qed('erase --tenant acme --query event-4 --reason request --yes');
     for (const [i, query] of ['', ' label:a'].entries()) {
       const { out } = await qed(`search${query} --tenant acme --cursor ${cursor}${i} --format ndjson`);
-      expect(JSON.parse(out)).toMatchObject({ payload: 'erased', tenant: 'acme' });
+      expect(JSON.parse(out)).toMatchObject({ payloadStatus: 'erased', tenant: 'acme' });
     }
   }));
 

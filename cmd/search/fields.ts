@@ -18,14 +18,14 @@ const NO_RULES = { rules: [], current: [], digestOf: undefined };
 
 /** Undefined if the match has no such field. If that is unknown, the cell says why. */
 export function cellsOf(match: Match, names: readonly string[]): readonly (string | number | undefined)[] {
-  const { kind, time, event: payload, labels } = match;
+  const { kind, time, payload, labels } = match;
   const searched = new SearchedEvent({ kind, time, payload, labels, decodedHeader: undefined }, NO_RULES);
   return names.map((name) => {
     const attribute = ATTRIBUTES.get(name);
     if (attribute) return attribute(match);
     const values = searched.values(name);
     if (values.length > 0) return values.join(', ');
-    if (!payload) return `(${match.payload})`;
+    if (!payload) return `(${match.payloadStatus})`;
     return lacksLabels(match) ? '(label names missing)' : undefined;
   });
 }

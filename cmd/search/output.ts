@@ -36,7 +36,7 @@ export interface Answer {
  */
 const JSON_BYTES_MAX = 64 * 2 ** 20;
 
-const CSV_HEADER = `version,${CSV_TIMES.log},kind,writer,tenant,labels,payload,erasedBy,event,eventBase64,eventDigest,${CSV_TIMES.event}\r`;
+const CSV_HEADER = `version,${CSV_TIMES.log},kind,writer,tenant,labels,payloadStatus,erasedBy,payload,payloadBase64,eventDigest,${CSV_TIMES.event}\r`;
 
 /** Printing adds the LF of the row's CRLF. */
 export const csvLine: typeof formatCsvRow = (cells) => formatCsvRow(cells).slice(0, -1);
@@ -108,8 +108,8 @@ export async function collect(search: AsyncIterable<Match>): Promise<object[]> {
 }
 
 function csvCells(match: Match): readonly (string | number | undefined)[] {
-  const { version, time, kind, writer, tenant, labels, payload, erasure, event, eventDigest } = match;
-  const content = event && csvPayload(event);
+  const { version, time, kind, writer, tenant, labels, payloadStatus, erasure, payload, eventDigest } = match;
+  const content = payload && csvPayload(payload);
   return [
     version,
     new Date(time).toJSON(),
@@ -117,7 +117,7 @@ function csvCells(match: Match): readonly (string | number | undefined)[] {
     writer,
     tenant,
     labels && JSON.stringify(labels),
-    payload,
+    payloadStatus,
     erasure?.version,
     content?.event,
     content?.eventBase64,

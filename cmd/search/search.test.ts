@@ -109,7 +109,7 @@ describe('results', () => {
       const { out } = await search(log, ['help', '--format', 'csv']);
       const rows = out.trimEnd().split('\r\n').map(parseCsvRow);
       expect(rows.map((row) => [row?.length, row?.[0], row?.[8]])).toEqual([
-        [12, 'version', 'event'],
+        [12, 'version', 'payload'],
         [12, '4', 'help'],
       ]);
       await expect(verifyFile(out, {}, log.vkey)).rejects.toMatchObject({ code: 'option-malformed' });

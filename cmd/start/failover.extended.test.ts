@@ -123,7 +123,7 @@ it('neither loses nor duplicates events when the leader is killed in the middle 
     }
     for (const at of [0, ADDS / 2, ADDS - 1]) {
       const event = `event ${at}`;
-      expect(await client.membership({ event })).toMatchObject({
+      expect(await client.membership({ payload: event })).toMatchObject({
         verified: true,
         version: reported.get(event),
       });

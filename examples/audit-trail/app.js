@@ -70,10 +70,10 @@ app.get('/api/:customer/documents/:id/history', async (request) => {
   const query = `targets.id=${quoteValue(id)}`;
   const events = [];
   // The loop throws if the log alters or omits an event.
-  for await (const { text, eventTime, payload } of log.search(query, { limit: 20 })) {
+  for await (const { text, eventTime, payloadStatus } of log.search(query, { limit: 20 })) {
     // An erased or expired event has no text.
     const { actor, action } = JSON.parse(text ?? '{}');
-    const who = actor ? (users.get(actor.id) ?? `Deleted user ${actor.id}`) : `(${payload})`;
+    const who = actor ? (users.get(actor.id) ?? `Deleted user ${actor.id}`) : `(${payloadStatus})`;
     events.push({ time: eventTime, who, action });
   }
   return { name, events };

@@ -44,7 +44,7 @@ it.each<[string, Call]>([
   ],
   [
     'bad-request: membership: specify an event or its digest',
-    (client) => client.membership({ event: 'b', eventDigest }),
+    (client) => client.membership({ payload: 'b', eventDigest }),
   ],
   [
     'range-reversed: invalid interval: version 2 is after',

@@ -108,8 +108,8 @@ it('returns events that can be serialised and cloned', async () => {
   const { eventDigests } = await client.addBulk(['text', Uint8Array.of(255)]);
   const events = [await client.event(0), await client.event(1, { label: [] })];
   expect(JSON.parse(JSON.stringify(events))).toMatchObject([
-    { event: 'text', eventDigest: encodeHex(eventDigests[0]!), verified: true },
-    { eventBase64: '/w==', verdict: { status: 'verified' } },
+    { payload: 'text', eventDigest: encodeHex(eventDigests[0]!), verified: true },
+    { payloadBase64: '/w==', verdict: { status: 'verified' } },
   ]);
   expect(structuredClone(events)[0]!.text).toBe('text');
 });
@@ -183,7 +183,7 @@ it('finds an object regardless of field order', async () => {
   expect(await all(client.findByLabel('account:42'))).toEqual([
     '{"amount":10,"to":{"account":42},"who":"alice"}',
   ]);
-  const query = { event: { to: { account: 42 }, who: 'alice', amount: 10 } };
+  const query = { payload: { to: { account: 42 }, who: 'alice', amount: 10 } };
   expect(await client.membership(query)).toMatchObject({ exists: true, version: 0 });
 });
 
@@ -347,12 +347,12 @@ it('reports removed payloads', async () => {
   })();
   expect(newest).toMatchObject({
     version: 1,
-    payload: 'erased',
+    payloadStatus: 'erased',
     erasure: { version: 2, reason: 'requested by alice' },
-    event: undefined,
+    payload: undefined,
     text: undefined,
   });
-  expect(decodeUtf8(bob!.event!)).toBe('bob 0');
+  expect(decodeUtf8(bob!.payload!)).toBe('bob 0');
   const [erasure] = await all(client.findByLabel('qed:erasure'));
   expect(JSON.parse(erasure!)).toMatchObject({ ranges: [[1, 1]], reason: 'requested by alice' });
 });

@@ -103,7 +103,7 @@ describe('an honest log', () => {
       { tenant: null },
     );
     expect(before).toMatchObject({ exists: false, version: 2, queryVersion: 1, verified: true });
-    const absent = await client.membership({ event: 'event 9' }, { tenant: null });
+    const absent = await client.membership({ payload: 'event 9' }, { tenant: null });
     expect(absent).toMatchObject({ exists: false, version: null, verified: true });
 
     expect(await client.incremental(0, 3)).toMatchObject({ start: 0, end: 3, verified: true });
@@ -118,7 +118,7 @@ describe('an honest log', () => {
     const client = clientOf(log, { trust: 'none' });
     expect((await client.add('a')).verified).toBe(false);
     expect((await client.addBulk(['b'])).verified).toBe(false);
-    expect((await client.membership({ event: 'a' })).verified).toBe(false);
+    expect((await client.membership({ payload: 'a' })).verified).toBe(false);
     expect((await client.incremental(0, 1)).verified).toBe(false);
     expect((await client.snapshot()).verified).toBe(false);
     expect(await client.head()).toBeUndefined();
@@ -231,7 +231,7 @@ describe('an honest log', () => {
   it('reports a version that does not exist yet', async () => {
     const log = logTransport();
     log.log('only');
-    expect(await codeOf(clientOf(log).membership({ event: 'only', version: 1 }))).toBe('version-unknown');
+    expect(await codeOf(clientOf(log).membership({ payload: 'only', version: 1 }))).toBe('version-unknown');
   });
 });
 
@@ -475,7 +475,7 @@ describe('a malicious log', () => {
   ])('is rejected when its proof %s', async (_what, tamper, code) => {
     const log = grown();
     const client = clientOf(log, { transport: scripted(log, tamper) });
-    expect(await codeOf(client.membership({ event: 'event 0' }))).toBe(code);
+    expect(await codeOf(client.membership({ payload: 'event 0' }))).toBe(code);
   });
 
   it.each<[string, Step, ErrorCode]>([
@@ -540,7 +540,7 @@ describe('a malicious log', () => {
     now = rewritten;
     expect(await codeOf(client.snapshot())).toBe('consistency-mismatch');
     expect(evidence).toMatchObject([{ format: 'qed-evidence/v2', kind: 'inconsistent' }]);
-    expect(await codeOf(client.membership({ event: 'forged' }))).toBe('consistency-mismatch');
+    expect(await codeOf(client.membership({ payload: 'forged' }))).toBe('consistency-mismatch');
     expect(await codeOf(client.add('event 4'))).toBe('consistency-mismatch');
     now = log;
     expect(await codeOf(client.snapshot())).toBe('accepted');

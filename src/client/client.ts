@@ -46,7 +46,7 @@ import { findByLabel, type FindOptions, type LabelResult } from './find.ts';
 import { type HeadStore } from '../verify/live/verified-head.ts';
 import { list, type ListOptions, event, type EventFound, type Selection } from './list.ts';
 import { type ReadFrom } from './transport/node-pool.ts';
-import { readingSession, type Content, type Session } from './session.ts';
+import { readingSession, type Payload, type Session } from './session.ts';
 import { type ReadScope } from '../verify/live/read-scope.ts';
 import { tenantName, type TenantOption } from '../verify/live/session.ts';
 import { suggestLabels, suggestTenants } from './suggestions.ts';
@@ -133,8 +133,8 @@ export interface ClientOptions {
 export interface Client extends Administration {
   /** Appends a standard audit event. Without an idempotency key, each call logs a new one. */
   readonly record: (event: AuditEvent, options?: RecordOptions) => Promise<RecordedEvent>;
-  readonly add: (event: Content, options?: AddOptions) => Promise<Added>;
-  readonly addBulk: (events: readonly Content[], options?: BulkOptions) => Promise<AddedBulk>;
+  readonly add: (event: Payload, options?: AddOptions) => Promise<Added>;
+  readonly addBulk: (events: readonly Payload[], options?: BulkOptions) => Promise<AddedBulk>;
   readonly addDigests: (eventDigests: readonly Uint8Array[], options?: BulkOptions) => Promise<AddedBulk>;
   readonly membership: (query: MembershipQuery, options?: ReadScope) => Promise<Membership>;
   /** Proves membership of up to 1,000 events in one request. */

@@ -378,7 +378,7 @@ describe('a lagging node', () => {
     cluster.log.log('before');
     const client = clientOf(cluster, { endpoints: [A], discover: false, stale });
     await client.snapshot();
-    await client.membership({ event: 'before' });
+    await client.membership({ payload: 'before' });
     await client.incremental(0, 0);
     await client.event(0);
     expect(cluster.requests.filter((line) => line.endsWith('stale=true'))).toEqual(
@@ -393,7 +393,7 @@ describe('discovered nodes', () => {
     const client = await discoveredClient(cluster, { endpoints: [A] });
     cluster.fate = (host) => (host === HOSTS[0] ? fates.refused : fates.well);
     expect(await client.add('event')).toMatchObject({ version: 1, verified: true });
-    expect(await client.membership({ event: 'event' })).toMatchObject({ exists: true, verified: true });
+    expect(await client.membership({ payload: 'event' })).toMatchObject({ exists: true, verified: true });
   });
 
   it('are fetched again soon after a failed attempt', async () => {

@@ -28,7 +28,7 @@ export { canonicalJson } from '../crypto/canonical.ts';
 export { salted, type AuditEvent } from './audit-event.ts';
 export { decodeHex, encodeHex } from '../crypto/encoding.ts';
 export { portableHash, type Hash } from '../crypto/hash.ts';
-export { formatVkey, parseVkey, type Verifier } from '../crypto/vkey.ts';
+export { formatVkey, parseVkey, type Verifier as PublicKey } from '../crypto/vkey.ts';
 export { QedError, type ErrorCode, type ErrorKind } from '../base/errors.ts';
 export { type RecordedEvent, type RecordOptions } from './append/record.ts';
 export { type Added, type AddedBulk } from './append/send.ts';
@@ -54,7 +54,7 @@ export { HistoryLostError, type HeadStore } from '../verify/live/verified-head.t
 export { type ListOptions, type EventFound, type Selection } from './list.ts';
 export { type WideScope } from '../verify/live/read-scope.ts';
 export { type ReadFrom } from './transport/node-pool.ts';
-export { type Content, type Event } from './session.ts';
+export { type Payload } from './session.ts';
 export { type ReadScope } from '../verify/live/read-scope.ts';
 export { type TenantOption } from '../verify/live/session.ts';
 export { fetchTransport, type Transport, type TransportResponse } from './transport/transport.ts';

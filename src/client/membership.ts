@@ -15,7 +15,7 @@ import {
 } from '../verify/checks.ts';
 import { requireScopeOfAbsence } from './read-scope.ts';
 import { queryPages } from './query-pages.ts';
-import { bytesOf, type Content, type Event } from './session.ts';
+import { bytesOf, type Payload } from './session.ts';
 import { type ReadScope } from '../verify/live/read-scope.ts';
 import {
   membershipQuery,
@@ -30,7 +30,7 @@ import { checkEventsQuery } from '../protocol/proofs/multiproof.ts';
 import { type RecordedSession } from '../verify/live/session.ts';
 
 type EventQuery =
-  | { readonly event: Content }
+  | { readonly payload: Payload }
   | {
       readonly eventDigest: Uint8Array;
       /** Also matches the blinded digest shown for a tenant's event. Default: false. */
@@ -38,11 +38,12 @@ type EventQuery =
     };
 
 /**
- * A string or bytes, or an object with the event or its digest and an optional version. An object
- * that was passed to `add` must be wrapped: `{ event: object }`.
+ * A string or bytes, or an object with the payload or its digest and an optional version. An object
+ * that was passed to `add` must be wrapped: `{ payload: object }`.
  */
 export type MembershipQuery =
-  | Event
+  | Uint8Array
+  | string
   | (EventQuery & {
       /** Queries the log as of this version. Default: the latest. */
       readonly version?: number | undefined;
@@ -53,7 +54,7 @@ export interface Membership extends ProvenMembership, Checked, Savable {
   readonly saveTlogProof: () => Promise<string>;
 }
 
-export type EventsQuery = readonly Content[] | { readonly eventDigests: readonly Uint8Array[] };
+export type EventsQuery = readonly Payload[] | { readonly eventDigests: readonly Uint8Array[] };
 
 export interface Memberships extends ProvenMemberships, Checked {}
 
@@ -64,17 +65,17 @@ export async function membership(
 ): Promise<Membership> {
   const { tenant } = scope;
   const { hash } = session.primitives;
-  const target = typeof query === 'string' || ArrayBuffer.isView(query) ? { event: query } : query;
+  const target = typeof query === 'string' || ArrayBuffer.isView(query) ? { payload: query } : query;
   rejectUnknownOptions('membership', target, {
-    event: true,
+    payload: true,
     eventDigest: true,
     orBlinded: SWITCH,
     version: true,
   });
-  if ('event' in target && 'eventDigest' in target)
-    throw new QedError('bad-request', 'membership: specify an event or its digest, not both');
+  if ('payload' in target && 'eventDigest' in target)
+    throw new QedError('bad-request', 'membership: specify a payload or its digest, not both');
   const given =
-    'eventDigest' in target ? target.eventDigest : hash.digest(checkLookupPayload(bytesOf(target.event)));
+    'eventDigest' in target ? target.eventDigest : hash.digest(checkLookupPayload(bytesOf(target.payload)));
   checkDigest(given);
   // Copy the query now, because the caller may reuse it.
   const [eventDigest, { version }] = [new Uint8Array(given), target];

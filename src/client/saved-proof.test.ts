@@ -26,7 +26,7 @@ const outsider = logTransport({ seed: 2 }).trust;
 
 describe('a saved proof', () => {
   it('is not verified against an expectation that would be ignored', async () => {
-    const there = await (await client.membership({ event: 'event 3' })).save();
+    const there = await (await client.membership({ payload: 'event 3' })).save();
     const expected: object = { event: 'never logged' };
     await expect(verifyFile(there, expected, trust)).rejects.toThrow('unknown option "event"');
   });
@@ -44,7 +44,7 @@ describe('a saved proof', () => {
   });
 
   it('verifies offline', async () => {
-    const there = await (await client.membership({ event: 'event 3' })).save();
+    const there = await (await client.membership({ payload: 'event 3' })).save();
     expect(verifySaved(there, {}, trust, NATIVE)).toMatchObject({
       exists: true,
       version: 3,
@@ -53,7 +53,7 @@ describe('a saved proof', () => {
     expect(verifySaved(there, { eventDigest: digestOf('event 3'), version: 2 }, trust)).toMatchObject({
       exists: false,
     });
-    const absent = await (await client.membership({ event: 'no' }, { tenant: null })).save();
+    const absent = await (await client.membership({ payload: 'no' }, { tenant: null })).save();
     expect(verifySaved(absent, {}, trust, NATIVE)).toMatchObject({ exists: false, version: null });
     const grown = await (await client.incremental(2, 7)).save();
     const increment = verifySaved(grown, {}, trust, NATIVE);
@@ -67,7 +67,7 @@ describe('a saved proof', () => {
   });
 
   it('is rejected for another query or log, or after modification', async () => {
-    const text = await (await client.membership({ event: 'event 3' })).save();
+    const text = await (await client.membership({ payload: 'event 3' })).save();
     const edit = (from: string | RegExp, to: string) => text.replace(from, to);
     const cases: [string, Parameters<typeof verifySaved>[1], typeof trust, string][] = [
       [text, { eventDigest: digestOf('event 4') }, trust, 'query-mismatch'],
@@ -109,7 +109,7 @@ describe('a refresh', () => {
   }
 
   it('fails if the log has become shorter than the file', async () => {
-    const file = await (await client.membership({ event: 'event 8' })).save();
+    const file = await (await client.membership({ payload: 'event 8' })).save();
     expect(await readText(clientOfLog(9).refresh(file))).toContain('"anchor"');
     expect(await refusalOf(() => readText(clientOfLog(8).refresh(file)))).toMatch(
       /^consistency-mismatch: .*version 7.*version 8/,
@@ -142,7 +142,7 @@ describe('a tlog-proof', () => {
 
   it('does not exist for an absence', async () => {
     await expect(
-      (await client.membership({ event: 'no' }, { tenant: null })).saveTlogProof(),
+      (await client.membership({ payload: 'no' }, { tenant: null })).saveTlogProof(),
     ).rejects.toThrow('non-membership');
   });
 

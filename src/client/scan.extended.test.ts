@@ -60,8 +60,8 @@ describe.each([
 
   it('prefetches two pages from the second on, and cancels them when it stops', async () => {
     const { client, pages } = connect(() => new Promise(() => undefined));
-    for await (const { version, event } of client.list(options)) {
-      if (version === 0) expect([pages.length, event!.buffer.byteLength]).toEqual([1, 'event 0'.length]);
+    for await (const { version, payload } of client.list(options)) {
+      if (version === 0) expect([pages.length, payload!.buffer.byteLength]).toEqual([1, 'event 0'.length]);
       if (version === second) break;
     }
     expect([pages.length, pages[2]!.aborted]).toEqual([4, true]);

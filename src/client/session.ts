@@ -29,14 +29,12 @@ export function readingSession(session: Session): Session {
   return reading;
 }
 
-/** An event's payload. A string is encoded as UTF-8. */
-export type Event = Uint8Array | string;
-
 /**
- * A payload, or an object. Objects are encoded as canonical JSON (RFC 8785), so field order does
- * not affect the digest. `Date`, `toJSON` and `undefined` behave as in `JSON.stringify`.
+ * An event's payload. A string is encoded as UTF-8, and an object as canonical JSON (RFC 8785), so
+ * field order does not affect the digest. `Date`, `toJSON` and `undefined` behave as in
+ * `JSON.stringify`.
  */
-export type Content = Event | object;
+export type Payload = Uint8Array | string | object;
 
 export type IdempotencyKey = Uint8Array | string;
 
@@ -104,7 +102,7 @@ function keyHeader(key: IdempotencyKey): string {
   );
 }
 
-export function bytesOf(event: Content): Uint8Array {
+export function bytesOf(event: Payload): Uint8Array {
   if (event instanceof Uint8Array) return event;
   if (ArrayBuffer.isView(event)) return new Uint8Array(event.buffer, event.byteOffset, event.byteLength);
   if (typeof event !== 'string') return encodeUtf8(canonicalJson(toJsonValue(event)));

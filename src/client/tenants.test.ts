@@ -131,7 +131,7 @@ it('encodes dates and undefined like JSON.stringify, but rejects values that it 
   const event = { at: new Date(0), list: [undefined, new URL('http://a/')], none: undefined };
   const { version } = await client.add(event);
   expect((await client.event(version)).text).toBe(JSON.stringify(event));
-  expect((await client.membership({ event })).exists).toBe(true);
+  expect((await client.membership({ payload: event })).exists).toBe(true);
   const circular: unknown[] = [];
   circular.push(circular);
   for (const value of [NaN, new Map([[1, 2]]), new Error('lost'), circular])
@@ -166,7 +166,7 @@ it('reports a bound key without its suffix as incomplete, and appends nothing', 
   for (const request of [
     () => bare.add('a'),
     () => collect(bare.findByLabel('a')),
-    () => bare.membership({ event: 'a' }),
+    () => bare.membership({ payload: 'a' }),
   ]) {
     const result = await request().catch((error: unknown) => ({
       ...checkFromError('request', error),

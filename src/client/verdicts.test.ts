@@ -321,7 +321,7 @@ describe('accounting', () => {
       ['withheld', { payloadsAsOf: new Date(later()) }],
     ])('are reported as %s by every reader (%#)', async (payload, options) => {
       const client = clientOf(options, payload === 'present' ? {} : { response: replace('') });
-      const event = { payload, verified: payload !== 'withheld' };
+      const event = { payloadStatus: payload, verified: payload !== 'withheld' };
       const verdict = {
         status: event.verified ? 'verified' : 'incomplete',
         payloads: { erased: 1, [payload]: 1 },

@@ -14,7 +14,7 @@ it('verifies appends, and proves after reopening that the log only grew', () =>
     try {
       expect(log.vkey).toBe(first.vkey);
       expect(log.vkey).toMatch(/^example\.org\/embedded\+/);
-      const membership = (tenant: string) => log.membership({ event: 'one' }, { tenant });
+      const membership = (tenant: string) => log.membership({ payload: 'one' }, { tenant });
       expect(await membership('acme')).toMatchObject({ exists: true, verified: true });
       expect(await membership('globex')).toMatchObject({ exists: false, verified: true });
       const found = [];

@@ -6,7 +6,7 @@ import { ndjsonLine } from './ndjson.ts';
 import { OTLP } from './otlp.ts';
 
 function matchOf(payload: string | Uint8Array | undefined, fields: Partial<Match> = {}): Match {
-  const event = payload === undefined ? undefined : Buffer.from(payload);
+  const bytes = payload === undefined ? undefined : Buffer.from(payload);
   return {
     version: 300,
     time: 1_770_000_000_123,
@@ -14,9 +14,9 @@ function matchOf(payload: string | Uint8Array | undefined, fields: Partial<Match
     searchTime: 1_760_000_000_456,
     kind: 0,
     eventDigest: Uint8Array.of(0xab),
-    event,
-    text: event && decodeUtf8(event),
-    payload: event ? 'present' : 'erased',
+    payload: bytes,
+    text: bytes && decodeUtf8(bytes),
+    payloadStatus: bytes ? 'present' : 'erased',
     erasure: undefined,
     labels: ['a', 'b'],
     givenLabelCount: 2,
@@ -54,7 +54,7 @@ describe('an NDJSON line', () => {
   it.each(['', ' \n', '\0', Uint8Array.of(0xff)])('has %j in base64, and a placeholder', (payload) => {
     expect(JSON.parse(ndjsonLine(matchOf(payload)))).toMatchObject({
       event: { 'qed:payload': 'base64' },
-      eventBase64: Buffer.from(payload).toString('base64'),
+      payloadBase64: Buffer.from(payload).toString('base64'),
     });
   });
 
@@ -88,7 +88,7 @@ describe('an OTLP record', () => {
         'qed.labels': ['a', 'b'],
         'qed.writer': 'app',
         'qed.kind': 0,
-        'qed.payload': 'present',
+        'qed.payload_status': 'present',
         'qed.verified': true,
       },
       resource: { attributes: { 'service.name': 'qed' } },

@@ -9,12 +9,14 @@ const BLANK = /^[\s\p{Control}]*$/u;
 
 /** `event` comes last, so that a pattern finds the line's own fields before the payload's. */
 export function ndjsonLine(match: Match, checkpoint?: string): string {
-  const { event, text = '', payload, eventTime, verified } = match;
+  const { payload, text = '', payloadStatus, eventTime, verified } = match;
   const isText = !BLANK.test(text);
-  const eventBase64 = event && !isText ? encodeBase64(event) : undefined;
-  const fields = eventJson({ ...match, event: undefined, text: undefined });
-  const head = JSON.stringify({ ...fields, eventTime, verified, checkpoint, eventBase64 }).slice(0, -1);
-  const content = isText ? embed(text) : JSON.stringify({ 'qed:payload': event ? 'base64' : payload });
+  const payloadBase64 = payload && !isText ? encodeBase64(payload) : undefined;
+  const fields = eventJson({ ...match, payload: undefined, text: undefined });
+  const head = JSON.stringify({ ...fields, eventTime, verified, checkpoint, payloadBase64 }).slice(0, -1);
+  const content = isText
+    ? embed(text)
+    : JSON.stringify({ 'qed:payload': payload ? 'base64' : payloadStatus });
   return `${head},"event":${content}}`;
 }
 

@@ -49,7 +49,7 @@ function logRecord(match: Match, checkpoint: string | undefined): readonly Uint8
     labels_missing: lacksLabels(match) || undefined,
     writer: match.writer,
     kind: integer(kind),
-    payload: match.payload,
+    payload_status: match.payloadStatus,
     erased_by: erasure && integer(erasure.version),
     verified: match.verified,
     checkpoint,
@@ -65,10 +65,10 @@ function logRecord(match: Match, checkpoint: string | undefined): readonly Uint8
   ];
 }
 
-function body({ event, text, payload }: Match): Uint8Array {
-  if (!event) return anyValue(new Map([['qed:payload', payload]]));
-  if (text === undefined) return sized(AnyValue.bytesValue, event);
-  const root = event.length <= MAP_BYTES_MAX ? parseStructured(text) : undefined;
+function body({ payload, text, payloadStatus }: Match): Uint8Array {
+  if (!payload) return anyValue(new Map([['qed:payload', payloadStatus]]));
+  if (text === undefined) return sized(AnyValue.bytesValue, payload);
+  const root = payload.length <= MAP_BYTES_MAX ? parseStructured(text) : undefined;
   return anyValue(root instanceof Map && leavesOf(root) <= LEAVES_MAX && hasSafeNames(root) ? root : text);
 }
 

@@ -83,17 +83,17 @@ async function take(matches: AsyncIterator<Match>, found: Match[]): Promise<bool
     const next = await matches.next();
     if (next.done) return true;
     found.push(next.value);
-    bytes += next.value.event?.length ?? 0;
+    bytes += next.value.payload?.length ?? 0;
   }
   return false;
 }
 
 function candidateOf(match: Match, checkpoint: string | undefined): Candidate {
-  const { version, time, event } = match;
+  const { version, time, payload } = match;
   return {
     version,
     time,
-    bytes: CANDIDATE_BYTES + (event?.length ?? 0),
+    bytes: CANDIDATE_BYTES + (payload?.length ?? 0),
     checkpoint,
     match: () => ({ next: () => ({ done: true, value: match }) }),
   };

@@ -138,7 +138,7 @@ it('accepts the same requests as a node, returns receipts and adds its label', (
         primitives: NATIVE,
       });
       const found = [];
-      for await (const { text, event } of client.findByLabel('gateway:1')) found.push(text ?? event);
+      for await (const { text, payload } of client.findByLabel('gateway:1')) found.push(text ?? payload);
       expect(found.reverse()).toEqual(['a', 'b', Uint8Array.of(0xff), '', '{"a":2,"b":1}', undefined]);
       const labelled = [];
       for await (const { text } of client.findByLabel('user:alice')) labelled.push(text);

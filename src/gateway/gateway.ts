@@ -11,7 +11,7 @@ import { parseTrust, type TrustRoot } from '../verify/trust.ts';
 import { isLoopbackUrl, trimTrailingSlashes } from '../base/address.ts';
 import { backoffMs } from '../base/retry.ts';
 import { isBaseUrl } from '../client/client.ts';
-import { bytesOf, type Content } from '../client/session.ts';
+import { bytesOf, type Payload } from '../client/session.ts';
 import { type Transport } from '../client/transport/transport.ts';
 import { proxyAwareTransport } from '../http/proxy-node.ts';
 import { encodeUtf8 } from '../crypto/encoding.ts';
@@ -128,7 +128,7 @@ const ADD_OPTIONS = { labels: true, tenant: true, idempotencyKey: true } as cons
 export interface Gateway {
   /** Resolves when the event is on the disk of this machine. */
   readonly add: (
-    event: Content,
+    event: Payload,
     options?: {
       readonly labels?: readonly string[] | undefined;
       readonly tenant?: string | undefined;

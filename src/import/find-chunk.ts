@@ -92,7 +92,7 @@ async function hasContent(
       const sent = labels[i]!;
       const hasLabels =
         event.givenLabelCount === sent.length && sent.every((label, j) => event.labels?.[j] === label);
-      const hasPayload = !sendPayloads || event.payload === 'present';
+      const hasPayload = !sendPayloads || event.payloadStatus === 'present';
       if (hasLabels && hasPayload && equalBytes(event.eventDigest, digests[i]!)) open.delete(i);
     }
     if (open.size > 0) return false;

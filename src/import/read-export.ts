@@ -61,7 +61,8 @@ export function resemblesExport(record: string): boolean {
     ['hyperDigest', 'indexDigest', 'headerDigest'],
     ['"history"', '"erasures"'],
     ['"history"', '"matches"', '"header"'],
-    ['erasedBy', 'eventBase64', 'eventDigest'],
+    // The column is `payloadBase64`, or `eventBase64` in files that an earlier build wrote.
+    ['erasedBy', 'Base64', 'eventDigest'],
   ];
   return marks.some((words) => words.every((word) => record.includes(word)));
 }

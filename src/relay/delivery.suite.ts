@@ -18,8 +18,8 @@ import { type OutboxRow } from './outbox.ts';
 /** The sorted actions of a tenant's events; for one without a payload, the reason. */
 export async function actionsIn(client: Client, tenant = 'acme'): Promise<string[]> {
   const actions: string[] = [];
-  for await (const { text, payload } of client.list({ tenant }))
-    actions.push(text === undefined ? payload : String(fieldOf(JSON.parse(text), 'action')));
+  for await (const { text, payloadStatus } of client.list({ tenant }))
+    actions.push(text === undefined ? payloadStatus : String(fieldOf(JSON.parse(text), 'action')));
   return actions.sort();
 }
 

@@ -3,8 +3,8 @@ import { fieldsOf, highlight } from './display.ts';
 import { parseQuery } from './parse.ts';
 
 it('lists labels and scalars, also after a deep member', () => {
-  const event = encodeUtf8(`{"d":${'{"d":'.repeat(999)}0${'}'.repeat(999)},"a":[{"b":1.0}],"c":"x"}`);
-  expect(fieldsOf({ event, labels: ['c:x', 'plain'] }).join(' ')).toBe('c,x a.b,1.0');
+  const payload = encodeUtf8(`{"d":${'{"d":'.repeat(999)}0${'}'.repeat(999)},"a":[{"b":1.0}],"c":"x"}`);
+  expect(fieldsOf({ payload, labels: ['c:x', 'plain'] }).join(' ')).toBe('c,x a.b,1.0');
 });
 
 it.each([
@@ -19,8 +19,8 @@ it.each([
 
 it('lists the fields of a line, unless a member hides them', () => {
   const log = '06:55:46 a=2 b="x y" {"c":{"d":3}}';
-  const event = encodeUtf8(JSON.stringify({ a: { z: 'e=1' }, log }));
-  expect(fieldsOf({ event })).toEqual([
+  const payload = encodeUtf8(JSON.stringify({ a: { z: 'e=1' }, log }));
+  expect(fieldsOf({ payload })).toEqual([
     ['a.z', 'e=1'],
     ['log', log],
     ['b', 'x y'],

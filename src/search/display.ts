@@ -12,7 +12,7 @@ const FIELDS_MAX = 1_000;
 const MATCHES_MAX = 100;
 
 interface Displayed {
-  readonly event: Uint8Array | undefined;
+  readonly payload: Uint8Array | undefined;
   readonly labels?: readonly string[] | undefined;
 }
 
@@ -21,14 +21,14 @@ interface Displayed {
  * With `members`, only the payload's JSON members are listed.
  */
 export function fieldsOf(
-  { event, labels = [] }: Displayed,
+  { payload, labels = [] }: Displayed,
   which: 'all' | 'members' = 'all',
 ): readonly Field[] {
   const fields = labels.flatMap((label): Field[] => {
     const colon = label.indexOf(':');
     return colon > 0 ? [[label.slice(0, colon), label.slice(colon + 1)]] : [];
   });
-  const source = event ? decodePayload(event) : '';
+  const source = payload ? decodePayload(payload) : '';
   const nodes = parseDocument(source);
   for (const [name, value] of which === 'all' ? fieldsOfPayload(source, nodes) : scalarsOf(nodes)) {
     if (fields.length >= FIELDS_MAX) break;

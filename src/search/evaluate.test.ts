@@ -270,7 +270,7 @@ it('lists only fields that a query finds and counts', () => {
   for (let i = 0; i < seedCount(200); i++) {
     const payload = encodeUtf8(`{"log":${random.pick(SCALARS)},"b":${randomJson(random, 2)}}`);
     const event = searched(logged(payload));
-    for (const [name, value] of fieldsOf({ event: payload })) {
+    for (const [name, value] of fieldsOf({ payload })) {
       const found = [
         evaluate({ type: 'equals', field: name, value }, event),
         event.values(name).includes(value),

@@ -17,7 +17,7 @@ it.each([0, 1, 7, 200, Infinity])(`keeps the first %d of all items (QED_SEED=${s
 it('needs memory only for its limit, and refuses a result that does not fit', () => {
   function fill(limit: number): void {
     const top = new TopByTime('desc', limit, 10_000);
-    for (let i = 0; i < 100; i++) top.add({ version: i, searchTime: i, event: new Uint8Array(1_000) });
+    for (let i = 0; i < 100; i++) top.add({ version: i, searchTime: i, payload: new Uint8Array(1_000) });
   }
   expect(() => fill(5)).not.toThrow();
   expect(() => fill(Infinity)).toThrow('does not fit in memory');

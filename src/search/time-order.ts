@@ -4,7 +4,7 @@ import { usage } from '../base/errors.ts';
 export interface Timed {
   readonly version: number;
   readonly searchTime: number;
-  readonly event?: Uint8Array | undefined;
+  readonly payload?: Uint8Array | undefined;
 }
 
 type Order = 'asc' | 'desc';
@@ -13,7 +13,7 @@ const BYTES_MAX = 128 * 2 ** 20;
 /** The approximate memory that a match takes besides its payload. */
 const MATCH_BYTES = 512;
 
-const sizeOf = ({ event }: Timed) => MATCH_BYTES + (event?.length ?? 0);
+const sizeOf = ({ payload }: Timed) => MATCH_BYTES + (payload?.length ?? 0);
 
 /** Compares matches by time. Equal times are in log order, so the order is total. */
 export const byTime =

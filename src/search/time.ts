@@ -70,8 +70,8 @@ export function rangeMatcher(range: TimeRange): (event: SearchedEvent) => Truth 
  * False for an erased or expired event in a chart by event time. Only its log time is known, which
  * would show an import as a burst of activity.
  */
-export function isCharted(time: TimeRange['time'], payload: string | undefined): boolean {
-  return time === 'log' || (payload !== 'erased' && payload !== 'expired');
+export function isCharted(time: TimeRange['time'], payloadStatus: string | undefined): boolean {
+  return time === 'log' || (payloadStatus !== 'erased' && payloadStatus !== 'expired');
 }
 
 /**

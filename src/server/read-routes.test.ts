@@ -242,7 +242,7 @@ describe('access to payloads', () => {
   ])('returns proofs but no payload for the key %s', async (apiKey, code) => {
     for (const body of await responses(apiKey)) expect(body).not.toContain(SECRET);
     const client = clientWith(apiKey);
-    expect(await client.membership({ event: SECRET })).toMatchObject({ exists: true, verified: true });
+    expect(await client.membership({ payload: SECRET })).toMatchObject({ exists: true, verified: true });
     await expect(client.event(0)).rejects.toMatchObject({ code });
     for (const items of [
       client.list(),

@@ -182,7 +182,7 @@ const reason = whyNoTmpfs();
         await until('it has reopened', () => server.node !== node && isReady(server));
         const client = clientOf(server);
         await client.add('after');
-        expect([(await client.event(0)).payload, (await client.event(1)).payload]).toEqual([
+        expect([(await client.event(0)).payloadStatus, (await client.event(1)).payloadStatus]).toEqual([
           'erased',
           'present',
         ]);
@@ -214,7 +214,7 @@ const reason = whyNoTmpfs();
         }
         disk.setReadOnly(false);
         const again = await start(path);
-        expect(await clientOf(again).membership({ event: 'before' })).toMatchObject({
+        expect(await clientOf(again).membership({ payload: 'before' })).toMatchObject({
           exists: true,
           version,
         });

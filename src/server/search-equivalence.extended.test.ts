@@ -170,7 +170,7 @@ async function compareOne(random: Random, { url, reader, client }: Log, stage: s
   const scope = tenant === undefined ? { allTenants: true } : { tenant: tenant === '' ? null : tenant };
   const options = { ...bounds, ...scope, notes: false };
   const expected = (await collect(client.search(q, { ...options, ...sorting }))).filter(
-    ({ payload }) => payload === 'present',
+    ({ payloadStatus }) => payloadStatus === 'present',
   );
   const { values } = await client.search(q, options).countBy(field);
   const histogram = new Histogram(buckets);
@@ -206,7 +206,7 @@ async function compareOne(random: Random, { url, reader, client }: Log, stage: s
 /** Every event is either a match of the empty query, or counted under its cause. */
 async function compareUnsearched({ url, client }: Log, stage: string): Promise<void> {
   const events = await collect(client.search('', { allTenants: true }));
-  const having = (status: string) => events.filter(({ payload }) => payload === status).length;
+  const having = (status: string) => events.filter(({ payloadStatus }) => payloadStatus === status).length;
   const { count, unsearched } = await nodeSearch(url, OPERATOR_KEY).stats({});
   expect({ stage, count, ...unsearched }).toEqual({
     stage,

@@ -12,7 +12,10 @@ import {
 } from '../protocol/proofs/payloads.ts';
 import { type Check } from './checks.ts';
 
-/** A logged event. `JSON.stringify` gives the format of `qed search --json`. */
+/**
+ * A logged event. `JSON.stringify` gives the format of `qed search --json`, which has `payload` as
+ * text, or else `payloadBase64`.
+ */
 export interface LoggedEvent {
   readonly version: number;
   /** When the event was logged: Unix time in milliseconds, by the log's clock. */
@@ -20,11 +23,12 @@ export interface LoggedEvent {
   /** 0 for a client event, otherwise the type of system event. */
   readonly kind: number;
   readonly eventDigest: Uint8Array;
-  /** The payload. If it is undefined, `payload` gives the reason. */
-  readonly event: Uint8Array | undefined;
+  /** The payload's bytes. If they are undefined, `payloadStatus` gives the reason. */
+  readonly payload: Uint8Array | undefined;
   /** The payload as text. Undefined if it is missing or not valid UTF-8. */
   readonly text: string | undefined;
-  readonly payload: PayloadStatus | 'not-requested';
+  /** `present`, or the reason why `payload` is undefined. */
+  readonly payloadStatus: PayloadStatus | 'not-requested';
   readonly erasure: Pick<ProvenErasure, 'version' | 'time' | 'writer' | 'reason'> | undefined;
   /**
    * All label names, or undefined if they are unknown.
@@ -59,9 +63,9 @@ export function asLogged(event: VerifiedEvent, isTrusted: boolean): LoggedEvent 
     time,
     kind,
     eventDigest: eventDigest.slice(),
-    event: payload?.slice(),
+    payload: payload?.slice(),
     text: payload && decodeUtf8(payload),
-    payload: status ?? 'not-requested',
+    payloadStatus: status ?? 'not-requested',
     erasure: erasure && {
       version: erasure.version,
       time: erasure.time,
@@ -92,26 +96,27 @@ export function eventJson({
   version,
   time,
   eventDigest,
-  event,
+  payload,
   text,
   kind,
-  payload,
+  payloadStatus,
   erasure,
   labels,
   tenant,
   writer,
 }: LoggedEvent): object {
-  const content = text === undefined ? event && { eventBase64: encodeBase64(event) } : { event: text };
+  const content =
+    text === undefined ? payload && { payloadBase64: encodeBase64(payload) } : { payload: text };
   return {
     version,
     time,
     eventDigest: encodeHex(eventDigest),
     ...content,
     kind,
-    payload,
+    payloadStatus,
     erasure,
     labels,
-    ...(lacksLabels({ payload, labels }) && { labelsMissing: true }),
+    ...(lacksLabels({ payloadStatus, labels }) && { labelsMissing: true }),
     tenant,
     writer,
   };

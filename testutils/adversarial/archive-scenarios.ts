@@ -21,7 +21,7 @@ const sizeOf = (out: string): number => z.object({ size: z.int() }).parse(decode
 function storedEvents(entries: readonly Entry[], payloads: readonly unknown[]) {
   return entries.map((entry, version) => {
     const payload = payloads[version];
-    return eventClaim({ ...entry, version, event: payload instanceof Uint8Array ? payload : undefined });
+    return eventClaim({ ...entry, version, payload: payload instanceof Uint8Array ? payload : undefined });
   });
 }
 

@@ -9,7 +9,7 @@ import { EMPTY_LOG } from '../../src/search/verify/empty-log.ts';
 import { fieldOf } from '../../src/base/json.ts';
 import { withReceiver } from '../fixtures/feed-receiver.ts';
 import { runQed } from '../fixtures/run-client.ts';
-import { eventJson, exportedEvents } from './exported.ts';
+import { eventJson, exportedEvents, sentEventJson } from './exported.ts';
 import { createLogSigner } from '../../src/crypto/signer.ts';
 import { LABEL, logKeyOf, TENANTS_API_KEY } from './logs.ts';
 import {
@@ -64,7 +64,7 @@ function feed(variant: string, flagsOf: (path: string, url: string) => readonly 
       await withReceiver(
         (batch) => {
           // A request that times out is repeated.
-          for (const event of batch.map((line) => eventJson.parse(line)))
+          for (const event of batch.map((line) => sentEventJson.parse(line)))
             if (!c.streamed.some((earlier) => isSame(earlier, event))) c.streamed.push(event);
           return 200;
         },

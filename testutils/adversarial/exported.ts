@@ -5,24 +5,30 @@ import { parseCsvRow } from '../reference/csv.ts';
 import { decodeJson } from '../../src/crypto/encoding.ts';
 import { fieldOf, fieldsOf, itemsOf } from '../../src/base/json.ts';
 
+/** An event in the output of --json, or in CSV. */
 export const eventJson = z
-  .object({ version: z.int(), time: z.int(), eventDigest: z.string(), event: z.string().optional() })
-  .transform(({ version, time, eventDigest, event = null }) => ({
+  .object({ version: z.int(), time: z.int(), eventDigest: z.string(), payload: z.string().optional() })
+  .transform(({ version, time, eventDigest, payload = null }) => ({
     version,
     time,
     digest: eventDigest,
-    payload: event,
+    payload,
   }));
 
+/** An event in an export or a feed, whose payload is in `event`. */
+export const sentEventJson = z.preprocess(
+  (json) => ({ ...fieldsOf(json), payload: fieldOf(json, 'event') }),
+  eventJson,
+);
+
 export function exportedEvents(text: string): z.output<typeof eventJson>[] {
+  if (text.startsWith('{')) return exportedEntries(text).map((entry) => sentEventJson.parse(entry));
   const lines = text.trimEnd().split(/\r?\n/);
-  const rows = text.startsWith('{')
-    ? exportedEntries(text)
-    : lines.slice(1).map((line) => {
-        const cells = parseCsvRow(line) ?? [];
-        const row = Object.fromEntries(lines[0]!.split(',').map((name, i) => [name, cells[i]]));
-        return { ...row, version: Number(row['version']), time: Date.parse(row['logTime'] ?? '') };
-      });
+  const rows = lines.slice(1).map((line) => {
+    const cells = parseCsvRow(line) ?? [];
+    const row = Object.fromEntries(lines[0]!.split(',').map((name, i) => [name, cells[i]]));
+    return { ...row, version: Number(row['version']), time: Date.parse(row['logTime'] ?? '') };
+  });
   return rows.map((row) => eventJson.parse(row));
 }
 

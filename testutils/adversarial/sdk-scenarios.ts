@@ -72,9 +72,9 @@ export function eventClaim({
   version,
   time,
   eventDigest,
-  event,
-}: Pick<LoggedEvent, 'version' | 'time' | 'eventDigest'> & { readonly event?: Uint8Array | undefined }) {
-  return { version, time, digest: encodeHex(eventDigest), payload: event ? decodeUtf8(event) : null };
+  payload,
+}: Pick<LoggedEvent, 'version' | 'time' | 'eventDigest' | 'payload'>) {
+  return { version, time, digest: encodeHex(eventDigest), payload: payload ? decodeUtf8(payload) : null };
 }
 
 async function ifVerified<Result extends { readonly verified: boolean }>(
@@ -108,7 +108,7 @@ const membership = (payload: string, at?: number): Omit<Scenario, 'profiles'> =>
   operation: 'client.membership',
   run: (c) =>
     ifVerified(
-      clientOf(c).membership({ event: payload, version: at }),
+      clientOf(c).membership({ payload: payload, version: at }),
       ({ exists, version, queryVersion }) => ({ exists, version, queryVersion }),
     ),
   truth: (state) => membershipOf(state, payload, at),

@@ -91,7 +91,7 @@ function eventAt(at: number) {
 
 async function findRare({ client }: Log, labels: readonly string[]): Promise<void> {
   let count = 0;
-  for await (const { verified, event } of client.findByLabel(labels.map((label) => [label])))
-    if (verified && event) count++;
+  for await (const { verified, payload } of client.findByLabel(labels.map((label) => [label])))
+    if (verified && payload) count++;
   assert.equal(count, RARE_EVENTS);
 }

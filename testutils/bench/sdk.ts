@@ -29,6 +29,6 @@ export function addBulk(client: Sdk.Client, count: number): Promise<unknown> {
 /** Reads a query to its end, and returns the number of verified payloads. */
 export async function countVerified(events: AsyncIterable<Sdk.LoggedEvent>): Promise<number> {
   let count = 0;
-  for await (const { verified, event } of events) if (verified && event) count++;
+  for await (const { verified, payload } of events) if (verified && payload) count++;
   return count;
 }

@@ -80,8 +80,8 @@ async function comparePages(shared: Log, own: Log): Promise<void> {
   console.log(`first page of ${PAGE}, response only: ${served.text}`);
   const { ratio, text } = await compare(async ({ client }, tenant) => {
     let count = 0;
-    for await (const { verified, event } of client.findByLabel([], { tenant: tenant ?? null, limit: PAGE }))
-      if (verified && event) count++;
+    for await (const { verified, payload } of client.findByLabel([], { tenant: tenant ?? null, limit: PAGE }))
+      if (verified && payload) count++;
     assert.equal(count, PAGE);
   });
   report(`first page of ${PAGE}, verified: ${text}`, 'at most 2', ratio <= 2);

@@ -391,8 +391,8 @@ describeInBrowser((browserPath) => {
       await waitForRow(page, /Erasure of 2 events.*: request 31privacy/);
       await expectProof(log);
       const states = [];
-      for await (const { payload } of client.findByLabel([], { tenant: 'acme' }))
-        states.push(payload === 'erased');
+      for await (const { payloadStatus } of client.findByLabel([], { tenant: 'acme' }))
+        states.push(payloadStatus === 'erased');
       expect(states).toEqual([false, true, true]);
       expect(errors).toEqual([]);
     }),

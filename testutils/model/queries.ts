@@ -29,18 +29,22 @@ export const QUERIES: readonly Query[] = [
   head,
 ];
 
-function statusOf({ model }: Context, expected: ModelEvent, actual: LoggedEvent): LoggedEvent['payload'] {
+function statusOf(
+  { model }: Context,
+  expected: ModelEvent,
+  actual: LoggedEvent,
+): LoggedEvent['payloadStatus'] {
   // Lists omit the secret.
-  if (expected.kind === 'tenant-secret' && actual.payload === 'not-requested') return 'not-requested';
+  if (expected.kind === 'tenant-secret' && actual.payloadStatus === 'not-requested') return 'not-requested';
   if (!expected.isStored) return 'not-stored';
   if (expected.erasure) return 'erased';
-  const isDeleted = model.mustBeDeleted(expected) || (expected.mayBeDeleted && !actual.event);
+  const isDeleted = model.mustBeDeleted(expected) || (expected.mayBeDeleted && !actual.payload);
   return isDeleted ? 'expired' : 'present';
 }
 
 function compareEvent(context: Context, actual: LoggedEvent, expected: ModelEvent, searched?: Tenant): void {
   const { version, kind, day, lifetime, writer, erasure, text, labels, tenant } = expected;
-  const payload = statusOf(context, expected, actual);
+  const payloadStatus = statusOf(context, expected, actual);
   const withDay = <T extends { time: number }>({ time, ...rest }: T) => ({
     ...rest,
     day: Math.floor((time - context.epoch) / DAY_MS),
@@ -53,16 +57,16 @@ function compareEvent(context: Context, actual: LoggedEvent, expected: ModelEven
       lifetime: actual.expiresAt && (actual.expiresAt - actual.time) / DAY_MS,
       writer: actual.writer,
       erasure: actual.erasure && withDay(actual.erasure),
-      payload: actual.payload,
+      payloadStatus: actual.payloadStatus,
       verified: actual.verified,
     },
-    { version, kind, day, lifetime, writer, erasure, payload, verified: true },
+    { version, kind, day, lifetime, writer, erasure, payloadStatus, verified: true },
   );
   if (kind !== 'client') return;
   // Without a payload, only a search that names the tenant can tell it.
   assertSame(
     [version, actual.text, actual.labels ?? [], actual.tenant],
-    payload === 'present' ? [version, text, labels, tenant] : [version, undefined, [], searched],
+    payloadStatus === 'present' ? [version, text, labels, tenant] : [version, undefined, [], searched],
   );
 }
 

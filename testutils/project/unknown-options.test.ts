@@ -77,7 +77,7 @@ it.each<[string, () => unknown]>([
   ['a false trust', () => qed.createClient({ ...options, trust: untyped(false) })],
   ['a version in place of options', () => client.membership('event', untyped(0))],
   ['a date in place of options', () => client.findByLabel('label', untyped(new Date()))],
-  ['an event together with a digest', () => client.membership({ event: 'event', eventDigest })],
+  ['an event together with a digest', () => client.membership({ payload: 'event', eventDigest })],
   ['one string as the tenants of a batch', () => client.addBulk(['a', 'b'], { tenants: untyped('hr') })],
   ['an unknown order', () => client.search('', { order: untyped('DESC') })],
   [

@@ -64,8 +64,8 @@ export async function boundTenantOf(
   name: string,
   expected: string | undefined,
 ): Promise<string | undefined> {
-  for await (const { event } of client.findByLabel('qed:credential', { tenant: null })) {
-    const logged = event && credentialEvent.decode(event);
+  for await (const { payload } of client.findByLabel('qed:credential', { tenant: null })) {
+    const logged = payload && credentialEvent.decode(payload);
     if (logged?.action !== 'create' || logged.name !== name) continue;
     if (expected !== undefined && logged.tenant !== expected)
       throw new QedError('bad-request', `the API key ${name} is not bound to ${expected}`);

@@ -76,7 +76,7 @@ export async function confirmChange<Value>(
   let logged: Value | undefined;
   const attempts = new Map<number, Value>();
   for await (const one of found) {
-    const value = one.event && type.decode(one.event);
+    const value = one.payload && type.decode(one.payload);
     if (one.version === version) logged = value;
     if (value && encodeHex(value.salt).startsWith(nonce)) attempts.set(one.version, value);
   }

@@ -50,10 +50,10 @@ async function readChain<Value extends WithSalt>(
     order: 'asc',
   });
   const values = [];
-  for await (const { version, time, writer, event } of found) {
+  for await (const { version, time, writer, payload } of found) {
     const what = `the ${type.name} event at version ${version}`;
-    if (!event) throw new QedError('payload-withheld', `${what} is withheld`);
-    const value = type.decode(event);
+    if (!payload) throw new QedError('payload-withheld', `${what} is withheld`);
+    const value = type.decode(payload);
     if (!value) throw new QedError('log-invalid', `${what} is malformed`);
     const { salt: _, ...setting } = value;
     values.push({ version, time, writer, ...setting });

@@ -8,7 +8,7 @@ import {
   IDEMPOTENCY_KEY_BYTES,
   post,
   postBytes,
-  type Content,
+  type Payload,
   type IdempotencyKey,
   type Session,
 } from '../session.ts';
@@ -67,7 +67,7 @@ type CallOptions = Omit<BulkOptions, 'tenant'> &
 export async function add(
   session: Session,
   coalesce: Coalesce,
-  event: Content,
+  event: Payload,
   options: AddOptions & Condition = {},
 ): Promise<Added> {
   return addedOf(await sendOne(session, coalesce, event, options, false));
@@ -77,7 +77,7 @@ export async function add(
 export async function addWithReport(
   session: Session,
   coalesce: Coalesce,
-  event: Content,
+  event: Payload,
   options: AddOptions & Condition,
 ): Promise<Added & IndexReport> {
   const result = await sendOne(session, coalesce, event, options, true);
@@ -87,7 +87,7 @@ export async function addWithReport(
 function sendOne(
   session: Session,
   coalesce: Coalesce,
-  event: Content,
+  event: Payload,
   { idempotencyKey, labels, tenant, keyCreatedAt, ifAbsent }: AddOptions & Condition,
   reportsUnindexed: boolean,
 ) {
@@ -114,13 +114,13 @@ function addedOf(result: AddedBulk): Added {
 
 export async function addBulk(
   session: Session,
-  events: readonly Content[],
+  events: readonly Payload[],
   options: BulkOptions = {},
 ): Promise<AddedBulk> {
   return sendAlone(session, callOf(session, eventItems(session, events, options), options));
 }
 
-function eventItems(session: Session, events: readonly Content[], options: CallOptions): readonly Item[] {
+function eventItems(session: Session, events: readonly Payload[], options: CallOptions): readonly Item[] {
   const payloads = events.map(bytesOf);
   const digests = payloads.map((payload) => session.primitives.hash.digest(payload));
   return itemsOf(session, digests, session.sendPayloads ? payloads : [], options);

@@ -3,7 +3,7 @@ import { encodeUtf8 } from '../../crypto/encoding.ts';
 import { cellOf, defaultColumns, summarizeFields, titleOf, withNames } from './columns.ts';
 
 const rowOf = (text: string, ...labels: string[]) =>
-  ({ text, event: encodeUtf8(text), labels: labels as readonly string[] }) as LoggedEvent;
+  ({ text, payload: encodeUtf8(text), labels: labels as readonly string[] }) as LoggedEvent;
 
 it('chooses the actor first, then the most frequent labels', () => {
   const rows = [rowOf('', 'rare:1', 'ip:1', 'date:2025-01'), rowOf('', 'ip:2', 'actor:a')];

@@ -43,10 +43,10 @@ const pathName = (name: string): string => (name === 'label' ? '.label' : name);
  * members.
  */
 export function payloadFields(
-  { event }: LoggedEvent,
+  { payload }: LoggedEvent,
   which: 'all' | 'members' = 'members',
 ): readonly Field[] {
-  return fieldsOf({ event }, which).map(([name, value]) => ({
+  return fieldsOf({ payload }, which).map(([name, value]) => ({
     name: pathName(name),
     value,
   }));
@@ -101,7 +101,7 @@ export const isUnknown = (event: LoggedEvent, column: string): boolean =>
  * because they may have had the field.
  */
 export const lacksField = (event: LoggedEvent, name: string): boolean =>
-  event.event !== undefined && !lacksLabels(event) && !valuesOf(event).has(name);
+  event.payload !== undefined && !lacksLabels(event) && !valuesOf(event).has(name);
 
 /** The cell as text, for exports. */
 export function textOf(event: LoggedEvent, column: string): string {

@@ -81,8 +81,8 @@ export async function readErasures({ session, tenant, control }: Selection): Pro
   const { signal } = control();
   const found = search(session, 'label:qed:erasure', { ...tenantOrAll(tenant), order: 'asc', signal });
   const erasures: LoggedReason[] = [];
-  for await (const { version, event } of found)
-    erasures.push({ version, reason: event && erasureEvent.decode(event)?.reason });
+  for await (const { version, payload } of found)
+    erasures.push({ version, reason: payload && erasureEvent.decode(payload)?.reason });
   signal?.throwIfAborted();
   requireComplete({ trust: session.trust }, found.status.verdict.checks, INCOMPLETE_HINT);
   return erasures;

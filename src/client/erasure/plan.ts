@@ -61,7 +61,7 @@ export async function planErasure(
   for await (const match of selected) {
     matches++;
     // An expired payload may still be on a disk.
-    if (match.payload === 'erased' || match.payload === 'not-stored') continue;
+    if (match.payloadStatus === 'erased' || match.payloadStatus === 'not-stored') continue;
     const name = tenantName(tenant) ?? match.tenant;
     if (!policies.has(name)) policies.set(name, await readPolicies(client, tenant ?? name, now));
     const cause =
@@ -72,7 +72,7 @@ export async function planErasure(
     }
     if (!versions.has(name)) versions.set(name, []);
     versions.get(name)!.push(match.version);
-    if (name === undefined && !hasSalt(match.event)) guessable++;
+    if (name === undefined && !hasSalt(match.payload)) guessable++;
     const actor = actorOf(match);
     if (actor === undefined) missing++;
     else byActor.add([actor]);

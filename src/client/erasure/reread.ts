@@ -36,8 +36,8 @@ export async function countUnerased(
     // A bound key can read only along its tenant's chain.
     await mapConcurrently(rangesOf(versions), async ([from, to]) => {
       signal?.throwIfAborted();
-      for await (const { payload } of findByLabel(session, [], { tenant: tenant ?? null, from, to }))
-        if (payload === 'erased') erased++;
+      for await (const { payloadStatus } of findByLabel(session, [], { tenant: tenant ?? null, from, to }))
+        if (payloadStatus === 'erased') erased++;
     });
   } else {
     for await (const { events } of readVersions(session, versions, signal))

@@ -277,7 +277,7 @@ it.each([true, false])(`a search equals brute force (tidy: %s, QED_SEED=${seed})
         if (verdict.status === 'partial') status = 'partial';
         // A label proof can also have the events that may match, without their payloads.
         const saved = ('eventCount' in content ? content.events! : []).filter(
-          ({ version, event }) => event ?? versions.includes(version),
+          ({ version, payload }) => payload ?? versions.includes(version),
         );
         expect(saved.map(({ version }) => version)).toEqual(versions);
       }

@@ -16,12 +16,12 @@ it('erases only the named versions, proves the reason and the credential, and pr
     await client.addBulk(['secret', 'other', 'secret'], { labels: [['user:alice'], [], []] });
     expect(erasedResponse.parse((await erase(api, {})).json())).toMatchObject({ version: 3, archived: null });
     expect(await client.event(0)).toMatchObject({
-      payload: 'erased',
+      payloadStatus: 'erased',
       erasure: { version: 3, reason: 'tidying', writer: expect.stringMatching(/^local:(?!wendy)/) as string },
       writer: 'local:wendy',
       verified: true,
     });
-    expect(await client.event(2)).toMatchObject({ payload: 'present', text: 'secret' });
+    expect(await client.event(2)).toMatchObject({ payloadStatus: 'present', text: 'secret' });
     expect(await client.event(3)).toMatchObject({ kind: 1, writer: 'local:mallory' });
     expect(await client.membership('secret')).toMatchObject({ exists: true, version: 0 });
     const page = await api.app.inject({ url: '/events/0?at=0', headers: { 'api-key': 'wendy' } });
@@ -36,7 +36,7 @@ it('ignores other tenants and system events, and a client event that looks like 
     expect((await erase(api, { ranges: [[0, 3]], tenant: 'acme' })).statusCode).toBe(201);
     await client.add(api.node.reader.systemPayload(4)!);
     const events = await Promise.all([1, 2, 3].map((version) => client.event(version)));
-    expect(events.map(({ payload }) => payload)).toEqual(['erased', 'present', 'present']);
+    expect(events.map(({ payloadStatus }) => payloadStatus)).toEqual(['erased', 'present', 'present']);
     expect(api.node.reader.erasedBy(0)).toBeUndefined();
   }));
 

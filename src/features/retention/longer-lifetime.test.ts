@@ -73,10 +73,10 @@ it('serves an earlier payload until the longer lifetime ends, and then deletes i
   expect((await lifetime(5)()).policy.keepUntil).toBe(time + 5 * HOUR_MS);
   await wait(3)();
   await until('expiry has run', () => !api.state.payloads.has(other.version));
-  expect(await client.event(version)).toMatchObject({ payload: 'present' });
+  expect(await client.event(version)).toMatchObject({ payloadStatus: 'present' });
   await wait(3)();
   await until('the payload is deleted', () => !api.state.payloads.has(version));
-  expect(await client.event(version)).toMatchObject({ payload: 'expired', verified: true });
+  expect(await client.event(version)).toMatchObject({ payloadStatus: 'expired', verified: true });
 });
 
 it('logs the same policy for a retry, although the first took time to commit', async () => {

@@ -40,11 +40,11 @@ describe('policies', () => {
       await client.add('under the policy');
       time += SKEW_MS;
       await sleep(SETTLE_MS);
-      expect(await client.event(2)).toMatchObject({ payload: 'present' });
+      expect(await client.event(2)).toMatchObject({ payloadStatus: 'present' });
       time += 5_000;
       await until('the payload is deleted', () => !api.state.payloads.has(2));
-      expect(await client.event(2)).toMatchObject({ payload: 'expired', verified: true });
-      expect(await client.event(0)).toMatchObject({ payload: 'present' });
+      expect(await client.event(2)).toMatchObject({ payloadStatus: 'expired', verified: true });
+      expect(await client.event(0)).toMatchObject({ payloadStatus: 'present' });
       expect(await client.membership('under the policy')).toMatchObject({ exists: true, version: 2 });
     }));
 

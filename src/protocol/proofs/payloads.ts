@@ -93,13 +93,13 @@ export function labelsOf({
 }
 
 /** True if the response omitted the label names of a large payload. */
-export function lacksLabels(event: { readonly payload: string; readonly labels: LabelNames }): boolean {
-  return event.payload === 'present' && event.labels === undefined;
+export function lacksLabels(event: { readonly payloadStatus: string; readonly labels: LabelNames }): boolean {
+  return event.payloadStatus === 'present' && event.labels === undefined;
 }
 
-export function countPayload(counts: PayloadCounts, payload: PayloadStatus, labels: LabelNames): void {
-  counts[payload]++;
-  if (lacksLabels({ payload, labels })) counts.labelsMissing = (counts.labelsMissing ?? 0) + 1;
+export function countPayload(counts: PayloadCounts, payloadStatus: PayloadStatus, labels: LabelNames): void {
+  counts[payloadStatus]++;
+  if (lacksLabels({ payloadStatus, labels })) counts.labelsMissing = (counts.labelsMissing ?? 0) + 1;
 }
 
 /** Counts the payload statuses of the events, and adds them to the counts in `before`. */

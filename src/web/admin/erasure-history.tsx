@@ -22,7 +22,7 @@ async function readErasures({ log, tenant }: Admin, budget: number, signal: Abor
   });
   const erasures = [];
   for await (const match of search) {
-    const erasure = match.event && erasureEvent.decode(match.event);
+    const erasure = match.payload && erasureEvent.decode(match.payload);
     if (erasure) erasures.push({ ...match, reason: erasure.reason, count: countVersions(erasure.ranges) });
   }
   return { ...search.status, erasures };

@@ -19,7 +19,7 @@ const EXAMPLE_CHARS = 80;
 async function readRecent({ client, tenant }: Admin, signal: AbortSignal): Promise<readonly Uint8Array[]> {
   const payloads = [];
   const options = { ...tenantOrAll(tenant), limit: RECENT_EVENTS, notes: false, signal };
-  for await (const { event } of client.search('', options)) if (event) payloads.push(event);
+  for await (const { payload } of client.search('', options)) if (payload) payloads.push(payload);
   return payloads;
 }
 

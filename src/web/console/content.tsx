@@ -5,25 +5,25 @@ import { KIND, kindName } from '../../protocol/entry-kinds.ts';
 import { revealControls } from '../../client/display/reveal-controls.ts';
 import { formatNumber } from './format.ts';
 
-export const MISSING: Partial<Record<LoggedEvent['payload'], string>> = {
+export const MISSING: Partial<Record<LoggedEvent['payloadStatus'], string>> = {
   erased: 'Erased',
   expired: 'Expired',
   withheld: 'Withheld',
 };
 
 export function Content({ event, chars }: { readonly event: LoggedEvent; readonly chars: number }) {
-  const { text, payload, kind } = event;
+  const { text, payloadStatus, kind } = event;
   return (
     <span class={text ? 'event' : 'quiet'}>
       {kind !== KIND.client && <span class="badge system">qed:{kindName(kind) ?? kind}</span>}
-      {payload in MISSING && <span class={`badge ${payload}`}>{MISSING[payload]}</span>}
+      {payloadStatus in MISSING && <span class={`badge ${payloadStatus}`}>{MISSING[payloadStatus]}</span>}
       {!text && ' '}
       <bdi>{revealControls(describe(event, chars))}</bdi>
     </span>
   );
 }
 
-function describe({ text, event: bytes, erasure, eventDigest }: LoggedEvent, chars: number): string {
+function describe({ text, payload: bytes, erasure, eventDigest }: LoggedEvent, chars: number): string {
   if (erasure) return `Reason: ${erasure.reason}`;
   if (text) return text.length > chars ? `${text.slice(0, chars)}…` : text;
   if (!bytes) return `Only its digest ${encodeHex(eventDigest).slice(0, 8)}… is proven`;

@@ -16,7 +16,7 @@ const STATUS = {
   unsearched: NOTHING_UNSEARCHED,
 };
 const PAGE: NodePage = { events: [{ version: 6, searchTime: 50 }], isLast: false, status: STATUS };
-const MATCH = { version: 5, searchTime: 0, payload: 'present', expiresAt: 0 } as const;
+const MATCH = { version: 5, searchTime: 0, payloadStatus: 'present', expiresAt: 0 } as const;
 
 const lacking = (unsearched: Partial<Unsearched>) => ({
   unsearched: { ...NOTHING_UNSEARCHED, ...unsearched },
@@ -27,10 +27,10 @@ it.each([
   [true, { version: 7 }],
   [true, { expiresAt: 1e9 }],
   [false, { expiresAt: 2_000 }],
-  [false, { payload: 'not-stored' }],
-  [false, { payload: 'erased' }],
-  [false, { payload: 'expired' }],
-  [false, { payload: 'withheld' }],
+  [false, { payloadStatus: 'not-stored' }],
+  [false, { payloadStatus: 'erased' }],
+  [false, { payloadStatus: 'expired' }],
+  [false, { payloadStatus: 'withheld' }],
   [false, { version: 4 }],
   [false, { version: 6 }],
   [false, { version: 8 }],

@@ -19,7 +19,7 @@ export interface Claim {
   readonly versions: ReadonlySet<number>;
 }
 
-type Row = Pick<Match, 'version' | 'searchTime' | 'payload' | 'expiresAt'>;
+type Row = Pick<Match, 'version' | 'searchTime' | 'payloadStatus' | 'expiresAt'>;
 
 export interface NodePage {
   /** The node's rows, in the order of the request. */
@@ -52,12 +52,12 @@ export function claimOf(
 
 /** True if the claim denies this match. A contradiction is no proof yet: see `rejectOmission`. */
 export function contradicts({ from, to, end, versions }: Claim, match: Row, now: number): boolean {
-  const { version, payload, expiresAt = 0 } = match;
+  const { version, payloadStatus, expiresAt = 0 } = match;
   if (version < from || version > to || versions.has(version)) return false;
   if (end && byTime(end.order)(match, end) > 0) return false;
   // One node may serve what another has expired.
   const mayHaveExpired = expiresAt > 0 && expiresAt <= now + CLOCK_SKEW_MS;
-  return payload === 'present' && !mayHaveExpired;
+  return payloadStatus === 'present' && !mayHaveExpired;
 }
 
 /**

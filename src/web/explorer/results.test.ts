@@ -33,7 +33,7 @@ const WITHHELD: ClientVerdict = {
 };
 
 const eventAt = (i: number, bytes = 1) =>
-  ({ version: 2 * i, searchTime: 1_000 * i, event: new Uint8Array(bytes) }) as Match;
+  ({ version: 2 * i, searchTime: 1_000 * i, payload: new Uint8Array(bytes) }) as Match;
 const logOf = (length: number) => Array.from({ length }, (_, i) => eventAt(i));
 
 /** Simulates one step on a log whose even versions match. */
@@ -86,7 +86,7 @@ it.each(seedList(2))('holds a bounded window without gaps while the log grows (s
       .reverse();
     expect(rows.map(({ version }) => version)).toEqual(known.slice(skipped, skipped + rows.length));
     expect(rows.length).toBeLessThanOrEqual(LIMITS.rows);
-    expect(rows.reduce((sum, { event }) => sum + event!.length, 0)).toBeLessThanOrEqual(LIMITS.bytes);
+    expect(rows.reduce((sum, { payload }) => sum + payload!.length, 0)).toBeLessThanOrEqual(LIMITS.bytes);
     expect([count, times.buckets.reduce((sum, bucket) => sum + bucket.count, 0)]).toEqual([
       known.length,
       known.length,

@@ -120,7 +120,7 @@ export interface Page {
   readonly top?: Top;
 }
 
-const sizeOf = ({ event }: Match): number => event?.length ?? 0;
+const sizeOf = ({ payload }: Match): number => payload?.length ?? 0;
 
 export const NO_COUNTS = {
   count: 0,
@@ -205,7 +205,7 @@ export async function takePage(matches: AsyncIterable<Match>) {
 }
 
 function chartOf(events: readonly Match[], time: ExplorerQuery['time']): TimeCounts {
-  const charted = events.filter(({ payload }) => isCharted(time, payload));
+  const charted = events.filter(({ payloadStatus }) => isCharted(time, payloadStatus));
   return countTimes(charted.map(({ searchTime }) => searchTime));
 }
 
@@ -215,7 +215,7 @@ async function readSorted(search: Search, top: Top, time: ExplorerQuery['time'])
   let [placed, undated] = [0, 0];
   for await (const event of search) {
     first.add(event);
-    if (isCharted(time, event.payload)) histogram.add(event.searchTime);
+    if (isCharted(time, event.payloadStatus)) histogram.add(event.searchTime);
     if (time === 'event' && event.kind === KIND.client && event.eventTime === event.time) placed++;
     if (time === 'event' && isUndated(event)) undated++;
   }

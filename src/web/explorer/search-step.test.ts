@@ -15,7 +15,7 @@ const GAP = { ...VERIFIED, status: 'incomplete' } as ClientVerdict;
 const UNSEARCHED = { erased: 0, expired: 0, notStored: 0, withheld: 0 };
 
 const rowsOf = (versions: readonly number[]) =>
-  versions.map((version) => ({ version, searchTime: version, payload: 'present', labels: [] }));
+  versions.map((version) => ({ version, searchTime: version, payloadStatus: 'present', labels: [] }));
 
 /** A page of the node's, over the versions `from` to `to` of a log that ends at version 9. */
 function quickPage(versions: readonly number[], from = 0, to = 9) {

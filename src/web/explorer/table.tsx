@@ -59,7 +59,7 @@ export function Table({ results, onEdge, head, chars = 0, Cells, children }: Tab
             <tr
               key={event.version}
               data-version={event.version}
-              data-payload={event.payload}
+              data-payload={event.payloadStatus}
               aria-rowindex={skipped + from + i + 2}
               aria-current={event.version === selected || undefined}
               onFocusIn={() => setActive(event.version)}

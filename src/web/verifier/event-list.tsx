@@ -70,7 +70,7 @@ function Row({ event, note }: ListedEvent) {
     <tbody>
       <tr>
         <td>{cells[0]}</td>
-        {isClientEvent && event.event && activity.action ? (
+        {isClientEvent && event.payload && activity.action ? (
           <ActivityCells {...activity} action={activity.action} />
         ) : (
           <td colSpan={TITLES.length - 1}>

@@ -47,13 +47,13 @@ const shown = (text: string, chars: number): string =>
   revealControls(text.length > chars ? `${text.slice(0, chars)}…` : text);
 
 /** An event's time as a search finds it without label rules, because a file has none. */
-function eventTime({ kind, time, event: payload, labels }: LoggedEvent): number {
+function eventTime({ kind, time, payload, labels }: LoggedEvent): number {
   const context = { rules: [], current: [], digestOf: undefined };
   return new SearchedEvent({ kind, time, payload, labels, decodedHeader: undefined }, context).time();
 }
 
 function summaryOf(event: LoggedEvent, columns: readonly string[]): string {
-  const { kind, event: payload, text = '' } = event;
+  const { kind, payload, text = '' } = event;
   const erasure = kind === KIND.erasure && payload && erasureEvent.decode(payload);
   if (erasure) {
     const ranges = erasure.ranges.map(([from, to]) => (from === to ? from : `${from} to ${to}`));
@@ -79,8 +79,8 @@ function headingOf(event: LoggedEvent): string {
   return parts.filter(Boolean).join(', ');
 }
 
-function absenceOf({ text, payload, erasure }: LoggedEvent): string | undefined {
+function absenceOf({ text, payloadStatus, erasure }: LoggedEvent): string | undefined {
   if (erasure) return `erased at version ${formatNumber(erasure.version)}: ${erasure.reason}`;
-  if (payload !== 'present') return `payload ${payload}`;
+  if (payloadStatus !== 'present') return `payload ${payloadStatus}`;
   return text === undefined ? 'binary payload' : undefined;
 }

@@ -55,7 +55,9 @@ export function describeFile(
     return { ...summarize(content, trust), tone: 'bad', verdict, scope, events };
   if (hasPassed(verdict.status)) {
     const summary = summarize(content, trust);
-    const gone = events?.filter(({ payload }) => payload === 'erased' || payload === 'expired').length;
+    const gone = events?.filter(
+      ({ payloadStatus }) => payloadStatus === 'erased' || payloadStatus === 'expired',
+    ).length;
     const title = gone ? `${summary.title}; ${formatCount(gone, 'event')} erased or expired` : summary.title;
     const detail = [summary.detail, ...indexNotes(verdict).map(sentence)].join(' ');
     return { ...summary, title, detail, tone: verified ? 'good' : 'partial', verdict, scope, events };

@@ -30,7 +30,7 @@ export async function checkPayloads({ cluster, load }: FaultContext): Promise<st
     const found = new Map((await findAll(cluster, node, LABEL)).map((event) => [event.version, event]));
     const wrong = [...load.payloads].filter(([version, payload]) =>
       load.erased.has(version)
-        ? found.get(version)?.payload !== 'erased'
+        ? found.get(version)?.payloadStatus !== 'erased'
         : found.get(version)?.text !== payload,
     );
     if (wrong[0])

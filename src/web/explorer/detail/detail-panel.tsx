@@ -151,7 +151,7 @@ function EventDetails({ event }: { readonly event: Match }) {
     Tenant: event.tenant,
     Expires:
       expiresAt > 0 &&
-      event.payload === 'present' &&
+      event.payloadStatus === 'present' &&
       `${formatInstant(expiresAt, utc)}, unless a later policy keeps it`,
     Labels: lacksLabels(event)
       ? 'It has labels, but their names are missing: the log may omit them for a large event. Searches by label still find it.'

@@ -15,12 +15,12 @@ const HEX_BYTES_MAX = 1_024;
 
 export function Payload({ event }: { readonly event: LoggedEvent }) {
   const { utc } = useExplorer();
-  const { text, event: bytes, erasure, payload } = event;
+  const { text, payload: bytes, erasure, payloadStatus } = event;
   const checkedAt = useMemo(Date.now, [event]);
-  if (payload === 'erased' && erasure) {
+  if (payloadStatus === 'erased' && erasure) {
     return (
       <Missing
-        status={payload}
+        status={payloadStatus}
         who={erasure.writer === '' ? 'An unnamed credential' : erasure.writer}
         when={`${formatInstant(erasure.time, utc)}, at version ${formatNumber(erasure.version)}`}
         why={erasure.reason === '' ? 'No reason was given' : erasure.reason}
@@ -28,11 +28,11 @@ export function Payload({ event }: { readonly event: LoggedEvent }) {
       />
     );
   }
-  if (payload === 'expired') return <Expired event={event} />;
-  if (payload === 'withheld') {
+  if (payloadStatus === 'expired') return <Expired event={event} />;
+  if (payloadStatus === 'withheld') {
     return (
       <Missing
-        status={payload}
+        status={payloadStatus}
         who="The server, or a proxy in front of it"
         when={`Observed ${formatInstant(checkedAt, utc)}`}
         why="Unexplained: it was stored, has not expired, and no erasure was shown"

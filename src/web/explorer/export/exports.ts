@@ -83,12 +83,26 @@ export async function exportCsv(
   const search = client.search(query.text, { ...searchOptionsOf(query), ...control });
   const rows = new Parts();
   for await (const event of search) {
-    const { version, time, eventTime, writer, labels, payload, text, event: bytes, eventDigest } = event;
+    const {
+      version,
+      time,
+      eventTime,
+      writer,
+      labels,
+      payloadStatus,
+      text,
+      payload: bytes,
+      eventDigest,
+    } = event;
     rows.add(
       formatCsvRow([
         ...[version, new Date(eventTime).toJSON(), new Date(time).toJSON()],
         ...[...columns.map((column) => textOf(event, column)), writer],
-        ...[lacksLabels(event) ? '(label names missing)' : labels && JSON.stringify(labels), payload, text],
+        ...[
+          lacksLabels(event) ? '(label names missing)' : labels && JSON.stringify(labels),
+          payloadStatus,
+          text,
+        ],
         ...[text === undefined && bytes ? encodeBase64(bytes) : undefined, encodeHex(eventDigest)],
       ]),
     );

@@ -60,7 +60,7 @@ export async function readTrailRows(
 }
 
 function rowOf(event: Match): TrailRow {
-  const { version, time, eventTime, labelDigests, payload, text } = event;
+  const { version, time, eventTime, labelDigests, payloadStatus, text } = event;
   const { actor, action, targets, failure, origin, changes, details } = activityOf(event);
   // A failed attempt must not read like a success.
   const outcome = failure ?? details.find(({ name }) => OUTCOME_FIELDS.includes(name))?.value;
@@ -73,7 +73,7 @@ function rowOf(event: Match): TrailRow {
     new Date(eventTime).toJSON(),
     new Date(time).toJSON(),
     version,
-    payload,
+    payloadStatus,
     text,
   ]);
   return { eventTime, actor, action: action?.value, targets, logged, ...(labelDigests && { labelDigests }) };

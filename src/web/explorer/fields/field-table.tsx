@@ -44,7 +44,7 @@ const CellsWithTenant = (props: CellsProps) => <Cells {...props} hasTenant />;
 
 function Cells({ event, tabIndex, hasTenant }: CellsProps & { readonly hasTenant?: boolean }) {
   const { columns, utc } = useExplorer();
-  const { version, searchTime, payload } = event;
+  const { version, searchTime, payloadStatus } = event;
   const cells = useMemo(() => columns.map((name) => cellFields(event, name)), [event, columns.join('\n')]);
   const timestamp = formatTimestamp(searchTime, utc);
   const tenant = event.tenant && revealControls(event.tenant);
@@ -58,11 +58,11 @@ function Cells({ event, tabIndex, hasTenant }: CellsProps & { readonly hasTenant
       {hasTenant && (
         <td class="tenant" title={tenant}>
           {/* The name of a tenant is removed with the payload. */}
-          {tenant ?? <i class="quiet">{event.event ? '(default)' : '(unknown)'}</i>}
+          {tenant ?? <i class="quiet">{event.payload ? '(default)' : '(unknown)'}</i>}
         </td>
       )}
       {cells.map((values, i) => (
-        <td key={columns[i]} class="value" data-missing={i === 0 ? MISSING[payload] : undefined}>
+        <td key={columns[i]} class="value" data-missing={i === 0 ? MISSING[payloadStatus] : undefined}>
           <div>
             {isUnknown(event, columns[i]!) && <span class="quiet">(unknown)</span>}
             {values.slice(0, VALUES_MAX).map((field) => (

@@ -89,13 +89,13 @@ function Description({ event }: { readonly event: Match }) {
         </div>
       )),
     Outcome: failure && <Failure failure={failure} />,
-    Time: event.event && formatLocal(eventTime, 'full', utc),
-    Recorded: (!event.event || time - eventTime > LATE_MS) && formatLocal(time, 'full', utc),
+    Time: event.payload && formatLocal(eventTime, 'full', utc),
+    Recorded: (!event.payload || time - eventTime > LATE_MS) && formatLocal(time, 'full', utc),
   };
   return (
     <>
       <Facts facts={facts} />
-      {event.event ? (
+      {event.payload ? (
         payloadFields(event).length === 0 && <Payload event={event} />
       ) : (
         <Note tone="plain" title="Details are not available">
@@ -111,13 +111,14 @@ function Description({ event }: { readonly event: Match }) {
   );
 }
 
-function whyMissing({ payload, erasure, expiresAt = 0 }: Match, utc: boolean): string {
+function whyMissing({ payloadStatus, erasure, expiresAt = 0 }: Match, utc: boolean): string {
   if (erasure) {
     const reason = erasure.reason && ` Reason: ${revealControls(erasure.reason)}`;
     return `They were erased on ${formatLocal(erasure.time, 'date', utc)}.${reason}`;
   }
-  if (payload === 'expired') return `Their retention period ended on ${formatLocal(expiresAt, 'date', utc)}.`;
-  return payload === 'withheld'
+  if (payloadStatus === 'expired')
+    return `Their retention period ended on ${formatLocal(expiresAt, 'date', utc)}.`;
+  return payloadStatus === 'withheld'
     ? 'The server should have them, but did not send them. Report this to your provider.'
     : 'They were never stored.';
 }

@@ -90,7 +90,7 @@ export function Failure({ failure }: Pick<Activity, 'failure'>) {
 
 /** Describes an event that names no action, in place of the action. */
 function Description({ event }: { readonly event: Match }) {
-  return event.event ? <MessageLine event={event} /> : <span class="quiet">Details are not available</span>;
+  return event.payload ? <MessageLine event={event} /> : <span class="quiet">Details are not available</span>;
 }
 
 export const ACTIVITY_HEAD = (
@@ -105,7 +105,7 @@ export const ACTIVITY_HEAD = (
 export function ActivityCells({ event, tabIndex }: CellsProps) {
   const { utc, highlight } = useExplorer();
   const { actor, action, targets, failure, origin, changes, details } = useActivity(event);
-  const { version, eventTime, payload } = event;
+  const { version, eventTime, payloadStatus } = event;
   const extra = useMemo(() => {
     const fields = [...details, ...origin].filter(({ value }) => value !== 'success');
     return messageOf(fields, ['targets.name'], highlight).slice(0, Math.max(0, DETAILS_MAX - changes.length));
@@ -120,7 +120,7 @@ export function ActivityCells({ event, tabIndex }: CellsProps) {
       </td>
       <td class="who">
         {actor && <PartyLink party={actor} tabIndex={tabIndex} />}
-        {payload in MISSING && <span class={`badge ${payload}`}>{MISSING[payload]}</span>}
+        {payloadStatus in MISSING && <span class={`badge ${payloadStatus}`}>{MISSING[payloadStatus]}</span>}
       </td>
       <td class="what" colSpan={action ? 1 : 2}>
         <div>
@@ -168,7 +168,7 @@ export function ActivityLine({ event }: { readonly event: Match }) {
         {formatLocal(event.eventTime, 'full', utc)} <Failure failure={failure} />
       </small>
       <span class="activity-line">
-        {actor ? <PartyName party={actor} /> : <span>{MISSING[event.payload]}</span>}
+        {actor ? <PartyName party={actor} /> : <span>{MISSING[event.payloadStatus]}</span>}
         {action ? <ActionName action={action} /> : <Description event={event} />}
         {targets[0] && <PartyName party={targets[0]} />}
       </span>

@@ -12,7 +12,7 @@ const PAYLOADS: Record<string, string> = {
 
 /** Each letter is a row, newest first. */
 function resultsOf(letters: string, change: object = {}): Results {
-  const rows = Array.from(letters, (letter) => ({ payload: PAYLOADS[letter] }));
+  const rows = Array.from(letters, (letter) => ({ payloadStatus: PAYLOADS[letter] }));
   const whole: object = {
     rows,
     count: rows.length,

@@ -24,8 +24,10 @@ export function foldExpired(results: Results, sort: ExplorerQuery['sort']): Fold
   const isProven = !isGap(verdict) && !verdict.notChecked.includes(HOLDS_NOT_CHECKED);
   if (sort === 'asc' || !isProven) return undefined;
   // An erased event keeps its row, which says who erased it, but does not end the expired part.
-  const lastKept = all.findLastIndex(({ payload }) => payload !== 'expired' && payload !== 'erased');
-  const rows = all.filter(({ payload }, i) => i <= lastKept || payload !== 'expired');
+  const lastKept = all.findLastIndex(
+    ({ payloadStatus }) => payloadStatus !== 'expired' && payloadStatus !== 'erased',
+  );
+  const rows = all.filter(({ payloadStatus }, i) => i <= lastKept || payloadStatus !== 'expired');
   const hidden = all.length - rows.length;
   if (hidden === 0) return undefined;
   const isEnd =

@@ -10,7 +10,7 @@ import { dayOf, periodOfDays, presetsAt } from './periods.ts';
 
 function eventOf(json: object, labels: readonly string[] = []): Match {
   const text = JSON.stringify(json);
-  return { kind: 0, text, event: encodeUtf8(text), labels, time: 1.7e12, eventTime: 1.7e12 } as Match;
+  return { kind: 0, text, payload: encodeUtf8(text), labels, time: 1.7e12, eventTime: 1.7e12 } as Match;
 }
 
 const GRANT = {
