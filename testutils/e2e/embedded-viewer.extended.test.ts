@@ -381,7 +381,7 @@ describeInBrowser((browserPath) => {
     const frame = await lastFrame();
     await waitForVerdict(frame, 'verified', /^3 events/);
     const link = frame.getByRole('link', { name: 'How to keep evidence' });
-    await frame.getByRole('button', { name: 'Verified' }).click();
+    await frame.getByRole('button', { name: /^Verified/ }).click();
     await link.waitFor();
     await page.keyboard.press('Escape');
     await frame.getByRole('button', { name: 'Export' }).click();
