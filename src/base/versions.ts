@@ -11,14 +11,11 @@ export const STORAGE_VERSION = 2;
  * reached it (node/cluster-version.ts).
  */
 export const PEER_VERSION = 5;
-/**
- * The oldest supported peer version. Every member supports it, so it is also the cluster version
- * until the log records a higher one.
- */
-export const PEER_VERSION_MIN = 3;
+/** The oldest supported peer version. Every member supports it, so its features need no gate. */
+export const PEER_VERSION_MIN = 4;
 
 /** The lowest cluster version at which each feature may be used. */
-export const SINCE_VERSION = { conditionalAppend: 4, keepUntil: 5 } as const;
+export const SINCE_VERSION = { keepUntil: 5 } as const;
 
 export const peerProtocol = (version: number): string => `qed peer v${version}`;
 
@@ -39,16 +36,6 @@ export function upgradeRequired(unsupported: string): QedError {
 
 export function checkClusterVersion(version: number): void {
   if (version > PEER_VERSION) throw upgradeRequired(`cluster version ${version}`);
-}
-
-/** Throws unless every member of a cluster with this version checks the condition of an append. */
-export function checkConditionalAppends(clusterVersion: number): void {
-  if (clusterVersion >= SINCE_VERSION.conditionalAppend) return;
-  throw new QedError(
-    'upgrade-required',
-    `conditional appends need cluster version ${SINCE_VERSION.conditionalAppend}, which the log has not reached`,
-    { hint: 'Upgrade and start every node. qed status shows the progress.' },
-  );
 }
 
 export function formatTag(kind: 'store' | 'node' | 'etcd'): string {

@@ -265,7 +265,7 @@ export const infoResponse = z
     gossipAddr: address,
     embedOrigins: z.array(z.string()).describe('the origins of the pages that may embed the console'),
     software: z.string(),
-    clusterVersion: z.int().optional().describe('rises once all nodes are upgraded; older nodes omit it'),
+    clusterVersion: z.int().describe('rises once all nodes are upgraded'),
   })
   .meta({ id: 'Info' });
 

@@ -1,4 +1,5 @@
 // A node's view of its cluster: members, leader changes, admin commands and gossip addresses.
+import { PEER_VERSION_MIN } from '../base/versions.ts';
 import { formatAddress, isLoopback, parseAddress, reachableHost } from '../http/listen.ts';
 import { type BackgroundTask, type Cluster, type NodeContext } from './node.ts';
 import { readOnlyError } from './startup/directory-state.ts';
@@ -16,7 +17,7 @@ export function createCluster(context: NodeContext, isReadOnly = false): Cluster
   context.services.push({ routes: [route(PEER_API.gossip, () => gossipAddr)] });
   return {
     ...engine,
-    version: () => state.clusterVersion,
+    version: () => Math.max(state.clusterVersion, PEER_VERSION_MIN),
     admin: isReadOnly ? { ...engine, join: () => Promise.reject(readOnlyError('add a member')) } : engine,
     eventsBehind({ matchIndex = 0 }) {
       // A new leader initialises every match index to 0, meaning unknown.

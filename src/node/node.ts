@@ -180,7 +180,7 @@ export interface Cluster extends Pick<
   ClusterEngine,
   'status' | 'leader' | 'members' | 'peers' | 'onChange' | 'isStandalone' | 'checkEtcd' | 'strangers'
 > {
-  /** The replicated cluster version (cluster-version.ts). */
+  /** The cluster version (cluster-version.ts), at least PEER_VERSION_MIN. Use nothing newer. */
   readonly version: () => number;
   /** Admin commands, available on any node. */
   readonly admin: Pick<ClusterEngine, 'join' | 'checkRemoval' | 'remove' | 'transferLeadership' | 'setFault'>;

@@ -3,7 +3,7 @@ import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
 import { type TestOutbox } from '../../testutils/fakes/memory-outbox.ts';
 import { administrators, clientOf, postAs } from '../../testutils/fixtures/api-client.ts';
 import { createBoundKey } from '../../testutils/fixtures/bound-key.ts';
-import { openTestApi, untilUpgraded, type TestApi } from '../../testutils/fixtures/test-node.ts';
+import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts';
 import { Cleanup } from '../base/cleanup.ts';
 import { QedError } from '../base/errors.ts';
 import { fieldOf } from '../base/json.ts';
@@ -38,7 +38,6 @@ async function openLog(options: Parameters<typeof openTestApi>[0] = {}): Promise
   const access = administrators('admin', 'other');
   api = await openTestApi({ storePayloads: true, now, ...options, api: { access, ...options.api } });
   cleanup.defer(api.close);
-  await untilUpgraded(api.node);
 }
 
 function logClient(apiKey = 'admin', transport = injectTransport(api.app)): LogClient {

@@ -1,7 +1,6 @@
 // The relay's client for the log, under one version of the trust file.
 import { z } from 'zod';
 import { QedError } from '../base/errors.ts';
-import { checkConditionalAppends, PEER_VERSION_MIN } from '../base/versions.ts';
 import { addWithReport } from '../client/append/append.ts';
 import { createCoalescer } from '../client/append/coalesce.ts';
 import { type IndexReport } from '../client/append/send.ts';
@@ -44,12 +43,7 @@ const REQUEST_MS = 10_000;
 /** Less than the shortest Retry-After. */
 const RETRY_MS = 900;
 
-const nodeInfo = z.object({
-  vkey: z.string(),
-  keepsEvents: z.boolean(),
-  // Nodes from before conditional appends omit it.
-  clusterVersion: z.int().default(PEER_VERSION_MIN),
-});
+const nodeInfo = z.object({ vkey: z.string(), keepsEvents: z.boolean() });
 const archiveProgress = z.object({ next: z.int(), archivedSize: z.int().optional() });
 
 function payloadsNotStored(): QedError {
@@ -58,17 +52,13 @@ function payloadsNotStored(): QedError {
   });
 }
 
-/**
- * Returns a check that a node responds, stores payloads and accepts conditional appends. It yields
- * the unverified vkey.
- */
+/** Returns a check that a node responds and stores payloads. It yields the unverified vkey. */
 export function createNodeCheck(connection: Connection): () => Promise<string> {
   const session = openSession({ ...connection, trust: 'none', readFrom: 'leader', timeoutMs: REQUEST_MS });
   return async () => {
     const { data } = nodeInfo.safeParse(await session.caller.callJson(get('/info'), deadline(session)));
     if (!data) throw new QedError('server-failed', 'invalid response from the log for /info');
     if (!data.keepsEvents) throw payloadsNotStored();
-    checkConditionalAppends(data.clusterVersion);
     return data.vkey;
   };
 }

@@ -3,11 +3,10 @@ import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
 import { memoryOutbox } from '../../testutils/fakes/memory-outbox.ts';
 import { administrators, postAs } from '../../testutils/fixtures/api-client.ts';
 import { silent } from '../../testutils/fixtures/silent-logger.ts';
-import { openTestApi, untilUpgraded } from '../../testutils/fixtures/test-node.ts';
+import { openTestApi } from '../../testutils/fixtures/test-node.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { Cleanup } from '../base/cleanup.ts';
 import { QedError } from '../base/errors.ts';
-import { PEER_VERSION } from '../base/versions.ts';
 import { type Transport } from '../client/transport/transport.ts';
 import { buildRelayApi } from './api.ts';
 import { type Outbox } from './outbox.ts';
@@ -18,24 +17,16 @@ beforeEach(() => void (cleanup = new Cleanup()));
 afterEach(() => cleanup.close());
 
 /** Starts a relay on an outbox with one event. */
-async function start({
-  apiKey = 'admin',
-  storePayloads = true,
-  isTampering = false,
-  clusterVersion = PEER_VERSION,
-} = {}) {
+async function start({ apiKey = 'admin', storePayloads = true, isTampering = false } = {}) {
   const api = await openTestApi({ storePayloads, api: { access: administrators('admin') } });
   cleanup.defer(api.close);
-  await untilUpgraded(api.node);
   const world = {
-    clusterVersion,
     down: '',
     isTampering,
     time: Date.now(),
     trust: api.node.identity.signer.vkey,
     trustReads: 0,
   };
-  Object.assign(api.node.cluster, { version: () => world.clusterVersion });
   const outage = () => Promise.reject(new QedError('unreachable', `${world.down} is down`));
   const outbox = memoryOutbox();
   outbox.commit('acme', 'paid');
@@ -122,15 +113,6 @@ it.each([
   await failed();
   expect((await get('/healthcheck')).json()).toMatchObject({ status: 'not ready', code });
   expect(api.node.reader.version).toBeUndefined();
-});
-
-it('waits for the cluster version of conditional appends, and says so', async () => {
-  const { api, world, get, failed, appended } = await start({ clusterVersion: 3 });
-  await failed();
-  expect((await get('/healthcheck')).body).toContain('conditional appends need cluster version 4');
-  expect(api.node.reader.version).toBeUndefined();
-  world.clusterVersion = 4;
-  await appended(1);
 });
 
 it('stops after a false receipt, until the trust file changes', async () => {

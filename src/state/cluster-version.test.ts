@@ -28,11 +28,13 @@ it.each([
   await reopened.close();
 });
 
-it('never lowers the cluster version', async () => {
+it('tells a new log from one that has recorded the oldest version, and never lowers it', async () => {
   const state = await open();
-  await state.applyAll([
-    { index: 1, payload: encodeVersionChange({ clusterVersion: PEER_VERSION_MIN - 1 }) },
-  ]);
-  expect(state.clusterVersion).toBe(PEER_VERSION_MIN);
+  const seen = [state.clusterVersion];
+  for (const [at, clusterVersion] of [PEER_VERSION_MIN, PEER_VERSION, PEER_VERSION_MIN].entries()) {
+    await state.applyAll([{ index: at + 1, payload: encodeVersionChange({ clusterVersion }) }]);
+    seen.push(state.clusterVersion);
+  }
   await state.close();
+  expect(seen).toEqual([0, PEER_VERSION_MIN, PEER_VERSION, PEER_VERSION]);
 });

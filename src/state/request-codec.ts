@@ -6,7 +6,7 @@
 //   source    0 ‖ idempotency key[16], zeros if none
 //           | 1 ‖ u64 range ‖ u64 offset ‖ salt key[32] ‖ u8 length ‖ owner
 //           | 2 ‖ u64 readAtSize, for a credential event
-//           | 3 ‖ idempotency key[16], for a client event with `ifAbsent`, from cluster version 4
+//           | 3 ‖ idempotency key[16], for a client event with `ifAbsent`
 //   content   u16 number of events ‖ digests ‖ flags(payload was sent)
 //             ‖ (0 | 1 ‖ names(tenants)) ‖ (0 | 1 ‖ u8 number of labels per event ‖ names(labels))
 //   flags     0 if none is set | 1 ‖ u8 per event

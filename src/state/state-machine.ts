@@ -79,7 +79,7 @@ export interface StateReader {
   readonly position: number;
   /** How many records were applied. */
   readonly count: number;
-  /** The peer version that all members support. Nothing newer may be proposed. */
+  /** The peer version that all members support. 0 until a new or restored log records one. */
   readonly clusterVersion: number;
   /** The lowest valid sequence of the archive's manifest. A lower one is a rollback. */
   readonly archiveFloor: number;

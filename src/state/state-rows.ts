@@ -1,6 +1,5 @@
 // The state machine's own keys in the store.
 import { QedError } from '../base/errors.ts';
-import { PEER_VERSION_MIN } from '../base/versions.ts';
 import { decodeUtf8 } from '../crypto/encoding.ts';
 import { type Store, readNumber } from '../storage/store.ts';
 
@@ -15,8 +14,7 @@ export const IMPORTING_KEY = Uint8Array.of(0x62, 0x61);
 export const DIVERGED_KEY = Uint8Array.of(0x62, 0x64);
 
 export const storedPosition = (store: Store): number => readNumber(store, POSITION_KEY) ?? 0;
-export const storedClusterVersion = (store: Store): number =>
-  readNumber(store, VERSION_KEY) ?? PEER_VERSION_MIN;
+export const storedClusterVersion = (store: Store): number => readNumber(store, VERSION_KEY) ?? 0;
 
 export function readDivergence(text: Uint8Array | undefined): QedError | undefined {
   return text && diverged(decodeUtf8(text) ?? 'the stored reason is unreadable');

@@ -195,9 +195,7 @@ async function upgradeFromEarlier(earlier: Cluster, leader: ClusterNode): Promis
     // Now the earlier build follows this one.
     while ((await untilSettled(earlier, LIMIT_MS)).node === leader) await restart(leader, earlier);
     expect(await clusterVersions()).toEqual(nodes.map(() => earlierVersion));
-    // EARLIER_BUILD may name a build without conditional appends.
-    if (earlierVersion < SINCE_VERSION.conditionalAppend)
-      await expectNoConditionalAppends(earlier, first, leader);
+    existing.push(await appendOnceThroughAll(earlier));
     // The earlier build could not apply the policy that keeps earlier events.
     const setLifetime = (days: number) => postTo(earlier, first, '/retention', { lifetimeMs: days * DAY_MS });
     expect(await setLifetime(1)).toContain('"policy"');
@@ -206,7 +204,6 @@ async function upgradeFromEarlier(earlier: Cluster, leader: ClusterNode): Promis
     await restart(leader, current);
     await untilClusterVersion(PEER_VERSION);
     expect(await setLifetime(2)).toContain('"keepUntil"');
-    existing.push(await appendOnceThroughAll(current));
     await restart(first, current);
     expect(decodeJwt(tokens.at(-1)!)).toHaveProperty('sig');
   } finally {
@@ -254,24 +251,6 @@ function checkAsRelay({ apiKey }: Cluster, node: ClusterNode): Promise<string> {
     transport: httpTransport,
     now: Date.now,
   })();
-}
-
-/** In a mixed cluster, neither build ignores or proposes a condition, and a relay waits. */
-async function expectNoConditionalAppends(
-  cluster: Cluster,
-  upgraded: ClusterNode,
-  earlier: ClusterNode,
-): Promise<void> {
-  const bodies = {
-    '/events': CONDITIONAL,
-    '/events/multi': { requests: [{ idempotencyKey: 'conditional', event: CONDITIONAL }] },
-  };
-  for (const [path, body] of Object.entries(bodies)) {
-    expect(await postTo(cluster, upgraded, path, body)).toContain('"upgrade-required"');
-    expect(await postTo(cluster, earlier, path, body)).toContain('"bad-request"');
-  }
-  for (const node of [upgraded, earlier])
-    await expect(checkAsRelay(cluster, node)).rejects.toMatchObject({ code: 'upgrade-required' });
 }
 
 /** Sends one conditional event to every node, without an idempotency key. Returns its payload. */

@@ -27,7 +27,7 @@ export interface PeerCall<Request, Sent, Received> {
   readonly response: Codec<Sent, Received>;
   /** A caller may override them. */
   readonly limits: Omit<FetchOptions, 'signal'> & { readonly bytesMax: number; readonly timeoutMs: number };
-  /** The first peer version that serves it. Call it only from that cluster version on. */
+  /** The oldest supported peer version with this call. Make it only from that cluster version. */
   readonly since: number;
   /** What the call does, for docs/reference/peer-protocol.md. */
   readonly summary: string;

@@ -111,7 +111,7 @@ it('keeps the newest keys that fit a response, and lets no peer prolong one', ()
 });
 
 describe('a token without a signature', () => {
-  it.each([3, 4])('works during an upgrade from version %i, and for an hour after it', (version) =>
+  it.each([0, 4])('works during an upgrade from version %i, and for an hour after it', (version) =>
     withTempDir(async (directory) => {
       const path = join(directory, 'keys');
       const cluster = clusterOf('a', 'b');
@@ -135,7 +135,7 @@ describe('a token without a signature', () => {
 
   it.each([
     ['works on an upgraded', 4, true],
-    ['is rejected by a new or restored', 3, false],
+    ['is rejected by a new or restored', 0, false],
   ])('%s single node', async (_, version, isAccepted) => {
     const a = await clusterOf('a').open('a', { clusterVersion: () => version });
     expect(await a.sign(DIGEST, now + HOUR)).toBeDefined();
@@ -144,7 +144,7 @@ describe('a token without a signature', () => {
 
   it('is rejected by a new member that has not replayed the upgrade yet', async () => {
     const cluster = clusterOf('a', 'b');
-    cluster.version = 3;
+    cluster.version = 0;
     const cutOff = await cluster.open('a', { linearize: () => Promise.reject(new Error('no leader')) });
     const behind = await cluster.open('b', { linearize: () => Promise.resolve(void (cluster.version = 5)) });
     cluster.version = 4;

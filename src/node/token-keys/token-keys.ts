@@ -42,6 +42,7 @@ export interface TokenKeysOptions {
   readonly self: Pick<MemberRecord, 'nodeId' | 'nodeKey'>;
   readonly members: () => readonly Pick<MemberRecord, 'nodeKey'>[];
   readonly peers: () => readonly Peer[];
+  /** The version that the log has recorded, or 0. */
   readonly clusterVersion: () => number;
   /** Resolves when this node has applied everything that the cluster has acknowledged. */
   readonly linearize: () => Promise<void>;
@@ -69,8 +70,8 @@ export async function openTokenKeys(options: TokenKeysOptions): Promise<TokenKey
   let own: OwnKey | undefined;
 
   const isEarlierVersion = (): boolean => clusterVersion() < PEER_API.tokenKeys.since;
-  // A new or restored log has the lowest version, and no tokens from an earlier release.
-  const ranEarlierRelease = (): boolean => isEarlierVersion() && clusterVersion() > PEER_VERSION_MIN;
+  // A new or restored log has recorded no version yet, and has no tokens from an earlier release.
+  const ranEarlierRelease = (): boolean => isEarlierVersion() && clusterVersion() >= PEER_VERSION_MIN;
   /** Set once the whole log, and not only this node's copy, is known to have an earlier version. */
   let isUpgrading = false;
 

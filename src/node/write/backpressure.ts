@@ -50,8 +50,7 @@ export function createBackpressure(
   }
 
   function isAnyBehind(): boolean {
-    const peers = state.clusterVersion >= PEER_API.columnsBehind.since ? engine.peers() : [];
-    return peers.map(isPeerBehind).includes(true) || isNodeBehind();
+    return engine.peers().map(isPeerBehind).includes(true) || isNodeBehind();
   }
 
   /** Further requests go straight to the append queue, which refuses what it cannot hold. */

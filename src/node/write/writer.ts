@@ -4,7 +4,6 @@ import { loadScope, namedVersions } from '../../state/erasure-scope.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
 import { QedError } from '../../base/errors.ts';
-import { checkConditionalAppends } from '../../base/versions.ts';
 import { type Backpressure } from './backpressure.ts';
 import { proposerLimits, type Added } from './proposer.ts';
 import { checkRequest } from './validate-request.ts';
@@ -114,7 +113,6 @@ export function createWriter(context: NodeContext, backpressure: Pick<Backpressu
       sender,
     }) {
       try {
-        if (ifAbsent) checkConditionalAppends(state.clusterVersion);
         const isDropped = !identity.keepsEvents && sent?.some(Boolean);
         const events = isDropped ? sent?.map((payload) => payload && null) : sent;
         const count = eventDigests.length / DIGEST_BYTES;

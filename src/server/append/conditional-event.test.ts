@@ -1,14 +1,11 @@
-// Conditional appends over HTTP: who may send them, where, and from which cluster version.
+// Conditional appends over HTTP: who may send them, and where.
 import { administrators, postAs, withApi } from '../../../testutils/fixtures/api-client.ts';
-import { untilUpgraded, type TestApi } from '../../../testutils/fixtures/test-node.ts';
+import { type TestApi } from '../../../testutils/fixtures/test-node.ts';
 
 const event = { event: 'paid', tenant: 'acme', ifAbsent: true };
 
 function withLog(work: (api: TestApi) => Promise<void>): Promise<void> {
-  return withApi({ api: { access: administrators('alice', 'bob') } }, async (api) => {
-    await untilUpgraded(api.node);
-    await work(api);
-  });
+  return withApi({ api: { access: administrators('alice', 'bob') } }, work);
 }
 
 describe.each(['/events', '/events/multi'])('POST %s', (path) => {
@@ -43,13 +40,6 @@ describe.each(['/events', '/events/multi'])('POST %s', (path) => {
             scopes.includes('read') ? ['digest-present', 'logged'] : ['forbidden', 'forbidden'],
           );
         }
-    }));
-
-  it('proposes no condition at cluster version 3', () =>
-    withLog(async (api) => {
-      Object.defineProperty(api.state, 'clusterVersion', { value: 3 });
-      expect(await send(api, 'alice')).toBe('upgrade-required');
-      expect(api.node.reader.version).toBeUndefined();
     }));
 });
 

@@ -1,5 +1,5 @@
 // The field `ifAbsent` of a single event. It is in the body, where unknown fields are rejected, so
-// an older node, a gateway or a bulk route cannot ignore it as they would a header.
+// a gateway or a bulk route cannot ignore it as they would a header.
 import { z } from 'zod';
 import { badRequest } from '../../base/errors.ts';
 import { isObject } from '../../base/json.ts';
