@@ -335,10 +335,7 @@ it('serves its latest checkpoint with the cosignature that it returned, also aft
     return statusCode === 200 ? text : statusCode;
   }
   expect(await get()).toBe(404);
-  // The state of an earlier release has no cosignature.
-  const key = encodeUtf8(`w${log.trust.log.name}`);
-  await store.write([{ type: 'put', key, value: encodeUtf8(note(5)) }]);
-  expect(await get()).toBe(404);
+  await open(at, store).addCheckpoint(grow(0, 5));
   const { lines } = (await open(at, store).addCheckpoint(grow(5, 9))) as { lines: string };
   await open(at, store).addCheckpoint(body(9, [], note(9, forked)));
   crashDisk(at.disk);

@@ -161,10 +161,8 @@ export function openWitness(options: WitnessOptions): Witness {
   function cosignedNote(originHash: string): string | undefined {
     const log = options.log();
     if (!log || originHash !== encodeHex(primitives.hash.digest(encodeUtf8(log.name)))) return undefined;
-    const latest = latestOf(log);
-    const stored = latest && decodeUtf8(store.get(keyOf(log))!);
-    // Earlier releases stored no cosignature. The next request of the log adds it.
-    return stored === latest?.note ? undefined : stored;
+    // `latestOf` throws if the stored note is corrupt.
+    return latestOf(log) && decodeUtf8(store.get(keyOf(log))!);
   }
 
   return {

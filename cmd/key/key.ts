@@ -45,7 +45,7 @@ const listed = z.object({
       scopes: z.array(z.string()),
       tenant: z.string().refine(isTenantName).nullable(),
       status: z.string(),
-      expiresAt: z.int().min(1).max(EXPIRES_AT_MAX).nullable().default(null),
+      expiresAt: z.int().min(1).max(EXPIRES_AT_MAX).nullable(),
     }),
   ),
 });

@@ -86,30 +86,17 @@ it('rejects a cursor that is corrupt, or for another log, tenant or query', () =
     expect((await qed(line)).err).toContain('cannot read the cursor');
   }));
 
-it.each([
-  ['message="event*"', true],
-  ['ip!="10.0.0.0/8"', true],
-  [String.raw`path!="a\\*"`, true],
-  [String.raw`message!="\*"`, false],
-  [String.raw`ip!=10.0.0.0\/8`, false],
-  ['message:"event*"', false],
-])('refuses a cursor from version 1 of the language for %s: %s', (query, isRefused) =>
+it('refuses a cursor from another version of the language, and says how to continue', () =>
   withLog(async (qed, cursor) => {
-    const line = `search ${query} --cursor ${cursor}`;
+    const line = `search event --cursor ${cursor}`;
     for (let i = 0; i < 2; i++) expect((await qed(line)).exitCode).toBe(0);
-    writeFileSync(cursor, readFileSync(cursor, 'utf8').replace(/"language":\d+,/, ''));
+    writeFileSync(cursor, readFileSync(cursor, 'utf8').replace(/"language":\d+/, '"language":99'));
     await qed('add --event event-4');
-    let result = await qed(line);
-    if (isRefused) {
-      expect(result).toMatchObject({ events: '', exitCode: 64 });
-      const [, since] = /changed\sits\smeaning.*--since\s+(\d+)/s.exec(result.err)!;
-      result = await qed(
-        `search ${query.replace('message=', 'message:')} --cursor ${cursor}2 --since ${since}`,
-      );
-    }
-    expect(result).toMatchObject({ events: '4', exitCode: 0 });
-  }),
-);
+    const refused = await qed(line);
+    expect(refused).toMatchObject({ events: '', exitCode: 64 });
+    const [, since] = /query\s+language.*--since\s+(\d+)/s.exec(refused.err)!;
+    expect(await qed(`${line}2 --since ${since}`)).toMatchObject({ events: '4', exitCode: 0 });
+  }));
 
 it.each(['search', 'search label:none'])('%s detects a fork that happened while it was stopped', (command) =>
   withLog(async (qed, cursor, { vkey }) => {

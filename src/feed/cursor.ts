@@ -7,8 +7,6 @@ import { QedError, reasonOf, usage } from '../base/errors.ts';
 import { fieldOf } from '../base/json.ts';
 import { Mutex } from '../base/mutex.ts';
 import { type HeadStore } from '../verify/live/verified-head.ts';
-import { asPattern } from '../search/notes/lookalikes.ts';
-import { parseQuery, termsOf } from '../search/parse.ts';
 import { LANGUAGE_VERSION } from '../search/wire.ts';
 import { type TrustRoot } from '../verify/trust.ts';
 import { formatVkey } from '../crypto/vkey.ts';
@@ -29,7 +27,7 @@ const schema = selectionSchema.extend({
   format: z.literal(FORMAT),
   vkey: z.string(),
   /** The version of the query language in which the feed last ran. */
-  language: z.int().min(1).max(LANGUAGE_VERSION).default(1),
+  language: z.int(),
   next: z.int().min(0),
   head: z.unknown().optional(),
 });
@@ -107,20 +105,10 @@ function checkSelection(path: string, saved: SavedCursor, given: Selection, repl
       hint: `Use the query and flags that created the cursor, or ${replacement}.`,
     });
   }
-  if (saved.language === 1 && hasQuotedPattern(saved.query))
-    throw usage(
-      `the query of the cursor ${path} has changed its meaning: a quoted value is now exact after = and IN`,
-      {
-        hint: `Write a pattern or a range after a colon, as in name:"a*", and use ${replacement}.`,
-      },
-    );
-}
-
-/** True if version 1 of the language read an exact value of the query as a pattern or a range. */
-function hasQuotedPattern(query: string): boolean {
-  // An escaped character was literal then too.
-  const masked = query.replace(/\\[\\*/.:]/g, String.raw`\_`);
-  return termsOf(parseQuery(masked)).some(asPattern);
+  if (saved.language !== LANGUAGE_VERSION)
+    throw usage(`the cursor ${path} is from another version of the query language`, {
+      hint: `Check that the query still selects the events that you want, and use ${replacement}.`,
+    });
 }
 
 function readCursor(path: string): SavedCursor | undefined {

@@ -11,9 +11,7 @@ export async function clientOf({ build, url, vkey }: Qed): Promise<Sdk.Client> {
   // Resolving by name applies the package's export conditions.
   const entry = createRequire(join(build, 'dist/qed-client/')).resolve('qed-client');
   const { createClient } = (await import(pathToFileURL(entry).href)) as typeof Sdk;
-  const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
-  // A baseline can be older than the name `findByLabel`.
-  return 'find' in client ? Object.assign(client, { findByLabel: client.find }) : client;
+  return createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
 }
 
 export function add(client: Sdk.Client): Promise<unknown> {

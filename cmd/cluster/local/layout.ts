@@ -65,7 +65,7 @@ const configSchema = z.strictObject({
   isFounded: z.boolean(),
   nodes: z.array(nodeSchema).min(1).max(NODES_MAX),
   /** The members of etcd, if the log is on etcd. */
-  etcd: z.array(etcdSchema).max(NODES_MAX).default([]),
+  etcd: z.array(etcdSchema).max(NODES_MAX),
   /** Without the proxy, the members connect to each other directly and cannot be delayed. */
   proxy: proxySchema.optional(),
   publisher: publisherSchema,

@@ -112,7 +112,10 @@ it('fails while neither the copy nor the source has an intact object', async () 
 it('rereads within its budget what it checked longest ago, also in a copy without such records', async () => {
   const from = await archiveOf(sealed);
   const to = await backupOf(from);
-  to.content.set('copy', encodeUtf8(JSON.stringify({ size: 262, config: [0], incomplete: [] })));
+  to.content.set(
+    'copy',
+    encodeUtf8(JSON.stringify({ size: 262, config: [0], incomplete: [], checkedAt: {} })),
+  );
   const count = from.content.size - 1;
   const oldest = [];
   for (let day = 1; day <= count + 1; day++) {

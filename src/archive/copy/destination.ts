@@ -20,7 +20,7 @@ const markSchema = z.object({
   /** The first versions of the parts with withheld payloads, which every run counts again. */
   incomplete: z.array(version),
   /** See `CheckTimes`. */
-  checkedAt: z.record(z.string(), z.number()).default({}),
+  checkedAt: z.record(z.string(), z.number()),
 });
 
 export type Mark = z.infer<typeof markSchema>;

@@ -36,7 +36,7 @@ export function lookalikesOf(query: Query): readonly Lookalike[] {
  * Rereads an exact value as a pattern or a CIDR range. Undefined unless it has a star or the form
  * of a range.
  */
-export function asPattern(term: Term): Term | undefined {
+function asPattern(term: Term): Term | undefined {
   if (term.type !== 'equals') return undefined;
   const { field, value } = term;
   if (parseNetwork(value)) return { type: 'network', field, range: value };

@@ -38,7 +38,6 @@ export const agentsReport = z.object({
         name: z.string(),
         isConfirmed: z
           .boolean()
-          .default(false)
           .describe('named by --gossip-join-addr or --witness-policy; others can be anyone'),
         silentSeconds: z.int().describe('since this node last heard it'),
       }),

@@ -177,18 +177,13 @@ it('bounds a build of the open segment by bytes', async () => {
   expect([await countOf(log.state, 'large'), (await log.paths()).length]).toEqual([12, 2]);
 });
 
-it('deletes signatures, and the columns of events that a crash has lost, when it opens', async () => {
+it('deletes the columns of events that a crash has lost, when it opens', async () => {
   const log = await built();
   const [, db] = log.killed();
   await log.fill(610);
   await log.build();
-  await log.plain.write('0000000000-1.signatures', 0, Uint8Array.of(1));
   const { paths, search } = await open(log.killed()[0], db);
-  expect([(await log.paths()).length, (await paths()).length, await paths('.signatures')]).toEqual([
-    4,
-    3,
-    [],
-  ]);
+  expect([(await log.paths()).length, (await paths()).length]).toEqual([4, 3]);
   expect(await search()).toEqual([599, 'columns']);
 });
 

@@ -47,12 +47,6 @@ export interface EvictedExpiry {
 /** Where to look for expired rows: among the local payloads, by their deadlines, or nowhere. */
 type Expiry = 'local' | EvictedExpiry | undefined;
 
-/**
- * A data directory of this format may also hold `.signatures` files, as the compatibility fixture
- * does. Nothing reads them, but they derive from payloads and must not outlive an erasure.
- */
-export const isSearchCache = (name: string): boolean => /^\d+-\d+\.(columns|signatures)$/.test(name);
-
 export class ColumnFiles {
   readonly #log: StoredLog;
   /** Without them, a file that would need filtering is deleted. */
@@ -89,16 +83,14 @@ export class ColumnFiles {
     this.#jobs = jobs;
   }
 
-  /** Takes the usable files of a listing, and deletes the other files of `isSearchCache`. */
+  /** Takes the usable column files of a listing, and deletes the other column files. */
   load(sizes: ReadonlyMap<string, number>): Promise<void> {
-    const names = [...sizes.keys()].filter(isSearchCache);
+    const names = [...sizes.keys()].filter((name) => columnFileId(name) !== undefined);
     return this.#change(async () => {
       // After a crash, a file may exist beside those that it replaces.
-      for (const name of names.sort((a, b) => (columnFileId(a) ?? 0) - (columnFileId(b) ?? 0))) {
-        const id = columnFileId(name);
+      for (const name of names.sort((a, b) => columnFileId(a)! - columnFileId(b)!)) {
         this.#obsolete.add(name);
-        if (id === undefined) continue;
-        this.#nextId = id + 1;
+        this.#nextId = columnFileId(name)! + 1;
         const file = await readSummary(this.#log.files, name, sizes.get(name)!);
         if (!file || file.origin.seed !== this.seedOf(file.origin)) continue;
         this.#use(file);

@@ -107,7 +107,7 @@ async function readChain(
       'result-incomplete',
       `cannot check expired payloads for a legal hold: ${reasonOf(cause)}`,
       {
-        hint: 'Try another node, or upgrade this one.',
+        hint: 'Try another node.',
         cause,
       },
     );
