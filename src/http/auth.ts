@@ -17,8 +17,8 @@ export type { Scope };
 /**
  * What a route requires. `verify` covers signed snapshots and consistency proofs. `read` covers
  * entries and tiles. A guessed payload can be tested against them, or with a `membership` proof.
- * `offsets` covers the progress of gateways. `read-private` covers headers, payloads and index
- * proofs of all tenants.
+ * `offsets` covers the progress of gateways and of the archive. `read-private` covers headers,
+ * payloads and index proofs of all tenants.
  *
  * `append`, `erase` and `read-tenant` admit bound credentials, so their handlers must restrict the
  * request with tenant-access.ts.

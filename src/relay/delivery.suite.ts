@@ -262,6 +262,24 @@ function conditionalAppends(): void {
 }
 
 function errors(): void {
+  it.each([
+    ['lacks the route', '/unknown', { waiting: 0, retained: 1 }],
+    ['omits the size', '/livez', { waiting: 1, retained: 0 }],
+  ])('keeps a row while the node %s of the archive', async (_, path, backlog) => {
+    await openLog();
+    outbox.commit('acme', 'a');
+    await deliver(
+      logClient('admin', (method, url, ...rest) =>
+        injectTransport(api.app)(method, url.replace('/archive', path), ...rest),
+      ),
+    );
+    expect(await outbox.backlog()).toMatchObject(backlog);
+    outbox.makeDue();
+    await deliver();
+    expect(await outbox.backlog()).toEqual(EMPTY);
+    expect(await actionsIn(admin())).toEqual(['a']);
+  });
+
   it('postpones a tenant at its rate limit, and delivers the others', async () => {
     const frozen = Date.now();
     await openLog({ tenantRateMax: 2, now: () => frozen });

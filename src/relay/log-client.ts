@@ -1,6 +1,6 @@
 // The relay's client for the log, under one version of the trust file.
 import { z } from 'zod';
-import { QedError } from '../base/errors.ts';
+import { hasCode, QedError } from '../base/errors.ts';
 import { addWithReport } from '../client/append/append.ts';
 import { createCoalescer } from '../client/append/coalesce.ts';
 import { type IndexReport } from '../client/append/send.ts';
@@ -29,7 +29,7 @@ export interface Connection {
 export interface LogClient {
   /** The tenant of a bound API key. */
   readonly tenant: string | undefined;
-  /** The number of archived entries, as the node reports it; Infinity without an archive. */
+  /** A lower bound of the archived entries, by the node's word. Infinity without an archive. */
   readonly archivedSize: () => Promise<number>;
   readonly lookUp: (rows: readonly OutboxRow[]) => Promise<readonly Lookup[]>;
   /** With `ifAbsent`, rejects with `digest-present` if the log has the event's digest by then. */
@@ -44,7 +44,7 @@ const REQUEST_MS = 10_000;
 const RETRY_MS = 900;
 
 const nodeInfo = z.object({ vkey: z.string(), keepsEvents: z.boolean() });
-const archiveProgress = z.object({ next: z.int(), archivedSize: z.int().optional() });
+const archiveStatus = z.object({ archivedSize: z.int().nullable() });
 
 function payloadsNotStored(): QedError {
   return new QedError('payload-not-stored', 'the log does not store payloads', {
@@ -77,16 +77,7 @@ export function createLogClient(connection: Connection, trust: string): LogClien
   const coalesce = createCoalescer(session);
   return {
     tenant: tenantName(session.tenant),
-    async archivedSize() {
-      // The position of any gateway includes it, and every API key may read that.
-      const until = deadline(session);
-      const json = await withOrigin(session, until, (headers) =>
-        session.caller.callJson({ ...get('/gateways/0'), headers }, until),
-      );
-      const { data } = archiveProgress.safeParse(json);
-      if (!data) throw new QedError('server-failed', 'the log returned an invalid archive size');
-      return data.archivedSize ?? Infinity;
-    },
+    archivedSize: () => readArchivedSize(session),
     lookUp: (rows) => lookUp(session, rows),
     async append({ tenant, salt, payload }, { ifAbsent }) {
       const options = { tenant, idempotencyKey: Buffer.from(salt, 'hex'), ifAbsent };
@@ -101,6 +92,23 @@ export function createLogClient(connection: Connection, trust: string): LogClien
       return { version, time, unindexed };
     },
   };
+}
+
+async function readArchivedSize(session: Session): Promise<number> {
+  const until = deadline(session);
+  let json: unknown;
+  try {
+    json = await withOrigin(session, until, (headers) =>
+      session.caller.callJson({ ...get('/archive'), headers }, until),
+    );
+  } catch (error) {
+    // A node of peer version 4 lacks the route. Delivery continues, and every row is kept.
+    if (hasCode(error, 'not-found')) return 0;
+    throw error;
+  }
+  const { data } = archiveStatus.safeParse(json);
+  if (!data) throw new QedError('server-failed', 'the log returned an invalid archive size');
+  return data.archivedSize ?? Infinity;
 }
 
 /** Makes appends fail instead of waiting out a rate limit, which would delay all other tenants. */

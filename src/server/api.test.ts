@@ -1012,6 +1012,7 @@ describe('API documentation', () => {
     );
     expect(described.sort()).toEqual([
       'GET /alerts',
+      'GET /archive',
       'GET /checkpoint',
       'GET /erasures/archive',
       'GET /events',

@@ -47,7 +47,7 @@ const POLICIES: readonly { allowed: readonly string[]; group?: Group; get?: stri
     group: 'proofs',
     post: '/proofs/membership /proofs/membership/bulk',
   },
-  { allowed: VALID, group: 'offsets', get: '/gateways /gateways/:range' },
+  { allowed: VALID, group: 'offsets', get: '/archive /gateways /gateways/:range' },
   { allowed: VALID, get: '/whoami' },
   { allowed: READERS, post: '/tokens /suggestions/labels' },
   { allowed: READERS, get: '/search /search/stats', post: '/search /search/stats' },

@@ -13,7 +13,7 @@ import { httpTransport } from '../../src/client/transport/transport-node.ts';
 import { encodeHex } from '../../src/crypto/encoding.ts';
 import { nativeDigest } from '../../src/crypto/hash-node.ts';
 import { KIND } from '../../src/protocol/entry-kinds.ts';
-import { createNodeCheck } from '../../src/relay/log-client.ts';
+import { createLogClient, createNodeCheck } from '../../src/relay/log-client.ts';
 import { reportSchema } from '../../src/server/status/diagnose.ts';
 import { clientOf } from '../chaos/faults/requests.ts';
 import { itUnless } from '../fixtures/prerequisites.ts';
@@ -196,6 +196,9 @@ async function upgradeFromEarlier(earlier: Cluster, leader: ClusterNode): Promis
     while ((await untilSettled(earlier, LIMIT_MS)).node === leader) await restart(leader, earlier);
     expect(await clusterVersions()).toEqual(nodes.map(() => earlierVersion));
     existing.push(await appendOnceThroughAll(earlier));
+    // This log has no archive, but a node of peer version 4 cannot tell a relay so.
+    expect(await checkAsRelay(earlier, first)).toBe(Infinity);
+    expect(await checkAsRelay(earlier, leader)).toBe(earlierVersion === 4 ? 0 : Infinity);
     // The earlier build could not apply the policy that keeps earlier events.
     const setLifetime = (days: number) => postTo(earlier, first, '/retention', { lifetimeMs: days * DAY_MS });
     expect(await setLifetime(1)).toContain('"policy"');
@@ -242,21 +245,22 @@ async function postTo({ apiKey }: Cluster, node: ClusterNode, path: string, body
   return (await fetch(urlOf(node) + path, { method: 'POST', headers, body: JSON.stringify(body) })).text();
 }
 
-/** The check that a relay makes before it claims rows. */
-function checkAsRelay({ apiKey }: Cluster, node: ClusterNode): Promise<string> {
-  return createNodeCheck({
+/** Makes the requests with which a relay begins. Returns the size below which it deletes rows. */
+async function checkAsRelay({ apiKey }: Cluster, node: ClusterNode): Promise<number> {
+  const connection = {
     endpoints: [urlOf(node)],
     apiKey,
     discover: false,
     transport: httpTransport,
     now: Date.now,
-  })();
+  };
+  const vkey = await createNodeCheck(connection)();
+  return createLogClient(connection, vkey).archivedSize();
 }
 
 /** Sends one conditional event to every node, without an idempotency key. Returns its payload. */
 async function appendOnceThroughAll(cluster: Cluster): Promise<string> {
   for (const [i, node] of cluster.nodes.entries()) {
-    await checkAsRelay(cluster, node);
     expect(await postTo(cluster, node, '/events', CONDITIONAL)).toContain(
       i === 0 ? '"receipt"' : '"digest-present"',
     );
