@@ -2,8 +2,7 @@
 // audit verifies what it lists against its own checkpoint.
 import { bundleEnd, bundleStart } from '../../../src/archive/chunks.ts';
 import { eventsIn, type PrivateSource } from '../../../src/archive/private-source.ts';
-import { kindName } from '../../../src/protocol/entry-kinds.ts';
-import { CHANGE_TYPES, createDescriber, type Change, type ChangeType } from './describe-change.ts';
+import { changeTypeOf, createDescriber, type Change, type ChangeType } from './describe-change.ts';
 import { count } from './format.ts';
 
 /** The limit is per type, so that a flood of new keys cannot hide an erasure. */
@@ -21,8 +20,7 @@ export interface Changes {
 }
 
 export function indexChange(index: ChangeIndex, kind: number, version: number): void {
-  const name = kindName(kind);
-  const type = CHANGE_TYPES.find((one) => one === name);
+  const type = changeTypeOf(kind);
   if (type === undefined) return;
   const versions = (index.versions[type] ??= []);
   if (versions.length < CHANGES_PER_TYPE_MAX) versions.push(version);

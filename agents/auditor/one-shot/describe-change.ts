@@ -1,7 +1,7 @@
 // Words system events for non-specialists. Fields are picked one by one, because payloads also
 // hold salts and key hashes.
 import { encodeHex, equalBytes } from '../../../src/crypto/encoding.ts';
-import { KIND } from '../../../src/protocol/entry-kinds.ts';
+import { KIND, SYSTEM_EVENT_NAMES, type SystemEventName } from '../../../src/protocol/entry-kinds.ts';
 import { credentialEvent, type CredentialChange } from '../../../src/protocol/system-events/credential.ts';
 import { countVersions, erasureEvent, type Erasure } from '../../../src/protocol/system-events/erasure.ts';
 import { gatewayClaimEvent } from '../../../src/protocol/system-events/gateway-claim.ts';
@@ -15,15 +15,19 @@ import { parseWriter } from '../../../src/protocol/writer-identity.ts';
 import { type ReplayedEvent } from '../../../src/replay/events.ts';
 import { count, spanOf } from './format.ts';
 
-export const CHANGE_TYPES = [
-  'erasure',
-  'recovery',
-  'retention',
-  'rules',
-  'credential',
-  'gateway-claim',
-] as const;
-export type ChangeType = (typeof CHANGE_TYPES)[number];
+/** A report lists every other type of system event, so a new type needs a wording below. */
+const UNLISTED = ['tenant-secret', 'membership', 'access'] as const;
+
+export type ChangeType = Exclude<SystemEventName, (typeof UNLISTED)[number]>;
+
+export const CHANGE_TYPES = SYSTEM_EVENT_NAMES.filter((name): name is ChangeType =>
+  UNLISTED.every((unlisted) => unlisted !== name),
+);
+
+/** Undefined if a report does not list events of this kind. */
+export function changeTypeOf(kind: number): ChangeType | undefined {
+  return CHANGE_TYPES.find((type) => KIND[type] === kind);
+}
 
 interface Wording {
   readonly topic: 'erasure' | 'loss' | 'retention' | 'rules' | 'credential';
@@ -54,35 +58,29 @@ export function createDescriber(): (event: ReplayedEvent) => Change | undefined 
     return value;
   }
 
-  function word(kind: number, payload: Uint8Array, tenantId: Uint8Array): Wording | undefined {
-    switch (kind) {
-      case KIND.erasure:
-        return wordErasure(erasureEvent.decode(payload)!, tenantId, names.get(encodeHex(tenantId)));
-      case KIND.recovery:
-        return wordRecovery(recoveryEvent.decode(payload)!);
-      case KIND.rules:
-        return wordRules(remember(rulesEvent.decode(payload)!, tenantId));
-      case KIND.credential:
-        return wordCredential(credentialEvent.decode(payload)!);
-      case KIND.retention: {
-        const policy = remember(retentionEvent.decode(payload)!, tenantId);
-        const wasHeld = held.delete(policy.tenant);
-        if (policy.hold) held.add(policy.tenant);
-        return wordPolicy(policy, wasHeld);
-      }
-      case KIND['gateway-claim']: {
-        const { range, follows } = gatewayClaimEvent.decode(payload)!;
-        if (!follows) return undefined;
-        const description = `A gateway left its sequence ${follows.range} and began sequence ${range}. Events around this break may be missing or repeated.`;
-        return { topic: 'loss', description, reason: follows.why };
-      }
-      default:
-        return undefined;
-    }
-  }
+  const word: Record<ChangeType, (payload: Uint8Array, tenantId: Uint8Array) => Wording | undefined> = {
+    erasure: (payload, tenantId) =>
+      wordErasure(erasureEvent.decode(payload)!, tenantId, names.get(encodeHex(tenantId))),
+    recovery: (payload) => wordRecovery(recoveryEvent.decode(payload)!),
+    rules: (payload, tenantId) => wordRules(remember(rulesEvent.decode(payload)!, tenantId)),
+    credential: (payload) => wordCredential(credentialEvent.decode(payload)!),
+    retention(payload, tenantId) {
+      const policy = remember(retentionEvent.decode(payload)!, tenantId);
+      const wasHeld = held.delete(policy.tenant);
+      if (policy.hold) held.add(policy.tenant);
+      return wordPolicy(policy, wasHeld);
+    },
+    'gateway-claim'(payload) {
+      const { range, follows } = gatewayClaimEvent.decode(payload)!;
+      if (!follows) return undefined;
+      const description = `A gateway left its sequence ${follows.range} and began sequence ${range}. Events around this break may be missing or repeated.`;
+      return { topic: 'loss', description, reason: follows.why };
+    },
+  };
 
   return ({ version, time, kind, header, payload }) => {
-    const wording = word(kind, payload!, header.tenantId);
+    const type = changeTypeOf(kind);
+    const wording = type && word[type](payload!, header.tenantId);
     const credential = parseWriter(header.writer)?.credential ?? header.writer;
     return wording && { version, time, credential, ...wording };
   };

@@ -1,4 +1,5 @@
 // The explorer as an operator sees it: for client events, or for administrative events.
+import { type SystemEventName } from '../../protocol/entry-kinds.ts';
 import { hasTenant } from '../../verify/queries/label-run.ts';
 import { Explorer } from '../explorer/explorer.tsx';
 import { formatView, parseView, type View } from '../explorer/query.ts';
@@ -7,22 +8,24 @@ import { EmptyLog } from './empty-log.tsx';
 import { LogState } from './log-state.tsx';
 import { SignIn } from './sign-in.tsx';
 
+/** The console shows every system event but the tenant secret. */
+type Type = Exclude<SystemEventName, 'tenant-secret'>;
+
 /** Each type has its own chain and proof, so one is shown at a time. */
-const ADMINISTRATIVE = {
-  'API keys': 'qed:credential',
-  Erasures: 'qed:erasure',
-  Retention: 'qed:retention',
-  'Label rules': 'qed:rules',
-  Reads: 'qed:access',
-  'Cluster members': 'qed:membership',
-  Recoveries: 'qed:recovery',
-  'Gateway claims': 'qed:gateway-claim',
+const TITLES: Readonly<Record<Type, string>> = {
+  credential: 'API keys',
+  erasure: 'Erasures',
+  retention: 'Retention',
+  rules: 'Label rules',
+  access: 'Reads',
+  membership: 'Cluster members',
+  recovery: 'Recoveries',
+  'gateway-claim': 'Gateway claims',
 };
-const TYPES = Object.keys(ADMINISTRATIVE) as Type[];
-type Type = keyof typeof ADMINISTRATIVE;
+const TYPES = Object.keys(TITLES) as Type[];
 const COLUMNS: Partial<Record<Type, readonly string[]>> = {
-  'API keys': ['action', 'name'],
-  Erasures: ['reason'],
+  credential: ['action', 'name'],
+  erasure: ['reason'],
 };
 
 interface EventsPageProps {
@@ -38,11 +41,11 @@ export function EventsPage({ log, page, fields, findings, onApiKey, onRestart }:
   const parsed = parseView(fields);
   const linkTo = (next: View): string => new URL(`#/${page}?${formatView(next)}`, location.href).href;
   const navigate = (next: View): void => location.assign(linkTo(next));
-  const textOf = (name: Type): string => `label:${ADMINISTRATIVE[name]}`;
+  const textOf = (name: Type): string => `label:qed:${name}`;
   const type = TYPES.find((name) => textOf(name) === parsed.query.text) ?? TYPES[0]!;
   const ofType = (name: Type): View => ({ ...parsed, query: { ...parsed.query, text: textOf(name) } });
   // Some types exist once per log, not once per tenant.
-  const isPerTenant = page === '' || hasTenant([[ADMINISTRATIVE[type]]]);
+  const isPerTenant = page === '' || hasTenant([[`qed:${type}`]]);
   const view = page === '' ? parsed : { ...ofType(type), columns: parsed.columns ?? COLUMNS[type] };
   const chosen = log.client.tenant ?? view.query.tenant;
   // Across tenants, administrative events would need a scan of the whole log.
@@ -57,7 +60,7 @@ export function EventsPage({ log, page, fields, findings, onApiKey, onRestart }:
     >
       {TYPES.map((name) => (
         <option key={name} value={name}>
-          {name}
+          {TITLES[name]}
         </option>
       ))}
     </select>
