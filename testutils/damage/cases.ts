@@ -51,6 +51,7 @@ const NODE_FILES: Readonly<Record<string, FileKind>> = {
   outbox: { folder: 'outbox', pattern: /^\d+\.log$/, holds: 'derived' },
   'clock.json': { folder: '.', pattern: /^clock\.json$/, holds: 'derived' },
   'scrub.json': { folder: '.', pattern: /^scrub\.json$/, holds: 'derived' },
+  'token_keys.json': { folder: '.', pattern: /^token_keys\.json$/, holds: 'derived' },
   'node.json': { folder: '.', pattern: /^node\.json$/, holds: 'identity' },
   'node key': { folder: '.', pattern: /^node_key\.pem$/, holds: 'identity' },
   // The nodes of a test cluster share this file.

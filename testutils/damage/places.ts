@@ -9,6 +9,7 @@ import { encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { formatPrivateKey } from '../../src/crypto/keys.ts';
 import { createLogSigner } from '../../src/crypto/signer.ts';
 import { eraseEvents } from '../../src/features/erasure/service.ts';
+import { signToken } from '../../src/features/viewer-tokens/token.ts';
 import { singleKey } from '../../src/http/auth.ts';
 import { startServer, type Server, type ServerOptions } from '../../src/server/server.ts';
 import { versionsFrom } from '../../src/state/payloads.ts';
@@ -19,6 +20,7 @@ import { runQed } from '../fixtures/run-client.ts';
 import { anyPort, isReady, joining, OPERATOR_KEY, serverOptions } from '../fixtures/servers.ts';
 import { keyOfSeed } from '../fixtures/signed-log.ts';
 import { freePort } from '../fixtures/temp.ts';
+import { untilUpgraded } from '../fixtures/test-node.ts';
 import { until } from '../fixtures/wait-until.ts';
 
 export interface Layout {
@@ -134,6 +136,9 @@ async function finish(site: Site): Promise<void> {
   const manifest = () => manifestAt(join(site.path, 'archive'));
   try {
     await until('the nodes are ready', () => servers.every(isReady));
+    await untilUpgraded(servers[0]!.node);
+    // The first token creates token_keys.json.
+    await issueViewerToken(servers[0]!);
     if (site.hasArchive) await until('there is a state snapshot', () => !!manifest()?.snapshots.length);
     if (site.evicts) await until('the segments are evicted', () => filesOf(site, NODE, /-/).length === 0);
     // Publish each event separately, which leaves the sequence of the manifest above its floor.
@@ -151,6 +156,11 @@ export async function append({ node }: Server, versions: readonly number[]): Pro
   const { events, eventDigests } = payloadRequest(versions.map(eventAt));
   const labels = versions.map((version) => [`user:${version % 5}`]);
   await node.writer.add({ key: undefined, events, eventDigests, labels, tenants: versions.map(tenantAt) });
+}
+
+export function issueViewerToken({ node }: Server): Promise<string> {
+  const { name, digest } = singleKey(OPERATOR_KEY);
+  return signToken(node, digest, { sub: name, exp: Math.floor(Date.now() / 1000) + 600 });
 }
 
 export async function stopAll(servers: Server[]): Promise<void> {

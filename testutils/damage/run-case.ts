@@ -17,6 +17,7 @@ import {
   ERASED,
   eventAt,
   hasErasedPayload,
+  issueViewerToken,
   manifestAt,
   SEGMENT_LENGTH,
   VERSIONS,
@@ -107,6 +108,7 @@ async function resume(operator: Operator, one: Case): Promise<number[]> {
     const missing = await lostVersions(server);
     if (missing.length === 0) await requireSearchable(server);
     await append(server, [NEW_EVENT]);
+    await requireViewerToken(server);
     return missing;
   });
   const followed = `[${operator.followed.join(', ')}]`;
@@ -148,6 +150,13 @@ async function requireSearchable({ addresses }: Server): Promise<void> {
   const versions = events.map(({ version }) => version);
   const omitted = VERSIONS.filter((version) => versions.includes(version) === (version === ERASED));
   require(omitted.length === 0, `a quick search is wrong about version ${omitted[0]}`);
+}
+
+async function requireViewerToken(server: Server): Promise<void> {
+  const response = await fetch(`http://${server.addresses.httpAddr}/whoami`, {
+    headers: { 'api-key': await issueViewerToken(server) },
+  });
+  require(response.ok, `a new viewer token is refused: ${await response.text()}`);
 }
 
 /** The events that the node does not serve, apart from the erased one. */
