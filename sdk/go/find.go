@@ -88,7 +88,7 @@ type LabelResult struct {
 	Incomplete     error
 	SignedSnapshot SignedSnapshot
 
-	notChecked []string
+	notChecked []CaveatCode
 	payloads   map[PayloadStatus]int
 	proof      []byte
 }
@@ -147,7 +147,7 @@ func (c *Client) FindByLabels(ctx context.Context, clauses [][]string, options F
 		if isConfirmed, err := c.isConfirmed(ctx, tenant); err != nil {
 			return nil, err
 		} else if !isConfirmed {
-			found.notChecked = append(found.notChecked, tenantKeyNotChecked)
+			found.notChecked = append(found.notChecked, CaveatTenantKey)
 		}
 		found.Notes, withheld = c.explainEmpty(ctx, clauses, options.Tenant)
 		if withheld != nil && CodeOf(withheld) != "payload-withheld" {

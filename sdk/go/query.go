@@ -56,7 +56,7 @@ func newQueryRun(clauses [][]string, options FindOptions, resolve func(Tenant) (
 		found:           LabelResult{Proven: InclusiveRange{q.from, q.to}, Count: -1},
 	}
 	if len(ruleNames(clauses)) > 0 {
-		run.found.notChecked = []string{unlabelledNotChecked}
+		run.found.notChecked = []CaveatCode{CaveatUnlabelledEvents}
 	}
 	if options.CountOnly {
 		run.limit = 0

@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -82,18 +83,18 @@ func TestEmptyTrail(t *testing.T) {
 	for _, test := range []struct {
 		log        string
 		tenant     Tenant
-		notChecked []string
+		notChecked []CaveatCode
 	}{
 		{"QED_SEARCH", Tenant{Name: "newco"}, nil},
 		{"QED_SEARCH", keyed, nil},
-		{"QED_SEARCH", unused, []string{"tenant key"}},
+		{"QED_SEARCH", unused, []CaveatCode{CaveatTenantKey}},
 		{"QED_NO_TENANTS", Tenant{Name: "newco"}, nil},
 	} {
 		config := otherLog(t, test.log)
 		config.Tenant = test.tenant
 		found, err := connect(t, config).FindByLabel(ctx, "absent", FindOptions{})
 		must(t, err)
-		equal(t, found.Verdict().NotChecked, test.notChecked)
+		equal(t, found.Verdict().NotChecked, append([]CaveatCode{CaveatLogIndex}, test.notChecked...))
 		equal(t, found.Verdict().Status == VerdictPartial, test.notChecked != nil)
 		page, err := connect(t, config).QuickSearch(ctx, "absent", QuickSearchOptions{})
 		must(t, err)
@@ -167,7 +168,7 @@ func TestLabelResultNamesUnlabelledEvents(t *testing.T) {
 	for label, hasCaveat := range map[string]bool{"action:login": true, "plain": false, "qed:unparsed": false} {
 		found, err := client.FindByLabel(context.Background(), label, FindOptions{})
 		must(t, err)
-		equal(t, strings.Contains(strings.Join(found.Verdict().NotChecked, ";"), "bulk actions"), hasCaveat)
+		equal(t, slices.Contains(found.Verdict().NotChecked, CaveatUnlabelledEvents), hasCaveat)
 		equal(t, found.Verdict().Status, VerdictVerified)
 	}
 }

@@ -2,17 +2,12 @@ package qed
 
 import "slices"
 
-// The entries of Verdict.NotChecked.
-const (
-	tenantKeyNotChecked  = "tenant key"
-	unlabelledNotChecked = "matching events that no rule or writer labelled, such as bulk actions"
-)
-
 // Verdict says what a result proves, and what it does not.
 type Verdict struct {
 	Status VerdictStatus
-	// NotChecked lists what the result does not prove.
-	NotChecked []string
+	// NotChecked has the codes of what the result does not cover. It never has those for freshness and
+	// witnesses, which are checked only if Config.MaxAge and Config.Trust require them.
+	NotChecked []CaveatCode
 	// ReliesOnIndex is the part of the result that relies on the log's index, if any.
 	ReliesOnIndex IndexClaim
 	// Payloads counts the events of a label query by their PayloadStatus.
@@ -34,7 +29,11 @@ const (
 
 // Verdict is at best partial, because a node can omit a match, or miscount, unnoticed.
 func (s QuickStatus) Verdict() Verdict {
-	return Verdict{Status: unlessIncomplete(VerdictPartial, s.Incomplete)}
+	notChecked := []CaveatCode{CaveatQueryMatch}
+	if s.Unsearched.Expired > 0 {
+		notChecked = append(notChecked, CaveatHoldsAndExtensions)
+	}
+	return Verdict{Status: unlessIncomplete(VerdictPartial, s.Incomplete), NotChecked: notChecked}
 }
 
 // Verdict covers the events that carry the labels, and not those that a label rule has left out: see
@@ -42,12 +41,16 @@ func (s QuickStatus) Verdict() Verdict {
 // wrong tenant key would also find nothing.
 func (r LabelResult) Verdict() Verdict {
 	status := VerdictVerified
-	if slices.Contains(r.notChecked, tenantKeyNotChecked) {
+	if slices.Contains(r.notChecked, CaveatTenantKey) {
 		status = VerdictPartial
+	}
+	notChecked := append([]CaveatCode{CaveatLogIndex}, r.notChecked...)
+	if r.payloads[PayloadExpired] > 0 {
+		notChecked = append(notChecked, CaveatHoldsAndExtensions)
 	}
 	return Verdict{
 		Status:     unlessIncomplete(status, r.Incomplete),
-		NotChecked: r.notChecked,
+		NotChecked: notChecked,
 		// A log that links past an event hides it from Events and Count.
 		ReliesOnIndex: IndexCompleteness,
 		Payloads:      r.payloads,
@@ -61,10 +64,11 @@ func (a Added) Verdict() Verdict {
 
 // Verdict is verified for both inclusion and absence: see Exists.
 func (m Membership) Verdict() Verdict {
+	claim := IndexAbsence
 	if m.Exists {
-		return Verdict{Status: VerdictVerified, ReliesOnIndex: IndexFirstVersion}
+		claim = IndexFirstVersion
 	}
-	return Verdict{Status: VerdictVerified, ReliesOnIndex: IndexAbsence}
+	return Verdict{Status: VerdictVerified, NotChecked: []CaveatCode{CaveatLogIndex}, ReliesOnIndex: claim}
 }
 
 // Verdict is always verified, because any other outcome is an error.

@@ -13,6 +13,7 @@ proven, but what matches, and every count, is the node's word.
 """
 
 from .audit_event import salted
+from .caveats import CaveatCode
 from .client import Client
 from .credentials import DEFAULT_TENANT
 from .errors import IncompleteError, QedError, VerificationError
@@ -30,6 +31,7 @@ from .viewer import ViewerToken
 __all__ = [
     "DEFAULT_TENANT",
     "Added",
+    "CaveatCode",
     "Client",
     "Erasure",
     "Event",

@@ -13,6 +13,7 @@ from ssl import SSLContext
 from types import EllipsisType
 
 from .audit_event import Entity, audit_payload, record_once
+from .caveats import CaveatCode
 from .chains import Interval, Order
 from .credentials import DefaultTenant, expects_unbound, read_credential, token_claims
 from .errors import (
@@ -515,7 +516,7 @@ class Client:
         if found.count == 0:
             found = replace(found, notes=explain_empty(self._session, query, deadline))
             if not self._is_confirmed(resolved, deadline):
-                found = replace(found, _not_checked=(*found._not_checked, "tenant key"))
+                found = replace(found, _not_checked=(*found._not_checked, CaveatCode.TENANT_KEY))
         return require_complete(found, found.incomplete, self._allow_incomplete)
 
     def list(

@@ -8,6 +8,7 @@ from itertools import islice
 from math import ceil
 from typing import Any
 
+from .caveats import CaveatCode
 from .chains import SELECTORS_MAX, ChainQuery, Cursor, Interval, Order, Selector, length_of
 from .errors import QedError, check_is_list
 from .headers import SYSTEM_CHAINS, TENANT_KINDS, Tenant
@@ -22,7 +23,6 @@ Source = Callable[[dict[str, Any]], tuple[dict[str, Any], SignedSnapshot, Contex
 FIRST_PAGE = 100
 # No rule can have a reserved name.
 _NAME = re.compile(r"(?!qed:|gateway:)([A-Za-z0-9._-]{1,64}):")
-_UNLABELLED = "matching events that no rule or writer labelled, such as bulk actions"
 
 
 def names_of(clauses: Sequence[Sequence[str]]) -> list[str]:
@@ -118,7 +118,7 @@ def run_query(query: Query, source: Source, expects_whole: bool = False) -> Labe
             matches += 1
             yield copies[0]
 
-    caveats = (_UNLABELLED,) if names_of(clauses) else ()
+    caveats = (CaveatCode.UNLABELLED_EVENTS,) if names_of(clauses) else ()
     if is_counting_scan:
         total = sum(1 for _ in merge())
         return LabelResult([], total, signed, _not_checked=caveats, _is_cut_off=expects_whole)

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import NamedTuple
 
+from .caveats import CaveatCode
 from .errors import IncompleteError, QedError, require
 from .payloads import LoggedEvent, withheld_error
 from .proofs import Entry, SignedSnapshot
@@ -36,8 +37,8 @@ class Membership:
     def verdict(self) -> Verdict:
         """The status is `verified` for both inclusion and absence: see `exists`."""
         if self.exists:
-            return Verdict("verified", relies_on_index="the first version")
-        return Verdict("verified", relies_on_index="absence")
+            return Verdict("verified", (CaveatCode.LOG_INDEX,), "the first version")
+        return Verdict("verified", (CaveatCode.LOG_INDEX,), "absence")
 
     def save(self) -> str:
         """Returns the proof as a document for `Verifier` or `qed verify`."""
@@ -108,7 +109,7 @@ class LabelResult:
     notes: tuple[str, ...] = ()
     """For an empty result of a `Client`: a sentence for each name, as in `name:value`, that has no
     label rule. Payloads can then have that value although no event carries the label."""
-    _not_checked: tuple[str, ...] = field(default=(), repr=False)
+    _not_checked: tuple[CaveatCode, ...] = field(default=(), repr=False)
     _is_cut_off: bool = field(default=False, repr=False)
     _proof: str | None = field(default=None, repr=False)
 
@@ -131,10 +132,13 @@ class LabelResult:
         status: VerdictStatus = "verified"
         if self.incomplete:
             status = "incomplete"
-        elif "tenant key" in self._not_checked:
+        elif CaveatCode.TENANT_KEY in self._not_checked:
             status = "partial"
         payloads = Counter(event.payload_status for event in self.events)
-        return Verdict(status, self._not_checked, "completeness", payloads)
+        not_checked = [CaveatCode.LOG_INDEX, *self._not_checked]
+        if payloads["expired"]:
+            not_checked.append(CaveatCode.HOLDS_AND_EXTENSIONS)
+        return Verdict(status, tuple(not_checked), "completeness", payloads)
 
     def save(self) -> str:
         """Returns the proof as a document for `Verifier` or `qed verify`. Needs `keep_proof`."""

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
+from .caveats import CaveatCode
 from .errors import IncompleteError
 from .payloads import LoggedEvent
 from .proofs import malformed, read_list, read_nullable, read_number, read_object
@@ -53,7 +54,10 @@ class QuickStatus:
     @property
     def verdict(self) -> Verdict:
         """The status is at best `partial`, because a node can omit a match, or miscount, unnoticed."""
-        return Verdict("incomplete" if self.incomplete else "partial")
+        not_checked = [CaveatCode.QUERY_MATCH]
+        if self.unsearched.expired:
+            not_checked.append(CaveatCode.HOLDS_AND_EXTENSIONS)
+        return Verdict("incomplete" if self.incomplete else "partial", tuple(not_checked))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -4,6 +4,7 @@ from collections import Counter
 from dataclasses import dataclass
 from typing import Literal
 
+from .caveats import CaveatCode
 from .payloads import PayloadStatus
 
 VerdictStatus = Literal["verified", "partial", "incomplete"]
@@ -27,8 +28,9 @@ class Verdict:
     """What a result proves, and what it does not."""
 
     status: VerdictStatus
-    not_checked: tuple[str, ...] = ()
-    """What the result does not prove."""
+    not_checked: tuple[CaveatCode, ...] = ()
+    """The codes of what the result does not cover. It never has those for freshness and witnesses,
+    which are checked only if `max_age` and `trust` require them."""
     relies_on_index: IndexClaim | None = None
     """The part of the result that relies on the log's index."""
     payloads: Counter[PayloadStatus] | None = None

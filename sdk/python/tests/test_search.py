@@ -79,10 +79,11 @@ class SearchTest(unittest.TestCase):
 
     def test_empty_trail_under_a_supplied_tenant_key(self) -> None:
         client = client_of()
-        self.assertEqual(client.find_by_label(tenant="newco").verdict.not_checked, ())
-        for name, expected in ("acme", ()), ("newco", ("tenant key",)):
+        self.assertEqual(client.find_by_label(tenant="newco").verdict.not_checked, ("log-index",))
+        for name, expected in ("acme", ()), ("newco", ("tenant-key",)):
             viewer = client_of(api_key=client.create_viewer_token(tenant=name).token, tenant=name)
-            self.assertEqual(viewer.find_by_label("absent").verdict.not_checked, expected)
+            not_checked = viewer.find_by_label("absent").verdict.not_checked
+            self.assertEqual(not_checked, ("log-index", *expected))
             self.assertEqual(viewer.quick_search("absent").events, [])
             verdict = viewer.find_by_label("absent").verdict.status
             self.assertEqual(verdict, "partial" if expected else "verified")
@@ -133,6 +134,7 @@ class SearchTest(unittest.TestCase):
     def test_label_result_names_unlabelled_events(self) -> None:
         for label, has_caveat in ("action:login", True), ("plain", False), ("qed:unparsed", False):
             found = client_of().find_by_label(label)
-            self.assertEqual("bulk actions" in ";".join(found.verdict.not_checked), has_caveat)
+            self.assertEqual("unlabelled-events" in found.verdict.not_checked, has_caveat)
             self.assertEqual(found.verdict.status, "verified")
-        self.assertTrue(client_of().find_by_label(["action:login", "plain"], limit=0).verdict.not_checked)
+        counted = client_of().find_by_label(["action:login", "plain"], limit=0)
+        self.assertIn("unlabelled-events", counted.verdict.not_checked)
