@@ -19,10 +19,11 @@ import { Audit } from './audit-loop.ts';
 import { createBackdatingCheck } from './backdating.ts';
 import { createChecks } from './checks.ts';
 import { createProbe } from './membership-probes.ts';
-import { openReplayer, PRIVATE_CHECKS, type AuditScope } from './pass.ts';
+import { openReplayer, type AuditScope } from './pass.ts';
 import { createListCheck } from './published-list.ts';
 import { createRateLimiter } from './rate-limiter.ts';
 import { Cleanup } from '../../src/base/cleanup.ts';
+import { describeCaveat } from '../../src/client/display/describe-caveat.ts';
 import { verifiedEventsGauge } from '../runtime/metrics-server.ts';
 
 export interface AuditorOptions extends AuditScope {
@@ -65,8 +66,10 @@ export function startAuditor(agent: Agent, options: AuditorOptions) {
     ...(running && statusOf(running, options)),
   });
   agent.addStatus(status);
-  if (options.publicOnly) logger.warn(`running public checks only; not checked: ${PRIVATE_CHECKS}`);
-  else if (options.skipsPayloads) logger.warn('not checked: payloads and the labels derived from them');
+  if (options.publicOnly)
+    logger.warn(`running public checks only; not checked: ${describeCaveat('private-data')}`);
+  else if (options.skipsPayloads)
+    logger.warn(`not checked: ${describeCaveat({ code: 'payloads', skippedBy: 'audit' })}`);
 
   function onFatal(error: unknown): void {
     failures.push(reasonOf(error));

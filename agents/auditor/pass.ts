@@ -72,7 +72,6 @@ export interface Replayer {
   readonly close: () => Promise<void>;
 }
 
-export const PRIVATE_CHECKS = 'headers, links, the label index, retention, erasures and payloads';
 export const READ_KEY_HINT =
   'A full audit needs the private data, and on a node an unbound API key with the read scope. Set QED_API_KEY, or pass --public-only, for which a private log needs qed start --public-proofs.';
 

@@ -42,10 +42,7 @@ describe('without a read key', () => {
     expect(status).toBe('incomplete');
     expect(checks.find(({ name }) => name === 'headers')?.message).toContain('--public-only');
     const result = await auditOf(forged, { publicOnly: true });
-    expect([result.status, result.notChecked[0]]).toEqual([
-      'verified',
-      expect.stringContaining('label index'),
-    ]);
+    expect([result.status, result.caveats[0]]).toEqual(['verified', 'private-data']);
     expect(summary(await callers.agent(forged))).toMatch(/^unauthorized.*--public-only/);
     expect(await callers.agent(forged, { publicOnly: true })).toEqual([]);
   });

@@ -46,7 +46,7 @@ export const copyCommand: Command<typeof options> = {
       status: 'incomplete',
       message: `${name} is corrupt, and could not be copied from ${from.name}. Run qed archive repair. If it is of an earlier key, delete it.`,
     }));
-    const uncompared = [...heads.notChecked(), ...result.uncompared];
+    const uncompared = [...heads.caveats(), ...result.uncompared];
     printVerdict(
       context,
       flags.json,
@@ -56,7 +56,7 @@ export const copyCommand: Command<typeof options> = {
       ]),
       {
         json: { archive: to.name, ...result, payloads: withLost(result.payloads, result.lost) },
-        uncompared: heads.notChecked(),
+        uncompared: heads.caveats(),
         heading: `${to.name} holds ${describeEvents(result)} of ${trust.log.name}; ${copied} objects copied, ${deleted} deleted`,
         footer:
           locked > 0

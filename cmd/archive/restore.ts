@@ -71,9 +71,9 @@ export const restoreCommand: Command<typeof options> = {
       onDamage: ({ message }) => context.err(`Warning: ${message}`),
     });
     const { size, note, before, lost, payloads } = restored;
-    const uncompared = [...heads.notChecked()];
+    const uncompared = [...heads.caveats()];
     if (isReplaced)
-      uncompared.push(`later events and erasures, because ${trust.log.name} has replaced ${head.origin}`);
+      uncompared.push({ code: 'later-origin', origin: head.origin, replacedBy: trust.log.name });
     const lines = [
       ...restored.skipped.map((reason) => `ATTENTION: skipped a state snapshot: ${reason}.`),
       'The directory is read-only. To continue the log, run qed recover. See docs/guides/recovery.md.',

@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { isLoopback } from '../../src/http/listen.ts';
 import { parseBoundCredential, tokenClaims } from '../../src/verify/live/bound-credential.ts';
 import { shellQuote } from '../../src/crypto/private-key.ts';
+import { describeCaveat } from '../../src/client/display/describe-caveat.ts';
 import { type ApiKey, singleKey } from '../../src/http/auth.ts';
 import { ARCHIVE_HEADS, type Command } from '../cli/command.ts';
 import { offerHealthCheck } from '../cli/container-health.ts';
@@ -88,7 +89,7 @@ export const serve: Command<typeof options> = {
     function onStarted(server: ArchiveServer): void {
       context.out(`${software} serves the archive ${settings.files.name} at ${server.url}`);
       context.out(describeUse(server, flags.trust, generated));
-      for (const limit of heads.notChecked()) context.err(`Not checked: ${limit}.`);
+      for (const caveat of heads.caveats()) context.err(`Not checked: ${describeCaveat(caveat)}.`);
       offerHealthCheck();
       void waitForShutdown().then(() => stopping.abort());
     }

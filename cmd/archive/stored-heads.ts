@@ -31,6 +31,7 @@ import { headsPath, saveEvidence, saveLostHead } from '../client/connect.ts';
 import { forgetHeads, listHeads, otherKeys, replaceHeads, type HeadRecord } from '../client/heads-file.ts';
 import { isUrl } from './locations.ts';
 import { cutOf, survivingSize } from '../../src/verify/relate.ts';
+import { type Caveat } from '../../src/verify/caveats.ts';
 
 export interface HeadsFile extends StoredHeads {
   /** Like `compare`, but saves the evidence of a conflict and throws. */
@@ -41,7 +42,7 @@ export interface HeadsFile extends StoredHeads {
    */
   readonly checkForQueries: CheckHistory;
   /** What the last `check` could not compare. */
-  readonly notChecked: () => readonly string[];
+  readonly caveats: () => readonly Caveat[];
   /** The stored checkpoints of the current origin. */
   readonly checkpoints: readonly string[];
 }
@@ -59,14 +60,10 @@ export function openStoredHeads(
   // Read before the source, so that growth cannot look like a rollback.
   const initial = flags.forget ? [] : list().map(open);
   const underOtherKeys = (flags.forget ? [] : otherKeys(path, trust)).map((vkey) =>
-    unknown(
-      'trust',
-      0,
-      `consistency with the stored head of this origin under another public key, ${vkey} (see --forget)`,
-    ),
+    unknown('trust', 0, { code: 'stored-head', cause: 'other-key', vkey }),
   );
   let mustForget = flags.forget;
-  let notChecked: readonly string[] = [];
+  let caveats: readonly Caveat[] = [];
 
   /** Only after the source has shown a signed tree, so that a mistyped location costs no head. */
   function forget(): void {
@@ -119,13 +116,13 @@ export function openStoredHeads(
   return {
     size: Math.max(0, ...initial.map((head) => survivingSize(trust, head))),
     compare: (signed) => compare(signed),
-    check: async (signed) => void (notChecked = notCheckedBy(await check(signed))),
+    check: async (signed) => void (caveats = notCheckedBy(await check(signed))),
     async checkForQueries(signed) {
       const comparison = await check(signed);
       if (comparison.relation === 'unknown' && comparison.cause === 'gap') throw hiddenByGap(location);
-      notChecked = notCheckedBy(comparison);
+      caveats = notCheckedBy(comparison);
     },
-    notChecked: () => notChecked,
+    caveats: () => caveats,
     checkpoints: initial.filter((head) => !pastOf(trust, head)).map(({ signed }) => signed.checkpoint),
     advance,
   };

@@ -10,6 +10,7 @@ import { reasonOf } from '../../src/base/errors.ts';
 import { memoryBudget } from '../../src/base/memory/budget.ts';
 import { DERIVED_LABELS_MAX } from '../../src/protocol/header.ts';
 import { LABELS_MAX } from '../../src/protocol/labels.ts';
+import { listCaveats } from '../../src/verify/caveats.ts';
 import { isUrl, openFiles, locationOptions } from '../archive/locations.ts';
 import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { type Command } from '../cli/command.ts';
@@ -193,11 +194,11 @@ async function reportAudit(audit: Audit, flags: ReportFlags, context: ProcessCon
   const isReported =
     flags.report !== undefined &&
     (await write(flags.report, formatReport(audit, { by, software, command, evidencePaths }), '--report'));
-  const { note: checkpoint, status, checks, notChecked, verdictLimits = [], ...details } = audit;
+  const { note: checkpoint, status, checks, caveats, verdictLimits = [], ...details } = audit;
   printVerdict(
     context,
     flags.json,
-    { status, checks, notChecked },
+    { status, checks, ...listCaveats(caveats) },
     {
       json: { ...details, checkpoint, evidence: evidencePaths },
       heading: `${audit.origin}: ${summary(audit)}`,

@@ -31,7 +31,5 @@ it('does not hold a head of a later key against a file that a recovery may have 
   ];
   const file = openHead(before, old.signedSnapshot(1).checkpoint, 'saved');
   for (const trust of [before, { ...trustKey(next.trust.log), past }])
-    expect(compareWithHead([file], next.signedSnapshot(1), trust)).toEqual([
-      'consistency with the stored head',
-    ]);
+    expect(compareWithHead([file], next.signedSnapshot(1), trust)).toEqual(['stored-head']);
 });

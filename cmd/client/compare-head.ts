@@ -5,13 +5,14 @@ import { parseNote } from '../../src/crypto/note.ts';
 import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { cutOf, relate } from '../../src/verify/relate.ts';
 import { keysOf, type TrustRoot } from '../../src/verify/trust.ts';
+import { type Caveat } from '../../src/verify/caveats.ts';
 
 /** Throws if the file contradicts the head. Returns what could not be checked. */
 export function compareWithHead(
   heads: readonly Checkpoint[],
   stored: unknown,
   trust: TrustRoot,
-): readonly string[] {
+): readonly Caveat[] {
   if (stored === undefined) return [];
   const head = parseCheckpoint(parseNote(parseSignedSnapshot(stored).checkpoint).text);
   const relations = heads
@@ -25,5 +26,5 @@ export function compareWithHead(
       `the file's checkpoint of size ${head.size} contradicts the stored head`,
       { hint: 'Keep the file and the stored head as evidence of the fork.' },
     );
-  return relations.includes('extends') ? [] : ['consistency with the stored head'];
+  return relations.includes('extends') ? [] : ['stored-head'];
 }

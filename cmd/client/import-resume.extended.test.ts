@@ -266,7 +266,7 @@ it('verifies the history if a resumed run has nothing left to add', () =>
     writeFileSync(join(log.directory, 'events.txt'), LINES.slice(0, 5).join('\n'));
     const ran = await runImport(log, log.url, { more: ['--resume', '--verbose'] });
     expect(ran.exitCode).toBe(0);
-    expect(ran.err).toContain('events added by earlier runs\nVerify: OK');
+    expect(ran.err).toMatch(/receipts for \d+ events of an earlier run\nVerify: OK/);
   }));
 
 describe('after the idempotency key has expired', () => {

@@ -26,7 +26,15 @@ import { formatSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { SUMMARIES } from '../cli/summaries.ts';
 import { openEventReader, untilStopped, type InputEvent } from '../../src/import/stream-input.ts';
-import { digestFields, exitWith, printFields, reportVerdict, verboseOption, verdictJson } from './print.ts';
+import {
+  digestFields,
+  exitWith,
+  printFields,
+  reportVerdict,
+  verboseOption,
+  verdictJson,
+  notCheckedClauses,
+} from './print.ts';
 import { counted } from './print-events.ts';
 import { waitOutOutages } from '../../src/import/wait-out.ts';
 import { dateRuleCommand } from '../rules/date-advice.ts';
@@ -247,7 +255,7 @@ function describeReceipts(events: number, resumedAt: number): Brief {
       resumedAt === events
         ? 'the history that the earlier run saw'
         : `receipts for the last ${counted(events - resumedAt, 'event')}`,
-    caveats: [`not checked: the receipts for ${counted(resumedAt, 'event')} of an earlier run`],
+    caveats: notCheckedClauses([{ code: 'earlier-receipts', count: resumedAt }]),
   };
 }
 

@@ -1,14 +1,11 @@
 // Prints results on standard output, and verdicts on standard error.
 import { formatSnapshot, type Snapshot } from '../../src/protocol/proofs/proof.ts';
-import { describeVerdict, type Checked, type ClientVerdict } from '../../src/verify/checks.ts';
+import { type Checked, type ClientVerdict } from '../../src/verify/checks.ts';
+import { type Caveat, type ScopedVerdict } from '../../src/verify/caveats.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
-import {
-  hasPassed,
-  type Brief,
-  type ScopedVerdict,
-  type VerdictStatus,
-  VERDICT_EXIT_CODES,
-} from '../../src/base/verdict.ts';
+import { hasPassed, VERDICT_EXIT_CODES, type Brief, type VerdictStatus } from '../../src/base/verdict.ts';
+import { describeCaveat } from '../../src/client/display/describe-caveat.ts';
+import { describeVerdict } from '../../src/client/display/describe-verdict.ts';
 import { formatJson, STATUS_WORDS } from '../cli/command.ts';
 import { LINE_WIDTH, widthOf, wrap } from '../cli/text-width.ts';
 import { visible } from './print-events.ts';
@@ -35,8 +32,9 @@ export function digestFields(snapshot: Snapshot) {
 /** The file in the command that is advised for a complete export. */
 export const COMPLETE_EXPORT = 'complete.ndjson';
 
-export function notCheckedCaveats(limits: readonly string[]): readonly string[] {
-  return limits.map((what) => `not checked: ${what}`);
+/** Words caveats as clauses of a verdict's line. */
+export function notCheckedClauses(caveats: readonly Caveat[]): readonly string[] {
+  return caveats.map((caveat) => `not checked: ${describeCaveat(caveat)}`);
 }
 
 /**

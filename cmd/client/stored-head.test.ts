@@ -99,7 +99,7 @@ describe('commands', () => {
         for (const file of [...real, ...forged])
           expect(JSON.parse((await verify([...file, '--json'])).out)).toHaveProperty(
             'verdict.notChecked',
-            expect.arrayContaining(['consistency with the stored head']),
+            expect.arrayContaining(['stored-head']),
           );
 
         await getFromOtherKey(log.directory, '--forget', ...heads);

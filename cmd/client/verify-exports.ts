@@ -5,7 +5,7 @@ import { VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { compareExports, type CompareOptions } from '../../src/client/compare-exports.ts';
 import { encodeHex } from '../../src/crypto/encoding.ts';
 import { eventJson } from '../../src/verify/logged-event.ts';
-import { type ExportComparison } from '../../src/verify/saved/exports/compare.ts';
+import { COMPARISON_CAVEATS, type ExportComparison } from '../../src/verify/saved/exports/compare.ts';
 import { type ExportSource } from '../../src/verify/saved/exports/read-export.ts';
 import { formatNumber } from '../../src/web/console/format.ts';
 import {
@@ -142,11 +142,15 @@ function fileLines({ name, summary, problems, unconfirmedKey, facts }: FileText,
   return [`  ${name}`, ...lines.map((line) => wrap(`    ${line}`))];
 }
 
-function comparisonJson(comparison: ExportComparison, { title, paragraphs, limits }: ComparisonText): object {
+function comparisonJson(comparison: ExportComparison, { title, paragraphs }: ComparisonText): object {
   const { status, isProof, isReordered, unchanged, files, rejected, differences } = comparison;
   return {
     verified: status === 'verified',
-    verdict: { status, checks: [{ name: 'comparison', status, message: title }], notChecked: limits },
+    verdict: {
+      status,
+      checks: [{ name: 'comparison', status, message: title }],
+      notChecked: COMPARISON_CAVEATS,
+    },
     proof: isProof,
     reordered: isReordered,
     notes: paragraphs,

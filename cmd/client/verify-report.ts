@@ -1,6 +1,7 @@
 // The HTML report of qed verify, in the words of the offline verifier.
 import { existsSync, statSync } from 'node:fs';
-import { dateOf } from '../../src/web/report/date-of.ts';
+import { dateOf } from '../../src/client/display/date-of.ts';
+import { describeNotChecked } from '../../src/client/display/describe-caveat.ts';
 import {
   checksSection,
   escape,
@@ -74,7 +75,7 @@ export function openReport(path: string, { proof, trust, request }: Subject, con
           [...scope, ...digest].map(([name, value]) => [name, visible(value)]),
         ),
         checksSection(verdict.checks.map((check) => ({ ...check, message: visible(check.message) }))),
-        notCheckedSection(verdict.notChecked),
+        notCheckedSection(describeNotChecked(verdict)),
         listEvents(events),
       );
     },

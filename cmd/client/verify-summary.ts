@@ -2,17 +2,23 @@
 // stated even without --verbose.
 import { hasPassed, type Brief } from '../../src/base/verdict.ts';
 import { shellQuote } from '../../src/crypto/private-key.ts';
-import { HOLDS_NOT_CHECKED, OPTIONAL_CHECKS } from '../../src/verify/checks.ts';
-import { BY_INDEX, INDEX_NOT_CHECKED } from '../../src/verify/index-reliance.ts';
+import { BY_INDEX } from '../../src/verify/index-reliance.ts';
 import { COMPLETENESS_HINT, describeAuthentic, type SavedMatches } from '../../src/verify/queries/matches.ts';
 import { type FileContent } from '../../src/verify/saved/file.ts';
+import { type CaveatCode } from '../../src/verify/caveats.ts';
 import { wrap } from '../cli/text-width.ts';
 import { counted, visible } from './print-events.ts';
-import { COMPLETE_EXPORT, notCheckedCaveats } from './print.ts';
+import { COMPLETE_EXPORT } from './print.ts';
 import { type ComparedFile } from '../../src/client/compare-file.ts';
+import { describeNotChecked } from '../../src/client/display/describe-caveat.ts';
 
-/** True of every file, or already said by the headline. */
-const USUAL_LIMITS = [...Object.values<string>(OPTIONAL_CHECKS), INDEX_NOT_CHECKED, HOLDS_NOT_CHECKED];
+/** The caveats that are true of every file, or that the headline already states. */
+const USUAL_CAVEATS: readonly CaveatCode[] = [
+  'witness-quorum',
+  'freshness',
+  'log-index',
+  'holds-and-extensions',
+];
 
 export function briefOf({ content, verdict, concernsStoredHead }: ComparedFile): Required<Brief> {
   const subject = concernsStoredHead === true ? 'what you verified before' : 'the file';
@@ -39,9 +45,9 @@ export function briefOf({ content, verdict, concernsStoredHead }: ComparedFile):
   const tenants = verdict.checks
     .filter(({ name }) => name === 'tenant')
     .map(({ message }) => `tenant: ${message}`);
-  const limits = verdict.notChecked.filter((what) => !USUAL_LIMITS.includes(what));
+  const limits = describeNotChecked(verdict, USUAL_CAVEATS).map((phrase) => `not checked: ${phrase}`);
   const headline = `${headlineOf(content)}${compared ? '; the log extends the file' : ''}`;
-  return { headline, caveats: [...absent, ...tenants, ...notCheckedCaveats(limits)] };
+  return { headline, caveats: [...absent, ...tenants, ...limits] };
 }
 
 function headlineOf(proven: FileContent): string {

@@ -6,11 +6,11 @@ import {
   hasPassed,
   VERDICT_EXIT_CODES,
   type Brief,
-  type ScopedVerdict,
 } from '../../src/base/verdict.ts';
 import { type ComparedFile } from '../../src/client/compare-file.ts';
 import { type Evidence } from '../../src/verify/evidence/evidence.ts';
 import { type ComparedLog } from '../../src/verify/live/compare.ts';
+import { listCaveats, caveatsOf, type ScopedVerdict } from '../../src/verify/caveats.ts';
 import { describeEvidence, EVIDENCE_PATH, writeEvidence } from '../audit/evidence-file.ts';
 import { formatJson } from '../cli/command.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
@@ -64,8 +64,8 @@ export async function compareAllWithLog(
   const checks = results.flatMap(({ path, verdict }) =>
     verdict.checks.map((check) => ({ ...check, message: `${path}: ${check.message}` })),
   );
-  const notChecked = [...new Set(results.flatMap(({ verdict }) => verdict.notChecked))];
-  const verdict = { ...decideVerdict(['comparison'], checks), notChecked };
+  const ofAllFiles = results.flatMap(({ verdict }) => caveatsOf(verdict));
+  const verdict = { ...decideVerdict(['comparison'], checks), ...listCaveats(ofAllFiles) };
   context.exit(VERDICT_EXIT_CODES[verdict.status]);
   const evidence = results.find((result) => result.evidence)?.evidence;
   const saved = evidence && (await writeEvidence(flags.evidence ?? EVIDENCE_PATH, evidence, context));

@@ -48,6 +48,7 @@ import { queryOptions, readEventDigest, readVersion } from './event-flags.ts';
 import { describeQuery, hasTenant } from '../../src/verify/queries/label-run.ts';
 import { briefOf, completenessAdvice } from './verify-summary.ts';
 import { ComparedLog } from '../../src/verify/live/compare.ts';
+import { withCaveats } from '../../src/verify/caveats.ts';
 import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { listHeads } from './heads-file.ts';
 import { compareAllWithLog, comparisonJson, snapshotFields } from './verify-with-log.ts';
@@ -243,14 +244,14 @@ async function check(
   const { content, verified, verdict } = checked;
   // A comparison with the log includes the stored head.
   const stored = content.kind === 'evidence' || log ? undefined : await heads.load();
-  const notChecked = [...verdict.notChecked, ...compareWithHead(checked.heads, stored, trust)];
+  const uncompared = compareWithHead(checked.heads, stored, trust);
   // Unlike `membership`, a file covers only one of the two forms of a tenant's digest.
   const isTenantDigest = flags['event-digest'] !== undefined && request.tenant !== undefined;
   if (verified && isTenantDigest && content.kind === 'membership' && !content.exists)
     throw usage("--event-digest cannot prove the absence of a tenant's event from a file", {
       hint: 'The digest may be the blinded digest of a logged event. Use --event or --file, or qed client membership.',
     });
-  return { ...checked, verdict: { ...verdict, notChecked } };
+  return { ...checked, verdict: withCaveats(verdict, uncompared) };
 }
 
 /** Reads the stored heads before the log, so that growth cannot look like a rollback. */

@@ -8,7 +8,8 @@ import { restrictNewFiles } from '../cli/daemon.ts';
 import { readText, usage } from '../cli/flags.ts';
 import { headOptions, readTrust, readTrustText, trustOption } from '../cli/trust-flag.ts';
 import { startOptions, readNodeOptions } from '../start/flags.ts';
-import { describeGaps, uncheckedIn } from '../../src/storage/sealed/gaps.ts';
+import { describeGaps } from '../../src/storage/sealed/gaps.ts';
+import { describeCaveat } from '../../src/client/display/describe-caveat.ts';
 import { limitMemory, readMemory } from '../cli/memory-flag.ts';
 import { SUMMARIES } from '../cli/summaries.ts';
 
@@ -78,7 +79,7 @@ export const recoverCommand: Command<typeof options> = {
       const { openStoredHeads } = await import('../archive/stored-heads.ts');
       const heads = openStoredHeads(flags.from!, readTrust(flags.trust), flags, context);
       await heads.check(signed);
-      for (const limit of heads.notChecked()) context.err(`Not checked: ${limit}.`);
+      for (const caveat of heads.caveats()) context.err(`Not checked: ${describeCaveat(caveat)}.`);
     }
     async function storedHeads(): Promise<readonly string[]> {
       const { openStoredHeads } = await import('../archive/stored-heads.ts');
@@ -101,7 +102,7 @@ export const recoverCommand: Command<typeof options> = {
       onProgress: ({ step, events, of }) => context.progress(events, of, `events ${step}`),
       onSkippedSnapshot: (reason) => context.err(`ATTENTION: skipped a state snapshot: ${reason}.`),
       onGaps: (lost) =>
-        context.err(`ATTENTION: ${describeGaps(lost)}; not checked: ${uncheckedIn(lost).join('; ')}.`),
+        context.err(`ATTENTION: ${describeGaps(lost)}; not checked: ${describeCaveat('lost-state')}.`),
     }).finally(() => node.archive?.store.close());
     context.err(formatFindings(report));
     if (flags['dry-run']) {

@@ -10,6 +10,7 @@ import { singleKey } from '../../src/http/auth.ts';
 import { type SignedTree } from '../../src/replay/stored-head.ts';
 import { pastOf } from '../../src/verify/head.ts';
 import { narrowTrust } from '../../src/verify/trust.ts';
+import { type Caveat } from '../../src/verify/caveats.ts';
 import { openServedFiles, startArchiveServer } from '../archive/archive-server.ts';
 import { isUrl } from '../archive/locations.ts';
 import { openStoredHeads } from '../archive/stored-heads.ts';
@@ -23,7 +24,7 @@ export async function searchArchive(
   from: string,
   flags: Flags,
   context: ProcessContext,
-  search: (flags: Flags, context: ProcessContext, uncompared: readonly string[]) => Promise<void>,
+  search: (flags: Flags, context: ProcessContext, uncompared: readonly Caveat[]) => Promise<void>,
 ): Promise<void> {
   if (isUrl(from))
     throw usage('--from takes a directory or s3://bucket/prefix', { hint: 'Pass a URL as --endpoint.' });
@@ -56,15 +57,15 @@ export async function searchArchive(
   context.defer(close);
   const local = { ...context, network: { transport: failOnDamage(transport) } };
   const localFlags = { ...flags, endpoint: [url], 'api-key': key, discover: false, heads };
-  const notChecked = [...(stored?.notChecked() ?? [])];
+  const caveats = [...(stored?.caveats() ?? [])];
   const { target } = served!;
   if (pastOf(trust, target)) {
     // The server has checked the `past` line, but a client accepts only a current key from a node.
     localFlags.trust = join(scratch, 'trust.txt');
     await writeFile(localFlags.trust, narrowTrust(readTrustText(flags.trust), target.key));
-    notChecked.push(`later events and erasures, because ${trust.log.name} has replaced ${target.origin}`);
+    caveats.push({ code: 'later-origin', origin: target.origin, replacedBy: trust.log.name });
   }
-  await search(localFlags, local, notChecked);
+  await search(localFlags, local, caveats);
 }
 
 /** Unlike a node, an archive does not repair itself, so a retry is pointless. */

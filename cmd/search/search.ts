@@ -5,9 +5,10 @@ import { formatJson, type Command } from '../cli/command.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { SUMMARIES } from '../cli/summaries.ts';
 import { connect } from '../client/connect.ts';
-import { exitWith, notCheckedCaveats, verdictJson } from '../client/print.ts';
+import { exitWith, verdictJson, notCheckedClauses } from '../client/print.ts';
 import { checkSavePaths } from '../client/save-proof.ts';
 import { Batches } from '../../src/feed/batches.ts';
+import { listCaveats, caveatsOf, type Caveat } from '../../src/verify/caveats.ts';
 import { noteLines, scanNotice } from './advice.ts';
 import { completeAnswer } from './complete.ts';
 import { runFeed } from './feed.ts';
@@ -60,7 +61,7 @@ async function searchOnce(
   { query, scope }: SearchRequest,
   flags: Flags,
   context: ProcessContext,
-  uncompared: readonly string[] = [],
+  uncompared: readonly Caveat[] = [],
 ): Promise<void> {
   await checkVersions(client, scope, context);
   const output = new Batches(printer(context));
@@ -112,8 +113,8 @@ async function searchOnce(
 }
 
 /** The caveats repeat these limits, because the verdict's list is printed only with --verbose. */
-function statusOf(answer: Answer, uncompared: readonly string[]): Outcome {
+function statusOf(answer: Answer, uncompared: readonly Caveat[]): Outcome {
   const status = answer.status();
-  const verdict = { ...status.verdict, notChecked: [...uncompared, ...status.verdict.notChecked] };
-  return { ...status, verdict, caveats: [...status.caveats, ...notCheckedCaveats(uncompared)] };
+  const verdict = { ...status.verdict, ...listCaveats([...uncompared, ...caveatsOf(status.verdict)]) };
+  return { ...status, verdict, caveats: [...status.caveats, ...notCheckedClauses(uncompared)] };
 }

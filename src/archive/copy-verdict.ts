@@ -1,7 +1,8 @@
 // The verdict on a copy of a log: an archive or a restored data directory.
-import { decideVerdict, type CheckResult, type ScopedVerdict } from '../base/verdict.ts';
+import { decideVerdict, type CheckResult } from '../base/verdict.ts';
 import { payloadsCheck, type PayloadCounts } from '../replay/payload-rules.ts';
-import { countLost, describeGaps, gapsWithin, uncheckedIn, type Gaps } from '../storage/sealed/gaps.ts';
+import { countLost, describeGaps, gapsWithin, type Gaps } from '../storage/sealed/gaps.ts';
+import { listCaveats, type Caveat, type ScopedVerdict } from '../verify/caveats.ts';
 
 type CopyScope = 'headers' | 'payloads';
 
@@ -15,7 +16,7 @@ export interface CopyResult {
   /** The payload counts of the events outside the gaps. */
   readonly payloads: PayloadCounts;
   /** What could not be compared with the stored head. */
-  readonly uncompared?: readonly string[] | undefined;
+  readonly uncompared?: readonly Caveat[] | undefined;
   /** The log was replayed, as by a restore. */
   readonly isReplayed?: boolean | undefined;
 }
@@ -58,15 +59,11 @@ export function copyVerdict(
     ...(scope === 'payloads' ? [payloadsCheck(withLost(payloads, lost))] : []),
     ...additional,
   ]);
-  const notChecked = [
-    ...uncompared,
-    ...uncheckedIn(lost),
-    ...(from > 0
-      ? [`the first ${from} entries and their payloads, which an earlier run or a state snapshot supplied`]
-      : []),
-    ...(scope === 'headers' ? ['payloads, because of --no-payloads'] : []),
-    ...(isReplayed ? [] : ['the map, labels and other rules that a restore also checks: use qed audit']),
-    `whether the log has more than ${size} entries`,
-  ];
-  return { ...verdict, notChecked };
+  const caveats = [...uncompared];
+  if (lost.length > 0) caveats.push('lost-state');
+  if (from > 0) caveats.push({ code: 'earlier-entries', count: from, skippedBy: 'copy' });
+  if (scope === 'headers') caveats.push({ code: 'payloads', skippedBy: 'copy' });
+  if (!isReplayed) caveats.push('replay');
+  caveats.push({ code: 'later-entries', from: size });
+  return { ...verdict, ...listCaveats(caveats) };
 }

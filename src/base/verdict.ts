@@ -24,14 +24,6 @@ export interface Verdict<Result extends CheckResult = CheckResult> {
   readonly checks: readonly (Result | CheckResult<Result['name']>)[];
 }
 
-export interface ScopedVerdict<Result extends CheckResult = CheckResult> extends Verdict<Result> {
-  /**
-   * The properties that were not checked because the caller did not request them. The verdict says
-   * nothing about them.
-   */
-  readonly notChecked: readonly string[];
-}
-
 /**
  * A short summary of a verdict. Statements that hold for every result appear only in the verdict's
  * checks.
@@ -39,7 +31,7 @@ export interface ScopedVerdict<Result extends CheckResult = CheckResult> extends
 export interface Brief {
   /** The answer, such as `3 matches in tenant "acme", complete by the index`. */
   readonly headline: string;
-  /** The limits of this answer, such as `2 erased events could not be searched`. */
+  /** The limits of this answer in words, such as `2 erased events could not be searched`. */
   readonly caveats?: readonly string[];
 }
 

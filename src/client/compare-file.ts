@@ -8,6 +8,7 @@ import { splitLines, type ProofFile } from '../verify/saved/format.ts';
 import { readRequest, type FileRequest } from './verify-file.ts';
 import { isRevoked } from '../verify/relate.ts';
 import { signatureCheck, type Check } from '../verify/checks.ts';
+import { withCaveats, type Caveat } from '../verify/caveats.ts';
 
 export interface ComparedFile extends CheckedFile {
   /** True if it is the stored head, and not the file, that the log is not shown to extend. */
@@ -35,10 +36,8 @@ export async function compareFile(
   const compare = hasOnlyCheckpoints(first) ? compareCheckpoints : compareProof;
   try {
     const { verdict, ...compared } = await compare(lines(), log, context);
-    const skipped = log.skipsStoredHead
-      ? ['consistency with the stored head, which a recovery has disowned']
-      : [];
-    return { ...compared, verdict: { ...verdict, notChecked: [...verdict.notChecked, ...skipped] } };
+    const skipped: Caveat[] = log.skipsStoredHead ? [{ code: 'stored-head', cause: 'disowned' }] : [];
+    return { ...compared, verdict: withCaveats(verdict, skipped) };
   } finally {
     await rest.return();
   }

@@ -28,7 +28,7 @@ it("does not call an object's history verified without the caveat for unindexed 
     async function read(...query: Parameters<typeof client.findByLabel>) {
       const found = client.findByLabel(...query);
       for await (const { verified } of found) expect(verified).toBe(true);
-      return [found.count, found.verdict.notChecked.join().includes('bulk actions')];
+      return [found.count, found.verdict.notChecked.includes('unlabelled-events')];
     }
     expect(await read('id:0')).toEqual([1, true]);
     expect(await read('id:16')).toEqual([0, true]);

@@ -11,6 +11,7 @@ import {
   type Check,
   type ClientVerdict,
 } from '../verify/checks.ts';
+import { type Caveat } from '../verify/caveats.ts';
 import { asLogged, countsCheck, type LoggedEvent } from '../verify/logged-event.ts';
 import { queryPages, wantsPayloads, type QueryOptions } from './query-pages.ts';
 import { NoTenantsError, type QueryPage } from '../verify/live/label-pages.ts';
@@ -49,7 +50,7 @@ export interface LabelResult extends AsyncIterable<LoggedEvent> {
   /**
    * The verdict. It is incomplete until the iteration has finished, and if a payload is withheld.
    * Partial for a bound credential whose trail has no events yet. For a label `name:value`,
-   * `notChecked` says that matching events can lack the label; `search` finds those too.
+   * `notChecked` has `unlabelled-events`: matches can lack the label. `search` finds those too.
    */
   readonly verdict: ClientVerdict;
   /** The text of a saved proof for `verifyFile`. Requires `keepProof` and a finished iteration. */
@@ -69,7 +70,7 @@ interface Progress {
   count?: number | undefined;
   notes?: readonly string[];
   checks?: readonly Check[];
-  caveats?: readonly string[];
+  caveats?: readonly Caveat[];
   save?: () => Promise<string>;
 }
 
@@ -95,12 +96,6 @@ export function findByLabel(session: Session, labels: LabelQuery, options: FindO
       Promise.reject(new QedError('bad-request', 'a proof requires keepProof and a finished iteration')),
   };
 }
-
-/**
- * A rule leaves its label off an event that has too many values, is not JSON, or precedes the rule.
- * Any label `name:value` can be a rule's, so its events are not an object's whole history.
- */
-const UNLABELLED_NOT_CHECKED = 'matching events that no rule or writer labelled, such as bulk actions';
 
 function verdictOf(options: FindOptions, { session, checks = [], caveats = [] }: Progress): ClientVerdict {
   return (
@@ -170,7 +165,9 @@ async function* readEvents(
     progress.proven = from > to ? undefined : { from, to };
     progress.count = run.count;
   }
-  if (ruleNamesOf(labels).length > 0) progress.caveats = [UNLABELLED_NOT_CHECKED];
+  // A rule leaves its label off an event that has too many values, is not JSON, or precedes the
+  // rule. Any label `name:value` can be a rule's, so its events are not an object's whole history.
+  if (ruleNamesOf(labels).length > 0) progress.caveats = ['unlabelled-events'];
   let needsScope = hasTenant(clausesOf(labels));
   for await (const page of queryPages(session, labels, options)) {
     if (needsScope) await requireScopeAt(session, 'findByLabel', options, page.pinned);

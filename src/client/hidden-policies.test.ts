@@ -2,11 +2,10 @@
 import { jsonResponse } from '../../testutils/fakes/log-transport.ts';
 import { ReferenceLog, SEED, START } from '../../testutils/reference/log.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
-import { HOLDS_NOT_CHECKED } from '../verify/checks.ts';
 import { createClient, type Client, type SearchOptions } from './index.ts';
 import { type Transport } from './transport/transport.ts';
 
-const HOLD = 'the absence of a legal hold';
+const HOLD = 'the absence of a legal hold or extension';
 const MISSING = {
   code: 'log-invalid',
   message: 'the retention policy of version 2 is missing from its chain',
@@ -66,7 +65,7 @@ it('relies on the index for an expired payload, unless it has scanned the whole 
   const honest = logWith({ hold: false, isHidden: false });
   const whole = await verdictOf(honest);
   expect([whole.status, whole.reliesOnIndex]).toEqual(['verified', undefined]);
-  expect(whole.notChecked).not.toContain(HOLDS_NOT_CHECKED);
+  expect(whole.notChecked).not.toContain('holds-and-extensions');
   expect((await verdictOf(honest, { from: 2 })).reliesOnIndex).toBeUndefined();
 
   const hidden = logWith({ hold: true, isHidden: true });

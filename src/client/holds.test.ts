@@ -7,7 +7,6 @@ import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts
 import { editPages } from '../../testutils/reference/compact.ts';
 import { fieldOf } from '../base/json.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
-import { HOLDS_NOT_CHECKED } from '../verify/checks.ts';
 import { verifyFile, type Client, type ClientOptions } from './index.ts';
 import { type Transport } from './transport/transport.ts';
 
@@ -113,7 +112,7 @@ it('finds a hold on a later page of policies, for a payload that passes the siev
   await search.count();
   const { status, payloads, notChecked } = search.status.verdict;
   expect([status, payloads]).toMatchObject(['incomplete', { expired: 0, withheld: 1 }]);
-  expect(notChecked).not.toContain(HOLDS_NOT_CHECKED);
+  expect(notChecked).not.toContain('holds-and-extensions');
 });
 
 it('reads no policies unless a payload of its scope has expired', async () => {
@@ -149,10 +148,12 @@ it('says that a label token and a saved file cannot check holds', async () => {
   const file = await readText(byTenant.save());
   const clock = jest.spyOn(Date, 'now').mockReturnValue(time);
   const saved = await verifyFile(file, {}, connect().trust!).finally(() => clock.mockRestore());
-  expect(byLabel.status.verdict.notChecked).toContain(HOLDS_NOT_CHECKED);
-  expect(byLabel.status.caveats).toContain(`not checked: ${HOLDS_NOT_CHECKED}`);
-  expect(saved.verdict.notChecked).toContain(HOLDS_NOT_CHECKED);
-  expect(byTenant.status.verdict.notChecked).not.toContain(HOLDS_NOT_CHECKED);
+  expect(byLabel.status.verdict.notChecked).toContain('holds-and-extensions');
+  expect(byLabel.status.caveats).toContain(
+    'not checked: legal holds and lifetime extensions on expired payloads',
+  );
+  expect(saved.verdict.notChecked).toContain('holds-and-extensions');
+  expect(byTenant.status.verdict.notChecked).not.toContain('holds-and-extensions');
 });
 
 it('says that a quick search cannot check holds, once the node reports an expired payload', async () => {
@@ -166,8 +167,8 @@ it('says that a quick search cannot check holds, once the node reports an expire
     await drain(search);
     return search.status.verdict.notChecked;
   }
-  expect(await notChecked(0)).not.toContain(HOLDS_NOT_CHECKED);
-  expect(await notChecked(1)).toContain(HOLDS_NOT_CHECKED);
+  expect(await notChecked(0)).not.toContain('holds-and-extensions');
+  expect(await notChecked(1)).toContain('holds-and-extensions');
 });
 
 it('selects by tenant ID only policies, and only with an unbound credential', async () => {

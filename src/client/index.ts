@@ -59,6 +59,8 @@ export { type ReadScope } from '../verify/live/read-scope.ts';
 export { type TenantOption } from '../verify/live/session.ts';
 export { fetchTransport, type Transport, type TransportResponse } from './transport/transport.ts';
 export { type Check, type Checked, type CheckName, type ClientVerdict } from '../verify/checks.ts';
+export { type Caveat, type CaveatCode, type CaveatDetail, type NotChecked } from '../verify/caveats.ts';
+export { describeCaveat, describeNotChecked } from './display/describe-caveat.ts';
 export { type IndexClaim } from '../verify/index-reliance.ts';
 export { verifyFile, type FileRequest } from './verify-file.ts';
 export { type CheckedFile, type FileContent } from '../verify/saved/file.ts';

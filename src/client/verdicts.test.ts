@@ -15,7 +15,6 @@ import { setRetention } from '../features/retention/service.ts';
 import { singleKey } from '../http/auth.ts';
 import { formatSignedSnapshot } from '../protocol/proofs/proof.ts';
 import { type Trust } from '../protocol/proofs/verify.ts';
-import { INDEX_NOT_CHECKED } from '../verify/index-reliance.ts';
 import { type SavedKind } from '../verify/saved/replay.ts';
 import { createClient, openSession, type Client, type ClientOptions } from './client.ts';
 import { erasureProof } from './erasure/proof.ts';
@@ -442,7 +441,7 @@ describe('under a witness policy', () => {
       ['incremental', (client) => client.incremental(0, 1)],
     ])('is verified for %s', async (name, call) => {
       expect(await call(clientOf({ maxAgeMs }))).toMatchObject({
-        verdict: { status: 'verified', notChecked: name === 'membership' ? [INDEX_NOT_CHECKED] : [] },
+        verdict: { status: 'verified', notChecked: name === 'membership' ? ['log-index'] : [] },
       });
     });
 
@@ -489,7 +488,7 @@ describe('under a witness policy', () => {
     await collect(found);
     expect(found.verdict).toMatchObject({
       status: 'verified',
-      notChecked: ['freshness', INDEX_NOT_CHECKED, expect.stringContaining('bulk actions')],
+      notChecked: ['freshness', 'log-index', 'unlabelled-events'],
     });
   });
 

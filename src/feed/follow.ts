@@ -3,7 +3,6 @@ import { QedError } from '../base/errors.ts';
 import { type Client } from '../client/client.ts';
 import { type SearchOptions, type SearchStatus } from '../client/search/api.ts';
 import { type Match } from '../search/verify/match.ts';
-import { TENANT_KEY_NOT_CHECKED } from '../verify/checks.ts';
 import { Batches, type Receiver } from './batches.ts';
 import type { Position } from './cursor.ts';
 
@@ -50,7 +49,7 @@ export async function deliverMatches<Item>(output: Output<Item>, feed: Feed): Pr
     ({ checkpoint } = status);
     // The cursor also passes events that do not match, so that a restart does not scan them again.
     // Under an unconfirmed tenant key it stays, because the right one could find events there.
-    if (status.verdict.notChecked.includes(TENANT_KEY_NOT_CHECKED)) batches.flush();
+    if (status.verdict.notChecked.includes('tenant-key')) batches.flush();
     else batches.flush(Math.max(from, status.searched.to + 1));
     feed.onProgress(status);
   }

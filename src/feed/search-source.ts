@@ -5,7 +5,7 @@ import { type Search, type SearchOptions, type SearchStatus } from '../client/se
 import { search } from '../client/search/search.ts';
 import { type Session } from '../client/session.ts';
 import { type Match } from '../search/verify/match.ts';
-import { TENANT_KEY_NOT_CHECKED, UNCONFIRMED_KEY } from '../verify/checks.ts';
+import { UNCONFIRMED_KEY } from '../verify/checks.ts';
 import { BATCH_BYTES_MAX, BATCH_ITEMS_MAX } from './batches.ts';
 import { type Slice } from './schedule.ts';
 import { CANDIDATE_BYTES, sizeOf, watchLog, type Candidate, type Source } from './source.ts';
@@ -51,7 +51,7 @@ export function searchSource(session: Session, selection: Selection, signal: Abo
     const { status } = run;
     if (!open) selection.onSearched(status);
     // The feed stays where it is, because the right key could find events here.
-    if (status.verdict.notChecked.includes(TENANT_KEY_NOT_CHECKED))
+    if (status.verdict.notChecked.includes('tenant-key'))
       return { items: [], end: from, error: new QedError('tenant-unproven', UNCONFIRMED_KEY.message) };
     const items = found.map((match) => candidateOf(match, status.checkpoint));
     return { items, end: status.searched.to + 1, error };

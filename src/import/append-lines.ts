@@ -6,6 +6,7 @@ import { createHash, hash, type Hash } from 'node:crypto';
 import { type SignedSnapshot } from '../protocol/proofs/proof.ts';
 import { encodeHex } from '../crypto/encoding.ts';
 import { UNCHECKED, type ClientVerdict } from '../verify/checks.ts';
+import { withCaveats, type Caveat } from '../verify/caveats.ts';
 import { type Client } from '../client/client.ts';
 import { tenantName } from '../verify/live/session.ts';
 import { LABELS_MAX } from '../protocol/labels.ts';
@@ -248,9 +249,7 @@ function verdictOfRun(last: ClientVerdict, resumedAt: number, events: number): C
     first === events
       ? `event ${first} of the input is logged`
       : `events ${first} to ${events} of the input are logged`;
-  return {
-    ...last,
-    checks: last.checks.map((check) => (check.name === 'append' ? { ...check, message } : check)),
-    notChecked: resumedAt === 0 ? last.notChecked : [...last.notChecked, 'events added by earlier runs'],
-  };
+  const checks = last.checks.map((check) => (check.name === 'append' ? { ...check, message } : check));
+  const caveats: Caveat[] = resumedAt === 0 ? [] : [{ code: 'earlier-receipts', count: resumedAt }];
+  return withCaveats({ ...last, checks }, caveats);
 }

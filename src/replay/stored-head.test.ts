@@ -27,7 +27,7 @@ it.each([
     {
       relation: 'unknown',
       cause: 'trust',
-      notChecked: ['consistency with the stored head, whose key is revoked'],
+      caveats: [{ code: 'stored-head', cause: 'revoked' }],
     },
   ],
 ])(

@@ -4,7 +4,6 @@
 // the roots of some prefixes are known, from the head's audit path and from earlier heads. The
 // longest that the tree reaches is compared instead. The rest is unknown, as is a head whose
 // root the source cannot compute because of a gap.
-import { describeVersions } from '../base/describe-versions.ts';
 import { QedError } from '../base/errors.ts';
 import { type Hash } from '../crypto/hash.ts';
 import { subtreesOf, TILE_WIDTH } from '../trees/history/position.ts';
@@ -25,6 +24,7 @@ import {
   type KeyChanges,
   type Relation,
 } from '../verify/relate.ts';
+import { type Caveat } from '../verify/caveats.ts';
 
 /** A signed checkpoint, and the tiles that match it. */
 export interface SignedTree {
@@ -66,16 +66,16 @@ interface Unknown {
   readonly cause: 'gap' | 'lag' | 'trust';
   /** The number of leading versions that are proven equal. */
   readonly matched: number;
-  /** Worded for the `notChecked` list of a verdict. */
-  readonly notChecked: readonly string[];
+  /** What could not be compared. */
+  readonly caveats: readonly Caveat[];
 }
 
-export function unknown(cause: Unknown['cause'], matched: number, ...notChecked: string[]): HeadComparison {
-  return { relation: 'unknown', cause, matched, notChecked };
+export function unknown(cause: Unknown['cause'], matched: number, ...caveats: Caveat[]): HeadComparison {
+  return { relation: 'unknown', cause, matched, caveats };
 }
 
-export function notCheckedBy(comparison: HeadComparison): readonly string[] {
-  return comparison.relation === 'unknown' ? comparison.notChecked : [];
+export function notCheckedBy(comparison: HeadComparison): readonly Caveat[] {
+  return comparison.relation === 'unknown' ? comparison.caveats : [];
 }
 
 /** Combines the comparisons with several heads: the least favourable one decides. */
@@ -144,8 +144,7 @@ export async function compareWithStored(
   const { tree } = signed;
   const surviving = survivingSize(trust, stored);
   // Beyond its cut, a revoked key may have signed anything.
-  if (cutOf(trust, stored)?.isRevoked)
-    return unknown('trust', 0, 'consistency with the stored head, whose key is revoked');
+  if (cutOf(trust, stored)?.isRevoked) return unknown('trust', 0, { code: 'stored-head', cause: 'revoked' });
 
   /** Compares the longest known prefix up to a size. Undefined if its root lies in a gap. */
   async function compareUpTo(sizeMax: number): Promise<Consistent | Conflicting | undefined> {
@@ -166,18 +165,13 @@ export async function compareWithStored(
     // A gap keeps the root of each bundle, so a rewrite before the head's own bundle still shows.
     const before = await compareUpTo(common - (common % TILE_WIDTH));
     if (before?.relation === 'conflicting') return before;
-    return unknown(
-      'gap',
-      before?.matched ?? 0,
-      'consistency with the stored head, which ends among lost versions',
-    );
+    return unknown('gap', before?.matched ?? 0, { code: 'stored-head', cause: 'gap' });
   }
   if (found.relation === 'conflicting' || found.matched === common) return found;
-  const match = common - found.matched === 1 ? 'matches' : 'match';
-  const rest = `whether ${describeVersions(found.matched, common - 1)} ${match} the stored head`;
+  const rest = { from: found.matched, to: common - 1, headVersion: stored.size - 1 };
   return common < surviving
-    ? unknown('lag', found.matched, `${rest}, which is ahead, at version ${stored.size - 1}`)
-    : unknown('trust', found.matched, `${rest}, which a recovery has cut`);
+    ? unknown('lag', found.matched, { code: 'stored-head', cause: 'ahead', ...rest })
+    : unknown('trust', found.matched, { code: 'stored-head', cause: 'cut', ...rest });
 }
 
 /** The longest prefix of at most `sizeMax` entries whose root is known. */

@@ -1,14 +1,15 @@
 // The checks that clients perform, and their descriptions. Responses and saved files are reported
 // in the same words, whether by the SDK, a command or the console.
-import { decideVerdict, hasPassed, type CheckResult, type ScopedVerdict } from '../base/verdict.ts';
+import { decideVerdict, hasPassed, type CheckResult } from '../base/verdict.ts';
 import { encodeHex } from '../crypto/encoding.ts';
 import { type Policy } from '../crypto/policy.ts';
 import { formatVkey, type Verifier } from '../crypto/vkey.ts';
 import { describeVersions } from '../base/describe-versions.ts';
 import { QedError } from '../base/errors.ts';
 import { type PayloadCounts } from '../protocol/proofs/payloads.ts';
-import { INDEX_NOT_CHECKED, type IndexClaim, type IndexReliance } from './index-reliance.ts';
+import { type IndexClaim, type IndexReliance } from './index-reliance.ts';
 import { type Claim, type ProofRecord } from './proof-record.ts';
+import { listCaveats, type Caveat, type ScopedVerdict } from './caveats.ts';
 
 export type CheckName =
   | 'signature'
@@ -56,13 +57,6 @@ export function needsQuorum(policy: Policy | undefined): boolean {
   return policy !== undefined && policy.quorum.kind !== 'none';
 }
 
-/** The checks that are listed in `notChecked` unless the caller requests them. */
-export const OPTIONAL_CHECKS = { quorum: 'witness quorum', freshness: 'freshness' } as const;
-
-export const TENANT_KEY_NOT_CHECKED = 'tenant key';
-
-export const HOLDS_NOT_CHECKED = 'legal holds on expired payloads';
-
 /**
  * The check for an audit trail without events, under a tenant key that does not derive from the
  * proven secret.
@@ -85,26 +79,26 @@ export function conclude(
   { trust, maxAgeMs, record }: Requirements,
   requested: readonly CheckName[],
   results: readonly Check[],
-  caveats: readonly string[] = [],
+  caveats: readonly Caveat[] = [],
   claim?: Claim,
 ): Checked {
   const required: CheckName[] = ['signature', ...requested];
-  const notChecked: string[] = [];
+  const notChecked: Caveat[] = [];
   if (needsQuorum(trust?.policy)) required.push('quorum');
-  else notChecked.push(OPTIONAL_CHECKS.quorum);
-  if (maxAgeMs === undefined) notChecked.push(OPTIONAL_CHECKS.freshness);
-  else required.push(OPTIONAL_CHECKS.freshness);
+  else notChecked.push('witness-quorum');
+  if (maxAgeMs === undefined) notChecked.push('freshness');
+  else required.push('freshness');
   const payloads = results.find((check) => check.payloads)?.payloads;
   const missing = payloads?.labelsMissing;
-  if (missing) notChecked.push(`label names of ${missing} large ${missing === 1 ? 'event' : 'events'}`);
+  if (missing) notChecked.push({ code: 'label-names', count: missing });
   const hasExpired = (payloads?.expired ?? 0) > 0;
-  if (hasExpired && !record?.hasCheckedHolds) notChecked.push(HOLDS_NOT_CHECKED);
+  if (hasExpired && !record?.hasCheckedHolds) notChecked.push('holds-and-extensions');
   const checks = trust ? results : [];
   const reliesOnIndex =
     checks.find((check) => check.reliesOnIndex)?.reliesOnIndex ??
     (trust && record?.reliance(claim, hasExpired));
-  if (reliesOnIndex) notChecked.push(INDEX_NOT_CHECKED);
-  if (checks.includes(UNCONFIRMED_KEY)) notChecked.push(TENANT_KEY_NOT_CHECKED);
+  if (reliesOnIndex) notChecked.push('log-index');
+  if (checks.includes(UNCONFIRMED_KEY)) notChecked.push('tenant-key');
   const verdict = {
     ...decideVerdict(
       required,
@@ -112,7 +106,7 @@ export function conclude(
     ),
     ...(reliesOnIndex && { reliesOnIndex }),
     ...(payloads && { payloads }),
-    notChecked: [...notChecked, ...caveats],
+    ...listCaveats([...notChecked, ...caveats]),
   };
   return { verified: verdict.status === 'verified', verdict };
 }
@@ -212,25 +206,4 @@ export function consistencyCheck(start: number, end: number): Check {
 
 export function describeInterval({ from, to }: Interval): string {
   return from > to ? 'in the requested interval, which is empty' : `from version ${from} to ${to}`;
-}
-
-export interface VerdictLine {
-  readonly isVerified: boolean;
-  readonly text: string;
-}
-
-const PREFIXES = {
-  verified: 'Checked',
-  partial: 'Did not check',
-  failed: 'Failed',
-  incomplete: 'Could not check',
-} as const;
-
-export function describeVerdict({ checks, notChecked }: ScopedVerdict): readonly VerdictLine[] {
-  const lines = checks.map(({ name, status, message }) => ({
-    isVerified: status === 'verified',
-    text: `${PREFIXES[status]} ${name}: ${message}`,
-  }));
-  if (notChecked.length === 0) return lines;
-  return [...lines, { isVerified: false, text: `Not checked: ${notChecked.join('; ')}` }];
 }

@@ -12,7 +12,7 @@ export type IndexClaim =
   | 'absence'
   | 'the first version'
   | 'absence or the first version'
-  | 'the absence of a legal hold';
+  | 'the absence of a legal hold or extension';
 
 export interface IndexReliance {
   /** Set if this part of the result is true only if the log built its index correctly. */
@@ -23,9 +23,6 @@ export const RELIES_ON_INDEX = "relies on the log's index";
 
 /** The short form of `RELIES_ON_INDEX`, for a headline. */
 export const BY_INDEX = 'by the index';
-
-/** The entry in `notChecked` for a result that relies on the index. */
-export const INDEX_NOT_CHECKED = "that the log's index matches its events (an audit checks this)";
 
 /** The notes on a result's reliance on the index. Empty if it does not rely on one. */
 export function indexNotes({ reliesOnIndex }: IndexReliance): readonly string[] {

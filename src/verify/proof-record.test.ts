@@ -2,7 +2,7 @@
 import { KIND } from '../protocol/entry-kinds.ts';
 import { authenticIn, ProofRecord, type Claim } from './proof-record.ts';
 
-const HOLD = 'the absence of a legal hold';
+const HOLD = 'the absence of a legal hold or extension';
 const claim = (from: number, to: number, usesRules = false): Claim => ({
   complete: { from, to },
   usesRules,

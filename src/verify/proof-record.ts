@@ -43,7 +43,7 @@ export class ProofRecord {
     this.#chainKinds.add(kind);
   }
 
-  /** Records that expired payloads were checked against the legal holds in the index. */
+  /** Records that expired payloads were checked against the holds and extensions in the index. */
   checkHolds(): void {
     this.#hasCheckedHolds = true;
   }
@@ -87,7 +87,7 @@ export class ProofRecord {
     if (claim.complete && !this.isCovered(claim.complete)) return 'completeness';
     if (this.isScannedTo(claim.last)) return undefined;
     if (claim.usesRules && this.#chainKinds.has(KIND.rules)) return 'completeness';
-    return hasExpired && this.#hasCheckedHolds ? 'the absence of a legal hold' : undefined;
+    return hasExpired && this.#hasCheckedHolds ? 'the absence of a legal hold or extension' : undefined;
   }
 }
 

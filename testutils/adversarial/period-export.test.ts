@@ -68,9 +68,10 @@ it.each([QUERY, ACTION, `label:${ACTION}`])('proves that the export of %s is com
     period: PERIOD,
     eventCount: 3,
   });
-  expect(checked.verdict.notChecked).toContain(
-    'matching events that the rules "action" and "date" did not label',
-  );
+  expect(checked.verdict.notCheckedDetails).toContainEqual({
+    code: 'unlabelled-events',
+    rules: ['action', 'date'],
+  });
   expect((await verify(file, { ...REQUEST, query })).verified).toBe(true);
   expect(readableText(file)).not.toContain('bystander');
 });

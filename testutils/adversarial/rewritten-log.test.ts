@@ -48,7 +48,7 @@ describe('a locked bucket', () => {
   }
 
   async function auditOf(store: ObjectStore, ...compared: ObjectStore[]) {
-    const { status, checks, notChecked } = await audit({
+    const { status, checks, caveats } = await audit({
       files: archiveFiles(store),
       trust: trustKey(honest.trust.log),
       hash,
@@ -57,7 +57,7 @@ describe('a locked bucket', () => {
       isArchive: true,
       onProgress: () => undefined,
     });
-    return { status, check: checks.findLast(({ name }) => name === 'checkpoints'), notChecked };
+    return { status, check: checks.findLast(({ name }) => name === 'checkpoints'), caveats };
   }
 
   it('passes while it is honest, and claims no lock that it has not seen', async () => {
@@ -101,8 +101,11 @@ describe('a locked bucket', () => {
   it('names a stray object, which neither blocks audits nor hides a rewrite', async () => {
     const [intact, forged] = [await bucketOf(honest), await rewrite(rewritten)];
     for (const { content } of [intact, forged]) content.set('checkpoints/0', encodeUtf8('stray'));
-    const { status, notChecked } = await auditOf(intact);
-    expect([status, notChecked.join()]).toEqual(['verified', expect.stringContaining('checkpoints/0 in')]);
+    const { status, caveats } = await auditOf(intact);
+    expect(status).toBe('verified');
+    expect(caveats).toContainEqual(
+      expect.objectContaining({ code: 'archived-checkpoints', cause: 'unsigned', first: 'checkpoints/0' }),
+    );
     expect((await auditOf(forged)).status).toBe('failed');
   });
 });

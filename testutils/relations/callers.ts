@@ -34,6 +34,7 @@ import { Comparison, ComparedLog } from '../../src/verify/live/compare.ts';
 import { openVerifier, type VerifierOptions } from '../../src/verify/live/open-verifier.ts';
 import { openSnapshot } from '../../src/verify/snapshot-head.ts';
 import { trustKey, type TrustRoot } from '../../src/verify/trust.ts';
+import { type Caveat } from '../../src/verify/caveats.ts';
 import { filesOfLog } from '../fakes/memory-files.ts';
 import { memoryObjectStore } from '../fakes/memory-object-store.ts';
 import { signedTreeOf } from '../fixtures/log-source.ts';
@@ -164,7 +165,7 @@ export async function verifyCompareStoredHead(one: Case): Promise<string> {
 /** Offline, only a file of the stored head's size can be compared. */
 export async function verifyOffline({ kept, shown, trust }: Case): Promise<string> {
   const file = headOf({ ...shown, size: Math.min(kept.size, shown.size) });
-  const caveats: string[] = [];
+  const caveats: Caveat[] = [];
   const answer = await attempt(() => caveats.push(...compareWithHead([file], jsonOf(kept), trust)));
   return caveats.length > 0 ? 'not checked' : answer;
 }
@@ -189,12 +190,8 @@ export async function auditLockedCheckpoints({ kept, shown, trust }: Case): Prom
   const { note, key } = headOf(kept);
   const store = memoryObjectStore(new Map([[checkpointName(kept.size, key), encodeUtf8(note)]]));
   const stored = await readStoredCheckpoints(store, trust);
-  const { checks, notChecked } = await compareStoredCheckpoints(
-    stored,
-    { ...(await treeOf(shown)), trust },
-    0,
-  );
-  return checks.length === 0 && notChecked.length > 0 ? 'not checked' : answerOf(checks[0]!);
+  const { checks, caveats } = await compareStoredCheckpoints(stored, { ...(await treeOf(shown)), trust }, 0);
+  return checks.length === 0 && caveats.length > 0 ? 'not checked' : answerOf(checks[0]!);
 }
 
 async function replay({ run }: Replayer, view: View): Promise<void> {

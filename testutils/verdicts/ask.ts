@@ -117,7 +117,7 @@ function verdictOfList(
     status: 'verified',
     reliesOnIndex:
       tenant === undefined && events.length === history.entries.length ? undefined : 'completeness',
-    notChecked: scope === undefined ? [] : ['legal holds'],
+    notChecked: scope === undefined ? [] : ['holds-and-extensions'],
   };
 }
 

@@ -162,9 +162,8 @@ function coverFor(one: Case, entry: Entry, difference: Difference): Caveat | und
   const isMisindexed = isMisindexedBy(log, entry, difference);
   const label = question.scope ?? labelClaimed(answer);
   const isUnlabelled = isMissing && label !== undefined && !labelsOf(history, entry).includes(label);
-  const omitsHolds = notChecked.some((text) => text.includes('legal hold'));
-  const omitsUnlabelled =
-    answer.source === 'file' && notChecked.some((text) => text.includes('did not label'));
+  const omitsHolds = notChecked.includes('holds-and-extensions');
+  const omitsUnlabelled = answer.source === 'file' && notChecked.includes('unlabelled-events');
   const provesInclusionOnly =
     status !== 'verified' && ['quick search', 'saved search'].includes(question.method);
   // A file of inclusion proofs claims neither that its events match nor that it has their payloads.

@@ -201,7 +201,7 @@ describe('an audit', () => {
       await publishLog(store, one, { segmentLength: 256 });
     const audited = await auditFiles(archiveFiles(store), { isArchive: true });
     expect(audited).toMatchObject({ status: 'verified', payloads: { erased: 1 } });
-    expect(audited.notChecked.join()).toContain('erased since version 300, which is pending');
+    expect(audited.caveats).toContainEqual({ code: 'pending-deletions', from: 300 });
   });
 
   it('keeps its trees in a temporary directory without recording the audit', () =>
@@ -305,7 +305,10 @@ describe('an audit', () => {
     ] as const) {
       const audited = await auditLog(pair[0], { others: [other(pair[1])] });
       expect(complaints(audited)).toEqual([expect.stringContaining('consistency-mismatch')]);
-      expect(audited.notChecked[0]).toMatch(/^entries, map.*an earlier check did not pass$/);
+      expect(audited.caveats[0]).toEqual({
+        code: 'skipped-checks',
+        checks: expect.arrayContaining(['entries', 'map']),
+      });
       expect(isConvicted(audited)).toBe(true);
     }
     const silent: Files = {

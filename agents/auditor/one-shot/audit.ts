@@ -31,20 +31,14 @@ import { count, dateOf } from './format.ts';
 import { dropTally, loadTally, type Tally } from './tally.ts';
 import { emptyCounts, type PayloadCounts } from '../../../src/replay/payload-rules.ts';
 import { openPrivateReaders, type PrivateReaders } from '../../../src/archive/private-reader.ts';
-import {
-  isAccessDenied,
-  openReplayer,
-  type Replayer,
-  PRIVATE_CHECKS,
-  READ_KEY_HINT,
-  type AuditScope,
-} from '../pass.ts';
+import { isAccessDenied, openReplayer, READ_KEY_HINT, type Replayer, type AuditScope } from '../pass.ts';
 import { isArchiveFiles } from '../../../src/archive/open-archive.ts';
 import { readTrustedManifest } from '../../../src/archive/read/layout.ts';
 import { type Manifest } from '../../../src/archive/manifest.ts';
 import { readHead } from '../../../src/archive/signed-notes.ts';
 import { gapCheck } from '../../../src/archive/copy-verdict.ts';
 import { cutOf, survivingSize } from '../../../src/verify/relate.ts';
+import { type Caveat } from '../../../src/verify/caveats.ts';
 
 export interface Audit {
   readonly target: string;
@@ -60,9 +54,9 @@ export interface Audit {
   readonly firstTime: number | undefined;
   readonly lastTime: number | undefined;
   readonly checks: readonly Check[];
-  readonly notChecked: readonly string[];
-  /** The part of `notChecked` without which the verdict would mislead. */
-  readonly verdictLimits?: readonly string[] | undefined;
+  readonly caveats: readonly Caveat[];
+  /** The part of `caveats` without which the verdict would mislead. */
+  readonly verdictLimits?: readonly Caveat[] | undefined;
   readonly payloads: PayloadCounts | undefined;
   /** The logged changes of configuration. Null unless the system events were read and verified. */
   readonly changes: Changes | null;
@@ -97,9 +91,9 @@ interface Findings {
   target?: Head;
   manifest?: Manifest;
   /** What could not be compared with the stored head. */
-  uncompared?: readonly string[];
+  uncompared?: readonly Caveat[];
   /** The objects in `checkpoints/` that could not be compared. */
-  skippedObjects?: readonly string[];
+  skippedObjects?: readonly Caveat[];
   before?: SavedAudit | undefined;
   walked?: ReplayResult;
   /** The first version that was read. */
@@ -176,7 +170,7 @@ export async function audit(options: AuditOptions): Promise<Audit> {
     changes: walked?.changes ?? null,
     payloads: walked?.tally.payloads,
     checks: found.checks,
-    notChecked: limitsOf(options, found, skipped),
+    caveats: limitsOf(options, found, skipped),
     verdictLimits: verdictLimitsOf(found),
     status,
   };
@@ -237,7 +231,7 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
       stored.map((one) => compareStoredCheckpoints(one, adopted, options.now())),
     );
     checks.push(...compared.flatMap((one) => one.checks));
-    found.skippedObjects = compared.flatMap((one) => one.notChecked);
+    found.skippedObjects = compared.flatMap((one) => one.caveats);
     checks.push(...kept);
     return adopted;
   }
@@ -440,45 +434,35 @@ async function resume(
   );
 }
 
-function verdictLimitsOf({ first, unfinished, uncompared = [] }: Findings): readonly string[] {
+function verdictLimitsOf({ first, unfinished, uncompared = [] }: Findings): readonly Caveat[] {
   const limits = [...uncompared];
-  if (first > 0)
-    limits.push(`the files and payloads of the first ${count(first, 'entry')}, because of --state-dir`);
+  if (first > 0) limits.push({ code: 'earlier-entries', count: first, skippedBy: 'audit' });
   if (unfinished)
-    limits.push(
-      `changes to the files of the first ${count(unfinished.size, 'entry')} since ${dateOf(unfinished.time)}, when this resumed audit began`,
-    );
+    limits.push({ code: 'changes-during-audit', count: unfinished.size, since: unfinished.time });
   return limits;
 }
 
 /** What a reader must not conclude from the verdict. */
-function limitsOf(options: AuditOptions, found: Findings, skipped: readonly CheckName[]): readonly string[] {
+function limitsOf(options: AuditOptions, found: Findings, skipped: readonly CheckName[]): readonly Caveat[] {
   const { trust } = options;
   const { walked, target, manifest, checks, skippedObjects = [] } = found;
   const limits = [...verdictLimitsOf(found)];
-  if (skipped.length > 0) limits.push(`${skipped.join(', ')}, because an earlier check did not pass`);
+  if (skipped.length > 0) limits.push({ code: 'skipped-checks', checks: skipped });
   if (target && pastOf(trust, target))
-    limits.push(`later events and erasures, because ${trust.log.name} has replaced ${target.origin}`);
-  if (options.publicOnly) limits.push(`${PRIVATE_CHECKS}, because of --public-only`);
-  else if (options.skipsPayloads)
-    limits.push('payloads and the labels derived from them, because of --no-payloads');
+    limits.push({ code: 'later-origin', origin: target.origin, replacedBy: trust.log.name });
+  if (options.publicOnly) limits.push('private-data');
+  else if (options.skipsPayloads) limits.push({ code: 'payloads', skippedBy: 'audit' });
   const payloads = walked?.tally.payloads;
-  if (payloads && payloads.erased + payloads.expired > 0)
-    limits.push('the labels derived from erased or expired payloads');
+  if (payloads && payloads.erased + payloads.expired > 0) limits.push('labels-of-deleted-payloads');
   if (manifest && manifest.purged < manifest.size)
-    limits.push(
-      `the deletion of payloads that were erased since version ${manifest.purged}, which is pending`,
-    );
+    limits.push({ code: 'pending-deletions', from: manifest.purged });
   limits.push(...skippedObjects);
   const checked = checks.filter(({ name }) => name === 'state').length;
-  if (manifest && manifest.snapshots.length > checked)
-    limits.push(`the ${checked > 0 ? 'older ' : ''}state snapshots of the archive`);
-  if (!trust.policy) limits.push('cosignatures, because --trust lists no witnesses');
-  limits.push(
-    options.others.some(({ isCompared }) => isCompared)
-      ? 'whether compared sources omit snapshots, and whether others have a longer or different history'
-      : 'whether others have a longer or different history (see --compare)',
-    'whether every event was logged, and whether payloads and timestamps are truthful',
-  );
+  if (manifest && manifest.snapshots.length > checked) limits.push({ code: 'state-snapshots', checked });
+  if (!trust.policy) limits.push({ code: 'witness-quorum', cause: 'no-witnesses' });
+  if (options.others.some(({ isCompared }) => isCompared))
+    limits.push('omitted-snapshots', 'other-histories');
+  else limits.push({ code: 'other-histories', cause: 'nothing-compared' });
+  limits.push('truthfulness');
   return limits;
 }

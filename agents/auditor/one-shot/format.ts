@@ -1,6 +1,6 @@
 // Human-readable counts and dates.
 
-export { dateOf } from '../../../src/web/report/date-of.ts';
+export { dateOf } from '../../../src/client/display/date-of.ts';
 
 export function count(number: number, what: string): string {
   const words = number === 1 ? what : /[^aeiou]y$/.test(what) ? `${what.slice(0, -1)}ies` : `${what}s`;

@@ -11,6 +11,7 @@ import {
   page,
 } from '../../../src/web/report/html-page.ts';
 import { VERDICT_LABELS } from '../../../src/web/console/format.ts';
+import { describeCaveat } from '../../../src/client/display/describe-caveat.ts';
 
 export interface ReportOptions {
   /** The local identity that ran the audit. */
@@ -29,7 +30,7 @@ export function verdictOf({
   verdictLimits = [],
 }: Pick<Audit, 'status' | 'checks' | 'verdictLimits'>): string {
   if (status === 'verified')
-    return `${['the audited entries are exactly those that the log signed', ...verdictLimits].join('; not checked: ')}.`;
+    return `${['the audited entries are exactly those that the log signed', ...verdictLimits.map(describeCaveat)].join('; not checked: ')}.`;
   if (status === 'incomplete') return 'not every requested check could be completed.';
   return checks.some(({ evidence }) => evidence !== undefined)
     ? 'the log has contradicted itself, and there is proof.'
@@ -48,7 +49,7 @@ export function formatReport(audit: Audit, options: ReportOptions): string {
   const body = `<div class="verdict ${status}">${VERDICT_LABELS[status]}: ${escape(verdictOf(audit))}<p>${escape(summary(audit))}</p></div>
 ${changesSection(audit.changes)}
 ${checksSection(audit.checks)}
-${notCheckedSection(audit.notChecked)}
+${notCheckedSection(audit.caveats.map(describeCaveat))}
 ${factsSection('This audit', facts)}
 <h2>Check it yourself</h2>
 <section>

@@ -16,6 +16,7 @@ import { errorCheck, type Check } from './check-result.ts';
 import { checkExtended, type CompareOptions } from './external-checkpoints.ts';
 import { count, dateOf } from './format.ts';
 import { cutOf } from '../../../src/verify/relate.ts';
+import { type Caveat, type UntrustedCause } from '../../../src/verify/caveats.ts';
 
 interface StoredCheckpoint extends ObjectVersion {
   readonly head: Head;
@@ -29,7 +30,7 @@ export interface StoredCheckpoints {
   /** Why there may be more. */
   readonly problems: readonly Check[];
   /** The objects that were read but cannot be compared, for the limits of the verdict. */
-  readonly notChecked: readonly string[];
+  readonly caveats: readonly Caveat[];
 }
 
 const name = 'checkpoints';
@@ -73,25 +74,27 @@ export async function readStoredCheckpoints(
     location: store.name,
     checkpoints: checkpoints.sort((a, b) => a.head.size - b.head.size),
     problems: unreadable ? [...problems, unreadable] : problems,
-    notChecked: [
+    caveats: [
       // A locked version cannot be corrupted, and a locked stray object must not block all audits.
-      ...summarize(unsigned, store.name, 'which no key in --trust has signed'),
-      ...summarize(lost, store.name, 'which --trust declares lost in a recovery'),
+      ...summarize(unsigned, store.name, 'unsigned'),
+      ...summarize(lost, store.name, 'cut'),
     ],
   };
 }
 
-function summarize(names: readonly string[], location: string, reason: string): string[] {
-  const more = names.length > 1 ? ` and ${names.length - 1} more` : '';
-  return names.length === 0 ? [] : [`${names.toSorted()[0]}${more} in ${location}, ${reason}`];
+function summarize(names: readonly string[], location: string, cause: UntrustedCause): Caveat[] {
+  const [first] = names.toSorted();
+  return first === undefined
+    ? []
+    : [{ code: 'archived-checkpoints', cause, count: names.length, first, location }];
 }
 
 /** `time` decides which locks have expired. */
 export async function compareStoredCheckpoints(
-  { location, checkpoints, problems, notChecked }: StoredCheckpoints,
+  { location, checkpoints, problems, caveats }: StoredCheckpoints,
   options: CompareOptions,
   time: number,
-): Promise<{ readonly checks: readonly Check[]; readonly notChecked: readonly string[] }> {
+): Promise<{ readonly checks: readonly Check[]; readonly caveats: readonly Caveat[] }> {
   const included: StoredCheckpoint[] = [];
   /** The objects that a thief may have left. Nobody can delete them, so they block no audit. */
   const revoked: string[] = [];
@@ -115,8 +118,7 @@ export async function compareStoredCheckpoints(
     const message = `The audited history includes ${count(included.length, 'checkpoint')} stored in ${location}. ${describeLocks(included, time)}`;
     checks.push({ name, status: 'verified', message });
   }
-  const reason = 'where a revoked key has signed another history';
-  return { checks, notChecked: [...notChecked, ...summarize(revoked, location, reason)] };
+  return { checks, caveats: [...caveats, ...summarize(revoked, location, 'revoked')] };
 }
 
 /** The dates come from the store. They expose a log that was written anew to an empty location. */

@@ -12,6 +12,7 @@ import { DamageError } from '../../../src/storage/sealed/damage.ts';
 import { QedError } from '../../../src/base/errors.ts';
 import { AUDIT_ENTRIES } from '../../../src/replay/audit-replica.ts';
 import { nativeHash as hash } from '../../../src/crypto/hash-node.ts';
+import { describeCaveat } from '../../../src/client/display/describe-caveat.ts';
 import { type Files } from '../../../src/storage/archive-files.ts';
 import { trustKey } from '../../../src/verify/trust.ts';
 import { openReplayer } from '../pass.ts';
@@ -55,12 +56,14 @@ describe('an interrupted audit', () => {
         expect(paths.filter((path) => path.includes('entries/001'))).toEqual([]);
         const { payloads, changes, firstTime } = await auditFiles(late, scope);
         expect(resumed).toMatchObject({ status: 'verified', payloads, changes, firstTime });
-        expect(resumed.verdictLimits).toEqual([
+        expect(resumed.verdictLimits?.map(describeCaveat)).toEqual([
           expect.stringMatching(/first 1,024 entries.* 2027-01-15 07:43 UTC/),
         ]);
         const next = await auditFiles(late, { ...scope, statePath });
         expect(next).toMatchObject({ status: 'verified', changes, since: { size: 1_125 } });
-        expect(next.verdictLimits).toEqual([expect.stringContaining('because of --state-dir')]);
+        expect(next.verdictLimits?.map(describeCaveat)).toEqual([
+          expect.stringContaining('because of --state-dir'),
+        ]);
       }),
   );
 

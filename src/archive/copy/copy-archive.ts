@@ -28,6 +28,7 @@ import { checkKeepsEntries, verifyCopy } from './verify-copy.ts';
 import { unlessLost } from '../../storage/sealed/gaps.ts';
 import { snapshotAfterGaps } from './lost-config.ts';
 import { keyChangeError, relate, type Kept, type Relation } from '../../verify/relate.ts';
+import { type Caveat } from '../../verify/caveats.ts';
 
 export interface CopyOptions {
   readonly from: ObjectStore;
@@ -44,7 +45,7 @@ export interface CopyOptions {
 
 export interface Copied extends CopyResult {
   readonly checkpoint: string;
-  readonly uncompared: readonly string[];
+  readonly uncompared: readonly Caveat[];
   readonly objects: { readonly copied: number; readonly deleted: number; readonly locked: number };
   readonly reread: Reread;
   /** Objects in `checkpoints/` without an intact copy. A restore from the manifest needs none. */
@@ -115,7 +116,7 @@ export async function copyArchive(options: CopyOptions): Promise<Copied> {
     lost: archive.lost,
     uncompared:
       run.uncompared.size > 0
-        ? [`the roots of checkpoints that end among lost versions: ${run.uncompared.size}`]
+        ? [{ code: 'archived-checkpoints', cause: 'gap', count: run.uncompared.size }]
         : [],
     payloads,
     objects,

@@ -1,7 +1,8 @@
 // The client's methods for API keys and retention.
-import { type ScopedVerdict, type Verdict } from '../../base/verdict.ts';
+import { type Verdict } from '../../base/verdict.ts';
 import { type RetentionPolicy, type Scope } from '../../protocol/system-events/log-view.ts';
 import { type IndexReliance } from '../../verify/index-reliance.ts';
+import { type ScopedVerdict } from '../../verify/caveats.ts';
 
 /**
  * A change needs the scope `admin`. It is sent once, and then read back from the verified log. If

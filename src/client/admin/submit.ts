@@ -2,7 +2,7 @@
 // the console describe their changes with the same values, and differ only in their connection.
 import { hasCode, QedError } from '../../base/errors.ts';
 import { fieldsOf } from '../../base/json.ts';
-import { checkFromError, decideVerdict, type ScopedVerdict } from '../../base/verdict.ts';
+import { checkFromError, decideVerdict } from '../../base/verdict.ts';
 import { encodeHex, isSize } from '../../crypto/encoding.ts';
 import { NONCE_BYTES, type Salted } from '../../protocol/system-events/codec.ts';
 import { type SystemEvent } from '../../protocol/system-events/system-event.ts';
@@ -12,6 +12,7 @@ import { type TenantKey } from '../../protocol/tenant.ts';
 import { type LabelReader } from '../find.ts';
 import { type SnapshotFound } from '../proof-requests.ts';
 import { type TenantOption } from '../../verify/live/session.ts';
+import { listCaveats, type Caveat, type ScopedVerdict } from '../../verify/caveats.ts';
 import { confirmChange, markChange, unconfirmed, type Send } from './change.ts';
 
 /** The verifying reads that every change needs. A change that needs more names its own reader. */
@@ -59,7 +60,7 @@ export interface Change<Value, Response extends ChangeResponse, Reader = AdminRe
 
 export interface ChangeResult<Response extends ChangeResponse = ChangeResponse> {
   readonly response: Response;
-  /** Whether the log has the change. `notChecked` names the fields that the node only reports. */
+  /** Whether the log has the change. The caveat `response-fields` names what is only reported. */
   readonly verdict: ScopedVerdict;
 }
 
@@ -93,8 +94,9 @@ export async function applyChange<Value, Response extends ChangeResponse, Reader
         })
         .catch((error: unknown) => [checkFromError('change', error)]);
   const confirmed = ['version', ...(change.confirmed ?? [])];
-  const notChecked = Object.keys(response).filter((name) => !confirmed.includes(name));
-  return { response, verdict: { ...decideVerdict(['change'], checks), notChecked } };
+  const fields = Object.keys(response).filter((name) => !confirmed.includes(name));
+  const caveats: Caveat[] = fields.length > 0 ? [{ code: 'response-fields', fields }] : [];
+  return { response, verdict: { ...decideVerdict(['change'], checks), ...listCaveats(caveats) } };
 }
 
 /**

@@ -1,9 +1,9 @@
 // What an erasure needs to read, and the parts that its complete and quick modes share.
 import { QedError, usage } from '../../base/errors.ts';
-import { type ScopedVerdict } from '../../base/verdict.ts';
 import { erasureEvent } from '../../protocol/system-events/erasure.ts';
 import { type Match } from '../../search/verify/match.ts';
 import { requireComplete, type Checked } from '../../verify/checks.ts';
+import { type ScopedVerdict } from '../../verify/caveats.ts';
 import { type IndexReliance } from '../../verify/index-reliance.ts';
 import { tenantName, type TenantOption } from '../../verify/live/session.ts';
 import { type InclusiveRange } from '../../verify/queries/range.ts';

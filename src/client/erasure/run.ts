@@ -1,9 +1,10 @@
 // Erases what was planned. The log is the only state, so another run erases what remains.
 import { counted } from '../counted.ts';
 import { errorTable, hasCode, QedError } from '../../base/errors.ts';
-import { checkFromError, decideVerdict, type CheckResult, type ScopedVerdict } from '../../base/verdict.ts';
+import { checkFromError, decideVerdict, type CheckResult } from '../../base/verdict.ts';
 import { countVersions } from '../../protocol/system-events/erasure.ts';
 import { type IndexReliance } from '../../verify/index-reliance.ts';
+import { listCaveats, caveatsOf, type ScopedVerdict } from '../../verify/caveats.ts';
 import { type Earlier, type Finder } from './finder.ts';
 import { type Plan } from './plan.ts';
 import { splitErasures, type Ranges } from './ranges.ts';
@@ -74,10 +75,10 @@ export async function erasePlanned(
           blocked: plan.blocked,
           verdict: { ...finder.verdict, checks: [checkFromError('search', causeOf(error))] },
         }));
-  const { notChecked, reliesOnIndex } = found;
+  const { reliesOnIndex } = found;
   const checks = [...found.checks, ...checkRemaining(left), ...problems];
   return {
-    verdict: { ...decideVerdict(['search'], checks), notChecked, reliesOnIndex },
+    verdict: { ...decideVerdict(['search'], checks), ...listCaveats(caveatsOf(found)), reliesOnIndex },
     ...logged,
     guessable: logged.erased > 0 ? plan.guessable : 0,
     indexedFields: [...plan.indexedFields],

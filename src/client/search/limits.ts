@@ -1,11 +1,12 @@
 // Selects the limits of a verdict that a short description of a search must not leave out.
-import { OPTIONAL_CHECKS, TENANT_KEY_NOT_CHECKED, type ClientVerdict } from '../../verify/checks.ts';
-import { INDEX_NOT_CHECKED } from '../../verify/index-reliance.ts';
+import { type ClientVerdict } from '../../verify/checks.ts';
+import { type CaveatCode } from '../../verify/caveats.ts';
+import { describeNotChecked } from '../display/describe-caveat.ts';
 
 /** The limits that the caller chose, or that the headline or a check already states. */
-const STATED_ELSEWHERE = [...Object.values(OPTIONAL_CHECKS), INDEX_NOT_CHECKED, TENANT_KEY_NOT_CHECKED];
+const STATED_ELSEWHERE: readonly CaveatCode[] = ['witness-quorum', 'freshness', 'log-index', 'tenant-key'];
 
-/** The other limits, such as that no legal hold was checked for an expired payload. */
-export function unstatedLimits({ notChecked }: ClientVerdict): readonly string[] {
-  return notChecked.filter((limit) => !STATED_ELSEWHERE.includes(limit));
+/** The other limits in words, such as that no legal hold was checked for an expired payload. */
+export function unstatedLimits(verdict: ClientVerdict): readonly string[] {
+  return describeNotChecked(verdict, STATED_ELSEWHERE);
 }

@@ -143,7 +143,7 @@ it('does not verify an empty scope under a supplied tenant key', async () => {
     verified: false,
     verdict: { status: 'partial' },
   });
-  expect(search.status.verdict.notChecked).toContain('tenant key');
+  expect(search.status.verdict.notChecked).toContain('tenant-key');
   for (const [tenant, status] of [
     ['new', 'verified'],
     [await client.tenantKey('acme'), 'verified'],

@@ -15,7 +15,7 @@ import {
   type SnapshotTarget,
 } from '../../state/snapshot/install.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
-import { describeGaps, mergeGaps, uncheckedIn } from '../../storage/sealed/gaps.ts';
+import { describeGaps, mergeGaps } from '../../storage/sealed/gaps.ts';
 import { verifiedPayloads } from '../read/payload-matches.ts';
 import { createPeerPayloads } from '../maintenance/peer-payloads.ts';
 import { fetchGaps, fetchRange, fetchSnapshot, peerSegments } from './transfer.ts';
@@ -147,7 +147,10 @@ async function complete(
         signal,
         onProgress: progressLog(logger),
       });
-      if (lost.length > 0) logger.warn(`${describeGaps(lost)}; not checked: ${uncheckedIn(lost).join('; ')}`);
+      if (lost.length > 0)
+        logger.warn(
+          `${describeGaps(lost)}; not checked: the keys, policies, holds, erasures, label chains and gateway offsets that the state snapshot claims for them`,
+        );
     } catch (error) {
       if (hasCode(error, 'store-closed', 'node-removed')) throw error;
       report(error, sources);

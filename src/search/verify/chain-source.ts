@@ -135,7 +135,7 @@ async function chainSource(
     scope: describeScope(scope),
     isScopeEmpty,
     checks: [...(isScopeEmpty && isKeySupplied ? [UNCONFIRMED_KEY] : []), ...gaps.checks],
-    notChecked: gaps.notChecked ?? [],
+    caveats: gaps.caveats ?? [],
     owner,
     total,
     async *pages() {

@@ -38,7 +38,7 @@ it('is complete if the rule has indexed every event of the tenant', async () => 
   await add('text', 'globex');
   const { headline, verdict } = await statusOf(await withToken());
   expect(headline).toMatch(/^1 match .*, complete by the index$/);
-  expect(verdict.notChecked.join()).not.toContain(OLDER);
+  expect(verdict.notChecked).not.toContain('events-before-rule');
 });
 
 it.each([
@@ -76,7 +76,7 @@ it("relies on the node's word that the versions before the rule are not the tena
   const { verdict, caveats } = await statusOf(await withToken());
   expect(verdict.status).toBe('verified');
   expect(caveats).toEqual([`not checked: that the tenant has no events ${OLDER}`]);
-  expect(verdict.notChecked).toContain(`that the tenant has no events ${OLDER}`);
+  expect(verdict.notChecked).toContain('events-before-rule');
 });
 
 it('does not advise the token to repeat an export that cannot be complete', async () => {

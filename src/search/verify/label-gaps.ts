@@ -15,7 +15,7 @@ export async function checkLabelGaps(
   { tenant, history }: Owner,
   last: number,
   signal: AbortSignal | undefined,
-): Promise<Pick<ProvenScope, 'checks' | 'notChecked'>> {
+): Promise<Pick<ProvenScope, 'checks' | 'caveats'>> {
   const name = ruleNameOf(label ?? '');
   // Without a rule, only writers give the label, and its chain has all such events.
   if (name === undefined || !history.some(({ rules }) => rules.some((rule) => rule.name === name)))
@@ -32,17 +32,14 @@ export async function checkLabelGaps(
   }
   // An honest node refuses if the tenant has events from before the rule, but nothing proves that
   // it has none.
-  const notChecked = hasOlder ? [`that the tenant has no events ${beforeRule(name)}`] : [];
-  return { checks: [], notChecked };
+  return { checks: [], caveats: hasOlder ? [{ code: 'events-before-rule', rule: name }] : [] };
 }
 
 function mayBeMissing(name: string, hasOlder: boolean): Check {
-  const older = hasOlder ? `, or events ${beforeRule(name)}` : '';
+  const older = hasOlder ? `, or events from before the current rule ${JSON.stringify(name)}` : '';
   return {
     name: 'completeness',
     status: 'partial',
     message: `events may be missing, such as bulk actions${older}; the full audit trail has them`,
   };
 }
-
-const beforeRule = (name: string): string => `from before the current rule ${JSON.stringify(name)}`;

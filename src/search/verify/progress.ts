@@ -234,7 +234,7 @@ export class Progress implements SearchResult {
       this.session,
       ['search'],
       checks.concat(this.#failure ?? []),
-      source?.notChecked,
+      source?.caveats,
       claim,
     );
     return { ...checked, isComplete: checked.verified && !this.unread && totalOf(this.unsearched) === 0 };

@@ -8,6 +8,7 @@ import { type Query } from '../parse.ts';
 import { type PlanRequest } from '../plan.ts';
 import { type RuleHistory } from '../rule-history.ts';
 import { type Check } from '../../verify/checks.ts';
+import { type Caveat } from '../../verify/caveats.ts';
 import { type PageProof } from '../../verify/queries/matches.ts';
 import { type EventPage } from '../../verify/queries/query.ts';
 import { type SavedPart } from '../../verify/live/run-query.ts';
@@ -91,7 +92,7 @@ export interface ProvenScope {
   /** The checks that make the verdict partial. */
   readonly checks: readonly Check[];
   /** The properties of this scope that the verdict does not cover. */
-  readonly notChecked?: readonly string[];
+  readonly caveats?: readonly Caveat[];
   /** The tenant and its rules. Undefined for a search across tenants. */
   readonly owner: Owner | undefined;
 }

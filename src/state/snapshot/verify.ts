@@ -8,7 +8,7 @@
 //
 // A gap (gaps.ts) leaves only the roots of its bundles. Its system events are then taken from the
 // snapshot: they must obey the rules and yield the stored rows, but nothing proves that they were
-// logged, or that they are all. Callers must say so (`uncheckedIn`).
+// logged, or that they are all. Callers must say so (the caveat `lost-state`).
 //
 // The caller must still compare the history digest with a checkpoint.
 import { setImmediate as nextTurn } from 'node:timers/promises';

@@ -106,10 +106,3 @@ export function checkGaps(codec: Codec, name: string, object: EncodedObject, lis
   const [unlisted] = gapsOf(codec, object).flatMap((gap) => aroundGaps(listed, gap));
   if (unlisted) throw new DamageError({ name, kind: 'entries', ...unlisted }, 'it has only a placeholder');
 }
-
-/** What a state snapshot is trusted for. Worded for the `notChecked` list of a verdict. */
-export function uncheckedIn(lost: Gaps): string[] {
-  const subject =
-    'the keys, policies, holds, erasures, label chains and gateway offsets that the state snapshot claims';
-  return lost.length === 0 ? [] : [`${subject} for the lost versions`];
-}

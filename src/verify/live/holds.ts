@@ -105,7 +105,7 @@ async function readChain(
     if (!hasCode(cause, 'bad-request', 'forbidden')) throw cause;
     throw new QedError(
       'result-incomplete',
-      `cannot check expired payloads for a legal hold: ${reasonOf(cause)}`,
+      `cannot check expired payloads for a legal hold or extension: ${reasonOf(cause)}`,
       {
         hint: 'Try another node.',
         cause,

@@ -15,6 +15,7 @@ import {
 import { tenantSecretEvent } from '../../protocol/system-events/tenant-secret.ts';
 import { type Tenant } from '../../protocol/tenant.ts';
 import { type Check } from '../checks.ts';
+import { type Caveat } from '../caveats.ts';
 import { countsCheck } from '../logged-event.ts';
 import {
   formatTenant,
@@ -100,6 +101,10 @@ export function* savedLabel(json: unknown, context: SavedContext): SavedQuery<Sa
       otherPeriod(period, expected) ??
       unseenRules(rules.filter((name) => !derived.has(name))))
     : undefined;
+  const caveats: Caveat[] = [];
+  // A search without a tenant reads all of them, so the same query can find more.
+  if (!tenant && hasTenant(query)) caveats.push('other-tenants');
+  if (rules.length > 0) caveats.push({ code: 'unlabelled-events', rules });
   return {
     content: {
       kind: 'label',
@@ -119,11 +124,7 @@ export function* savedLabel(json: unknown, context: SavedContext): SavedQuery<Sa
       ...(limit === 0 ? [] : [countsCheck(tally.payloads)]),
     ],
     assumed: expected.label === undefined && query.length > 0 ? 'label' : undefined,
-    caveats: [
-      // A search without a tenant reads all of them, so the same query can find more.
-      ...(!tenant && hasTenant(query) ? ['events outside the default tenant'] : []),
-      ...(rules.length > 0 ? [`matching events that ${describeRules(rules)} did not label`] : []),
-    ],
+    caveats,
   };
 }
 

@@ -3,6 +3,7 @@
 import { usage } from '../../base/errors.ts';
 import { NOTE_BYTES_MAX } from '../../crypto/note.ts';
 import { type Check } from '../checks.ts';
+import { type Caveat } from '../caveats.ts';
 import { isFeedLine, readFeedLine } from './feed-output.ts';
 import { claimsProof, notAProof } from './format.ts';
 import { type Statement } from './kind.ts';
@@ -61,16 +62,14 @@ export class CheckpointReader {
   statement(content: SavedCheckpoints, checks: readonly Check[]): Statement<SavedCheckpoints> {
     const line = this.#unreadableLine;
     const message = `line ${line} is not JSON, and may have had a checkpoint`;
+    const caveats: Caveat[] = ['event-inclusion'];
+    if (this.#lastVersion >= content.size)
+      caveats.push({ code: 'events-after-checkpoint', from: content.size });
     return {
       content,
       checks:
         line === undefined ? checks : [...checks, { name: 'comparison', status: 'incomplete', message }],
-      caveats: [
-        'any event, since the file has no proof of one',
-        ...(this.#lastVersion >= content.size
-          ? [`the log from version ${content.size} on, where the file has events but no checkpoint`]
-          : []),
-      ],
+      caveats,
     };
   }
 }

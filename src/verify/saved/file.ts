@@ -18,6 +18,7 @@ import {
   type Checked,
   type CheckName,
 } from '../checks.ts';
+import { type Caveat } from '../caveats.ts';
 import { EVIDENCE_BYTES_MAX, EVIDENCE_FORMAT } from '../evidence/evidence.ts';
 import { verifyEvidence, type CheckedEvidence } from '../evidence/verify.ts';
 import { listedKey, pastOf, type Head } from '../head.ts';
@@ -180,9 +181,9 @@ export function concludeFile(
           : `a file of kind ${content.kind} has no proof for the requested ${name}`,
     })),
   ];
-  const caveats = assumed ? [`that this is your ${assumed} (none was specified)`] : [];
+  const caveats: Caveat[] = assumed ? [assumed === 'event' ? 'expected-event' : 'expected-label'] : [];
   caveats.push(...limits);
-  if (content.kind === 'erasure') caveats.push('what the named versions contained', 'that no copy remains');
+  if (content.kind === 'erasure') caveats.push('erased-content', 'remaining-copies');
   const checked = conclude({ trust: { policy }, record }, requested, results, caveats);
   return { content, heads: history?.heads ?? [], quorumTime, ...checked };
 }

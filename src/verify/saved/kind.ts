@@ -7,6 +7,7 @@ import { type PayloadCounts } from '../../protocol/proofs/payloads.ts';
 import { type Snapshot } from '../../protocol/proofs/proof.ts';
 import { blind, tenantFromKey, type Tenant, type TenantKey } from '../../protocol/tenant.ts';
 import { inclusionCheck, passed, type Check } from '../checks.ts';
+import { type Caveat } from '../caveats.ts';
 import { type LoggedEvent } from '../logged-event.ts';
 import { type LabelQuery } from '../queries/label-run.ts';
 import { type EventPage, type Query, type QueryContext } from '../queries/query.ts';
@@ -57,7 +58,7 @@ export interface Statement<Content> {
   /** What the file's request decided, because the caller did not specify it. */
   readonly assumed?: 'event' | 'label' | undefined;
   /** What the file cannot prove. */
-  readonly caveats?: readonly string[];
+  readonly caveats?: readonly Caveat[];
 }
 
 export type SavedQuery<Content> = Query<Statement<Content>, EventPage>;

@@ -2,12 +2,13 @@
 import { createContext, type ComponentChildren } from 'preact';
 import { useContext, useLayoutEffect } from 'preact/hooks';
 import { errorDescriptions } from '../../base/error-descriptions.ts';
-import { describeVerdict, type ClientVerdict } from '../../verify/checks.ts';
+import { type ClientVerdict } from '../../verify/checks.ts';
 import { type QedError } from '../../base/errors.ts';
 import { downloadName } from './download-name.ts';
 import { sentence } from './format.ts';
 import { type Findings } from './connect.tsx';
 import { revealControls } from '../../client/display/reveal-controls.ts';
+import { describeVerdict } from '../../client/display/describe-verdict.ts';
 
 /** Receives the verification failures displayed below it, so that no success stays beside them. */
 export const FailureListener = createContext<(error: QedError) => void>(() => undefined);

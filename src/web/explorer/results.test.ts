@@ -2,13 +2,15 @@ import { Readable } from 'node:stream';
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import { QedError } from '../../base/errors.ts';
 import { EMPTY_TALLY } from '../../search/notes/note.ts';
-import { HOLDS_NOT_CHECKED, type ClientVerdict } from '../../verify/checks.ts';
+import { type ClientVerdict } from '../../verify/checks.ts';
+import { withCaveats, type Caveat } from '../../verify/caveats.ts';
 import { type Client } from '../../client/client.ts';
 import { plainVerdict } from './plain-verdict.ts';
 import { parseView } from './query.ts';
 import { addPage, hasOlder, pageRequest, readPage, type Results, type Step } from './results.ts';
 import { LOG_EMPTY, summarize } from './summary.ts';
 import { type SearchStatus } from '../../client/search/api.ts';
+import { describeCaveat } from '../../client/display/describe-caveat.ts';
 import { type Match } from '../../search/verify/match.ts';
 import { countTimes } from './histogram/buckets.ts';
 import { seedList } from '../../../testutils/fixtures/seeds.ts';
@@ -162,7 +164,7 @@ it.each(['asc', 'desc'] as const)(
 );
 
 it('keeps saying that an earlier page was not checked for holds', () => {
-  const [log, verdict] = [logOf(100), { ...VERIFIED, notChecked: [HOLDS_NOT_CHECKED] }];
+  const [log, verdict] = [logOf(100), withCaveats(VERIFIED, ['holds-and-extensions'])];
   expect(load(log, load(log, undefined, 'scan', { verdict }), 'older').verdict).toBe(verdict);
 });
 
@@ -197,13 +199,13 @@ it("says why an object's history may lack events, and does not call it verified"
   });
 });
 
-it.each(['that the tenant has no events from before the current rule "id"', HOLDS_NOT_CHECKED])(
-  'explains a verified history with its limit: %s',
+it.each<Caveat>([{ code: 'events-before-rule', rule: 'id' }, 'holds-and-extensions'])(
+  'explains a verified history with its limit: %j',
   (limit) => {
-    const verdict = { ...VERIFIED, notChecked: ['witness quorum', 'freshness', limit] };
+    const verdict = withCaveats(VERIFIED, ['witness-quorum', 'freshness', limit]);
     const results = load(logOf(2), undefined, 'scan', { verdict });
     expect(plainVerdict('verified', results, undefined, false).explanation).toContain(
-      `Not checked: ${limit}.`,
+      `Not checked: ${describeCaveat(limit)}.`,
     );
   },
 );

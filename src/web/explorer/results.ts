@@ -15,7 +15,7 @@ import { type Match } from '../../search/verify/match.ts';
 import { mergeTallies, type Note, type Tally } from '../../search/notes/note.ts';
 import { TopByTime } from '../../search/time-order.ts';
 import { isCharted } from '../../search/time.ts';
-import { HOLDS_NOT_CHECKED, type ClientVerdict } from '../../verify/checks.ts';
+import { type ClientVerdict } from '../../verify/checks.ts';
 import { BUCKETS_MAX, countTimes, mergeTimes } from './histogram/buckets.ts';
 import { type ProvenCount } from './comparison.ts';
 import { hasRange, searchOptionsOf, type ExplorerQuery } from './query.ts';
@@ -310,7 +310,7 @@ export function moveWindow(
 export function addVerdict(results: Results, verdict: ClientVerdict): Results {
   if (isGap(results.verdict)) return results;
   const { status, reliesOnIndex } = results.verdict;
-  const ignoresHolds = ({ notChecked }: ClientVerdict) => notChecked.includes(HOLDS_NOT_CHECKED);
+  const ignoresHolds = ({ notChecked }: ClientVerdict) => notChecked.includes('holds-and-extensions');
   const dropsIndex = reliesOnIndex !== undefined && !verdict.reliesOnIndex;
   const dropsHolds = ignoresHolds(results.verdict) && !ignoresHolds(verdict);
   const isStronger = verdict.status === 'verified' && (dropsIndex || dropsHolds);

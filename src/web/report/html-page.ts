@@ -1,6 +1,6 @@
 // The parts that all HTML reports share.
 import { type CheckResult, type VerdictStatus } from '../../base/verdict.ts';
-import { dateOf } from './date-of.ts';
+import { dateOf } from '../../client/display/date-of.ts';
 
 export function escape(text: string): string {
   const names: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '>': '&gt;', '"': '&quot;' };

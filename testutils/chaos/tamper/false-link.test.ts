@@ -93,7 +93,7 @@ it('a result that misses the event says that it relies on the index', async () =
   expect(labelled.status.summary).toMatch(/the file proves completeness, which relies on the log's index$/);
   for (const { verdict } of [...searches.map(({ status }) => status), counted.status, found, saved]) {
     expect(verdict).toMatchObject({ status: 'verified', reliesOnIndex: 'completeness' });
-    expect(verdict.notChecked.join()).toContain("the log's index");
+    expect(verdict.notChecked).toContain('log-index');
   }
 });
 

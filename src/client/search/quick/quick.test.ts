@@ -242,7 +242,7 @@ describe('with tenants', () => {
     const tenant = await client.tenantKey('without-events');
     const empty = client.quickSearch('login', { tenant });
     expect(await versionsOf(empty)).toEqual([]);
-    expect(empty.status.verdict.notChecked).toContain('tenant key');
+    expect(empty.status.verdict.notChecked).toContain('tenant-key');
     expect(await empty.stats({ by: ['user'], buckets: 9 })).toMatchObject({
       count: 0,
       by: { user: { values: [], other: 0, missing: 0 } },

@@ -3,14 +3,8 @@ import { QedError } from '../../../base/errors.ts';
 import { checkFromError } from '../../../base/verdict.ts';
 import { type Timed } from '../../time-order.ts';
 import { LANGUAGE_VERSION, NOTHING_UNSEARCHED, type SearchResponse, type Unsearched } from '../../wire.ts';
-import {
-  conclude,
-  HOLDS_NOT_CHECKED,
-  requireComplete,
-  type Check,
-  type Checked,
-  passed,
-} from '../../../verify/checks.ts';
+import { conclude, requireComplete, passed, type Check, type Checked } from '../../../verify/checks.ts';
+import { type Caveat } from '../../../verify/caveats.ts';
 import { acceptEmptyLog, EMPTY_LOG_CHECKS } from '../empty-log.ts';
 import { type ProvenScope } from '../source.ts';
 import { formatCursor, remainingVersions } from './cursor.ts';
@@ -156,12 +150,12 @@ export class NodeProgress {
       : [];
     if (this.isLogEmpty) checks.push(...EMPTY_LOG_CHECKS);
     // The node only counts expired payloads, so their tenants and dates are unknown.
-    const notChecked = this.unsearched.expired > 0 ? [HOLDS_NOT_CHECKED] : [];
+    const caveats: Caveat[] = this.unsearched.expired > 0 ? ['holds-and-extensions'] : [];
     return conclude(
       this.#session,
       ['search'],
       checks.concat(this.#failure ?? []),
-      notChecked,
+      caveats,
       authenticIn(this.at),
     );
   }

@@ -5,6 +5,7 @@ import { decideVerdict, hasPassed, type CheckResult, type VerdictStatus } from '
 import { equalBytes } from '../../../crypto/encoding.ts';
 import { formatVkey } from '../../../crypto/vkey.ts';
 import { keysOf, type TrustRoot } from '../../trust.ts';
+import { type CaveatCode } from '../../caveats.ts';
 import { OUTCOMES } from './compare-pair.ts';
 import { countOutcome, listDifferences, type Difference } from './differences.ts';
 import { BY_GRAVITY, findOutcomes, type ComparedPair } from './outcomes.ts';
@@ -16,6 +17,15 @@ import {
   type ReadExport,
   type RejectedFile,
 } from './read-export.ts';
+
+/** What no comparison of exports checks. */
+export const COMPARISON_CAVEATS: readonly CaveatCode[] = [
+  'events-outside-files',
+  'current-log',
+  'export-times',
+  'erasure-justification',
+  'holds-and-extensions',
+];
 
 /** Maximum number of files. All are open at once, and every pair is compared. */
 export const FILES_MAX = 200;

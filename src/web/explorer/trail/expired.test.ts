@@ -1,4 +1,3 @@
-import { HOLDS_NOT_CHECKED } from '../../../verify/checks.ts';
 import { hasOlder, type Results } from '../results.ts';
 import { foldExpired, HIDDEN_MAX } from './expired.ts';
 
@@ -43,7 +42,7 @@ it.each([
 it('hides nothing above a kept event, without proof, or with the earliest first', () => {
   expect(foldExpired(resultsOf('xxp'), undefined)).toBeUndefined();
   expect(foldExpired(resultsOf('px', { verdict: { status: 'incomplete' } }), undefined)).toBeUndefined();
-  const verdict = { status: 'verified', notChecked: [HOLDS_NOT_CHECKED] };
+  const verdict = { status: 'verified', notChecked: ['holds-and-extensions'] };
   expect(foldExpired(resultsOf('px', { verdict }), undefined)).toBeUndefined();
   expect(foldExpired(resultsOf('px'), 'asc')).toBeUndefined();
 });

@@ -2,7 +2,6 @@
 //
 // Lifetimes can differ, so an expired event proves nothing about older ones. The line speaks only
 // for rows that were loaded and verified, and an expired event above a kept one keeps its row.
-import { HOLDS_NOT_CHECKED } from '../../../verify/checks.ts';
 import { formatCount } from '../../console/format.ts';
 import { type ExplorerQuery } from '../query.ts';
 import { isGap, type Results } from '../results.ts';
@@ -21,7 +20,7 @@ export interface Folded {
 export function foldExpired(results: Results, sort: ExplorerQuery['sort']): Folded | undefined {
   const { rows: all, count, skipped, verdict, scan, quick, recent } = results;
   // Without the policies, a hold or a longer lifetime may still require the payloads.
-  const isProven = !isGap(verdict) && !verdict.notChecked.includes(HOLDS_NOT_CHECKED);
+  const isProven = !isGap(verdict) && !verdict.notChecked.includes('holds-and-extensions');
   if (sort === 'asc' || !isProven) return undefined;
   // An erased event keeps its row, which says who erased it, but does not end the expired part.
   const lastKept = all.findLastIndex(

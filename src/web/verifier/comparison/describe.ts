@@ -2,11 +2,16 @@
 // `facts` and `limits` may assume that the reader knows how the log works.
 import { type CheckResult, type VerdictStatus } from '../../../base/verdict.ts';
 import { revealControls } from '../../../client/display/reveal-controls.ts';
+import { describeCaveat } from '../../../client/display/describe-caveat.ts';
 import { encodeHex } from '../../../crypto/encoding.ts';
 import { type LoggedEvent } from '../../../verify/logged-event.ts';
 import { describeQuery } from '../../../verify/queries/label-run.ts';
 import { describePeriod } from '../../../verify/queries/period.ts';
-import { type ComparedExport, type ExportComparison } from '../../../verify/saved/exports/compare.ts';
+import {
+  COMPARISON_CAVEATS,
+  type ComparedExport,
+  type ExportComparison,
+} from '../../../verify/saved/exports/compare.ts';
 import { type DifferenceKind, type DifferingEvent } from '../../../verify/saved/exports/differences.ts';
 import { type ComparedPair } from '../../../verify/saved/exports/outcomes.ts';
 import { type ExportContent, type RejectedFile } from '../../../verify/saved/exports/read-export.ts';
@@ -73,13 +78,6 @@ const SECTIONS: Readonly<Record<DifferenceKind, readonly [title: string, explana
   added: ['Later events', 'Only the newest file has these events.'],
 };
 
-const LIMITS = [
-  'Events that are in no older file, and the rest of the log.',
-  'What the log shows now, or to anyone else. No stored head is used.',
-  'When the files were exported. A signed time is that of the last event in the log, by its own clock. If the true order is the reverse, inserted and later events were removed.',
-  'Whether an erasure was justified, and legal holds on expired events.',
-];
-
 export function describeComparison(comparison: ExportComparison): ComparisonText {
   const { status, differences, files, rejected } = comparison;
   return {
@@ -94,7 +92,7 @@ export function describeComparison(comparison: ExportComparison): ComparisonText
         return { kind, title, explanation, count, events: listed };
       }),
     files: [...files.map(describeExport), ...rejected.map(describeRejected)],
-    limits: LIMITS,
+    limits: COMPARISON_CAVEATS.map((code) => sentence(describeCaveat(code))),
   };
 }
 

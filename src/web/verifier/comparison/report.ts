@@ -3,7 +3,7 @@
 import { shellQuote } from '../../../crypto/shell-quote.ts';
 import { type ExportComparison } from '../../../verify/saved/exports/compare.ts';
 import { formatNumber, qualifyTitle, VERDICT_LABELS } from '../../console/format.ts';
-import { dateOf } from '../../report/date-of.ts';
+import { dateOf } from '../../../client/display/date-of.ts';
 import { eventsSection } from '../../report/html-events.ts';
 import { escape, factsSection, notCheckedSection, page } from '../../report/html-page.ts';
 import { describeComparison, type ComparisonText, type EventSection, type FileText } from './describe.ts';
