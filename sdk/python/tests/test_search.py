@@ -7,6 +7,7 @@ failed, the first has the label `mine`, and the last is erased. Version 8 is a f
 import json
 import os
 import unittest
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
@@ -138,3 +139,13 @@ class SearchTest(unittest.TestCase):
             self.assertEqual(found.verdict.status, "verified")
         counted = client_of().find_by_label(["action:login", "plain"], limit=0)
         self.assertIn("unlabelled-events", counted.verdict.not_checked)
+
+    def test_expired_payloads_are_not_checked_for_holds(self) -> None:
+        found = client_of().find_by_label("mine")
+        self.assertEqual(found.verdict.not_checked, ("log-index",))
+        found = replace(found, events=[replace(found.events[0], payload_status="expired")])
+        self.assertEqual(found.verdict.not_checked, ("log-index", "holds-and-extensions"))
+        page = client_of().quick_search("")
+        self.assertEqual(page.verdict.not_checked, ("query-match",))
+        page = replace(page, unsearched=page.unsearched._replace(expired=1))
+        self.assertEqual(page.verdict.not_checked, ("query-match", "holds-and-extensions"))
