@@ -74,10 +74,7 @@ describe.each(fixtures)('%s', (fixture) => {
       await expect(qed('verify ./proofs/membership --event forged')).rejects.toThrow('exited with 1');
     }),
   );
-});
 
-// The first fixture predates these formats.
-describe.each(fixtures.filter((name) => name !== '1.0.0-dev.tar.gz'))('%s', (fixture) => {
   it(
     'verifies the export of a period',
     unpacked(fixture, async (qed) => {
