@@ -62,6 +62,9 @@ export function staleFiles({ version, goModule, url }) {
   const verifier = url ? `${url}/releases/latest/download/verifier.html` : 'install.md#from-a-release';
   const edits = [
     ...goFiles.map((name) => [`sdk/go/${name}`, committed, goModule]),
+    ['examples/sdks/tour.go', committed, goModule],
+    ['examples/sdks/go.mod', committed, goModule],
+    ['examples/sdks/go.mod', /(?<= )v\d.*/g, `v${version}`],
     ['sdk/python/pyproject.toml', /^version = .*/gm, `version = "${version}"`],
     ['deploy/chart/Chart.yaml', /^(version|appVersion): .*/gm, `$1: ${version}`],
     ['docs/guides/keep-evidence.md', /(?<=from a release of qed\]\()[^)]+/g, verifier],

@@ -8,8 +8,8 @@
 //	found, err := log.Membership(ctx, []byte("alice pays bob 10"))
 //
 // Every result is signed by the log, consistent with all snapshots seen so far, and matches the
-// request. Searches are the exception: their events are proven, but what matches, and every count, is
-// the node's word. See [IsVerificationFailure] for error handling.
+// request. Quick searches are the exception: their events are proven, but what matches, and every
+// count, is the node's word. See [IsVerificationFailure] for error handling.
 package qed
 
 import (
@@ -31,7 +31,7 @@ type Config struct {
 	// also lists the witnesses that must sign. Get it from the operator.
 	Trust string
 	// AllowIncomplete returns a partly verified result without an error. The caller must then read
-	// Added.Incomplete, LabelResult.Incomplete or LoggedEvent.PayloadStatus. A failed check is still an error.
+	// its Verdict, or each LoggedEvent.PayloadStatus. A failed check is still an error.
 	AllowIncomplete bool
 	// Stale reads a node's local state, which may lack acknowledged changes. It works without a
 	// leader, for public proofs and local keys. By default reads are linearizable.
@@ -66,7 +66,7 @@ type Config struct {
 	HTTPClient *http.Client
 }
 
-// Client is safe for concurrent use.
+// Client appends and reads events, and verifies every response. It is safe for concurrent use.
 type Client struct {
 	caller      *caller
 	head        *head
@@ -87,7 +87,7 @@ type Client struct {
 	tokenLabel string
 }
 
-// New checks the configuration. It sends nothing.
+// New checks the configuration, and returns a client. It sends nothing.
 func New(config Config) (*Client, error) {
 	trust, err := parseTrust(config.Trust)
 	if err != nil {

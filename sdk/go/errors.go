@@ -23,6 +23,7 @@ type Error struct {
 	withoutTenants *SignedSnapshot
 }
 
+// Error returns the message, the code and the hint.
 func (e *Error) Error() string {
 	if e.Hint == "" {
 		return fmt.Sprintf("%s (%s)", e.Message, e.Code)
@@ -30,6 +31,7 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("%s (%s). %s", e.Message, e.Code, e.Hint)
 }
 
+// Unwrap returns the cause, for errors.Is and errors.As.
 func (e *Error) Unwrap() error { return e.Cause }
 
 // IsVerificationFailure reports whether a check failed: the response must not be trusted. Other

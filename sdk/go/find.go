@@ -104,7 +104,8 @@ func (r LabelResult) Save(context.Context) ([]byte, error) {
 // FindByLabel returns the events with a label, or for qed:<type> the system events of that type, and
 // verifies that none in the log's index is omitted. It covers labels only: an event that was logged
 // before a rule, or that the rule could not index, lacks the derived label. A verified result for
-// targets.id:inv_7 can thus lack an event with that target among more than 16. To search payloads, use QuickSearch.
+// targets.id:inv_7 can thus lack an event with that target among more than 16. To search payloads,
+// use [Client.QuickSearch].
 //
 // With the code payload-withheld, it returns both a result and an error: the events are proven, but
 // some have the status PayloadWithheld.

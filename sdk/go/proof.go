@@ -16,6 +16,7 @@ import (
 // Digest is a SHA-256 hash.
 type Digest [32]byte
 
+// String returns 64 hex digits.
 func (d Digest) String() string { return hex.EncodeToString(d[:]) }
 
 // MarshalText writes 64 hex digits.

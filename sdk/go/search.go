@@ -96,8 +96,8 @@ type QuickStatus struct {
 	Incomplete error
 }
 
-// QuickSearchResult has authentic events of the scope. That they match the query, and that no others do,
-// is the node's word.
+// QuickSearchResult has authentic events of the scope. That they match the query, and that no
+// others do, is the node's word.
 type QuickSearchResult struct {
 	Events []Match
 	// Cursor is for QuickSearchOptions.Cursor. It is empty if there are no more matches.

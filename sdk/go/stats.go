@@ -70,8 +70,8 @@ type FieldNames struct {
 // statsItemsMax bounds every list of a response.
 const statsItemsMax = 10_000
 
-// QuickSearchStats lets the node count the matches of a query, also by field and by time. Nothing proves
-// these figures: for a proven count, use FindByLabel or `qed search --count`.
+// QuickSearchStats lets the node count the matches of a query, also by field and by time. Nothing
+// proves these figures: for a proven count, use FindByLabel or `qed search --count`.
 //
 // With the code payload-withheld, it returns both a result and an error.
 func (c *Client) QuickSearchStats(ctx context.Context, query string, options StatsOptions) (*QuickStats, error) {

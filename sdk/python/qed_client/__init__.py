@@ -8,8 +8,8 @@
 
 Everything that is returned was signed by the log, belongs to the one history that this client has
 seen so far, and matches the request. `VerificationError` means that verification failed, and
-`IncompleteError` that a check could not be completed. Searches are the exception: their events are
-proven, but what matches, and every count, is the node's word.
+`IncompleteError` that a check could not be completed. Quick searches are the exception: their
+events are proven, but what matches, and every count, is the node's word.
 """
 
 from .audit_event import salted

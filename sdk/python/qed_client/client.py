@@ -27,11 +27,11 @@ from .errors import (
 )
 from .head import Tracker
 from .headers import Payload, Tenant, bytes_of, lookup_digest
+from .notes import NUMBER_LIMIT
 from .payloads import LoggedEvent, check_list, parse_tenant_secret, withheld_error
 from .proofs import (
     LIST,
     MEMBERSHIP,
-    NUMBER_LIMIT,
     PAGE_MAX,
     SignedSnapshot,
     read_membership,
@@ -72,7 +72,7 @@ class Client:
     - `trust`: the log's public key, which `qed start` prints, or the text of its trust file, which
       also lists the witnesses that must sign.
     - `allow_incomplete`: returns a partly verified result instead of raising `IncompleteError`.
-      The caller must then read its `incomplete`, or the `payload_status` of a single event.
+      The caller must then read its `verdict`, or the `payload_status` of each event.
     - `stale`: reads a node's local state, which may lack acknowledged changes. Works without a
       leader, for public proofs and local keys. By default reads are linearizable.
     - `api_key`: an API key or viewer token. A bound credential also sets `tenant`.
@@ -154,6 +154,8 @@ class Client:
         """Creates a token that reads one tenant, or one label in it, for at most an hour.
 
         `console_url` is the node's URL as browsers reach it; the default is the first endpoint.
+
+        >>> link = log.create_viewer_token(tenant="acme").link
         """
         deadline = self._deadline(INTERACTIVE_TIMEOUT)
         # A missing value must not widen the token.
@@ -263,6 +265,10 @@ class Client:
 
         Calls with the same `idempotency_key`, event and credential within ten minutes log it once,
         also from another process. Without one, each call logs a new event.
+
+        >>> added = log.record(action="order.refunded", actor={"id": "usr_81"})
+        >>> added.verdict.status
+        'verified'
         """
         payload = audit_payload(action, actor, targets, occurred_at, outcome, context, metadata)
         has_key = idempotency_key is not None
@@ -286,6 +292,10 @@ class Client:
 
         Calls with the same `idempotency_key`, such as `order-4711`, and the same credential within
         ten minutes return the original event. The default is random.
+
+        >>> added = log.add("invoice 7 sent", labels=["invoice:7"])
+        >>> log.event(added.version).payload
+        b'invoice 7 sent'
         """
         event = Event(payload, labels, tenant)
         return self.add_bulk([event], idempotency_key=idempotency_key, keep_proof=keep_proof)[0]
@@ -297,12 +307,19 @@ class Client:
         idempotency_key: str | None = None,
         keep_proof: bool = False,
     ) -> builtins.list[Added]:
-        """Appends up to 10,000 events atomically."""
+        """Appends up to 10,000 events atomically.
+
+        >>> from qed_client import Event
+        >>> first, second = log.add_bulk(["plain", Event("labelled", labels=["invoice:7"])])
+        >>> second.version - first.version
+        1
+        """
         check_switches(keep_proof=keep_proof)
         batch = batch_of(events)
         deadline = self._deadline(INTERACTIVE_TIMEOUT if len(batch) == 1 else TIMEOUT)
         # A retry with a caller-supplied key returns the original receipt, which may be old.
-        since, created_at = (self._head.version, now_ms()) if idempotency_key is None else (-1, None)
+        since = self._head.version if idempotency_key is None else -1
+        created_at = now_ms() if idempotency_key is None else None
         key = secrets.token_hex(16) if idempotency_key is None else idempotency_key
         request = AppendRequest([], key_bytes(key), created_at, self._writer, self._lifetime_ms)
         try:
@@ -328,7 +345,7 @@ class Client:
             hint = f"The events may be logged. {RETRY_HINT} {key}: duplicates are ignored."
             raise type(error)(error.code, message, hint) from error
 
-    def _sent_events(self, batch: builtins.list[Event], deadline: float) -> builtins.list[SentEvent]:
+    def _sent_events(self, batch: Sequence[Event], deadline: float) -> builtins.list[SentEvent]:
         tenants = {one: self._resolve(one, deadline) for one in {event.tenant for event in batch}}
         return [
             SentEvent(
@@ -340,7 +357,7 @@ class Client:
             for one in batch
         ]
 
-    def _append_request(self, batch: builtins.list[Event], key: str) -> Request:
+    def _append_request(self, batch: Sequence[Event], key: str) -> Request:
         items = []
         for event in batch:
             payload = bytes_of(event.payload)
@@ -409,6 +426,11 @@ class Client:
         `since` and `until` bound the time that events state or, with `time="log"`, their log time.
         `from_` and `to` bound the version. A log with tenants requires a tenant or `all_tenants`.
         After `limit` events, pass the result's `cursor` with the same arguments to continue.
+
+        >>> added = log.add("invoice 7 sent")
+        >>> matches = log.quick_search("sent", since="1h", limit=50)
+        >>> matches.events[0].payload, matches.verdict.status
+        (b'invoice 7 sent', 'partial')
         """
         if limit is not None and limit < 1:
             hint = "To count, use quick_search_stats."
@@ -497,6 +519,11 @@ class Client:
         It covers labels only: an event that was logged before a rule, or that the rule could not
         index, lacks the derived label. A verified result for `targets.id:inv_7` can thus lack an
         event with that target among more than 16. To search payloads, use `quick_search`.
+
+        >>> added = log.add("invoice 7 sent", labels=["invoice:7"])
+        >>> found = log.find_by_label("invoice:7", limit=50)
+        >>> found.count, found.events[0].payload
+        (1, b'invoice 7 sent')
         """
         check_switches(digests_only=digests_only, keep_proof=keep_proof)
         if keep_proof and digests_only and limit != 0:
@@ -532,6 +559,11 @@ class Client:
         With a tenant, it returns only that tenant's events, and completeness relies on the log's
         index. Otherwise it includes system events. A log with tenants requires a tenant or
         `all_tenants`. A client that has a tenant lists only that one, even with `all_tenants`.
+
+        >>> added = log.add("invoice 7 sent")
+        >>> for event in log.list(from_=added.version):
+        ...     print(event.payload_status, event.payload)
+        present b'invoice 7 sent'
         """
         _check_scope(tenant, all_tenants)
         interval, deadline = Interval(from_, to), self._deadline()
@@ -581,7 +613,12 @@ class Client:
         tenant: str | Tenant | DefaultTenant | None = None,
         version: int | None = None,
     ) -> Membership:
-        """Checks whether an event is in the log, or was at a version."""
+        """Checks whether an event is in the log, or was at a version.
+
+        >>> added = log.add("invoice 7 sent")
+        >>> log.membership("invoice 7 sent").exists
+        True
+        """
         deadline = self._deadline()
         resolved = self._resolve(tenant, deadline)
         digest = lookup_digest(payload, resolved)
@@ -639,7 +676,11 @@ class Client:
         return accepted
 
     def incremental(self, start: int, end: int) -> Incremental:
-        """Proves consistency between snapshots that cover two versions."""
+        """Proves consistency between snapshots that cover two versions.
+
+        >>> added = log.add("invoice 7 sent")
+        >>> proof = log.incremental(0, added.version).save()
+        """
         if start > end:
             raise QedError("range-reversed", f"version {start} is after version {end}")
         deadline = self._deadline()

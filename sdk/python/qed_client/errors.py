@@ -40,7 +40,8 @@ class IncompleteError(QedError):
     """A required check could not be completed. This is neither a success nor proof of tampering.
 
     `result` is the part that was proven: the `list[Added]` of an append, which must not be resent,
-    or the result of a query with withheld payloads or gaps in its coverage. Otherwise it is None.
+    or the result of a query with withheld payloads or gaps in its coverage, which for `event` is a
+    list. Otherwise it is None.
     """
 
     result: Any = None

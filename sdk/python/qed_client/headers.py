@@ -27,6 +27,8 @@ _CONTROL = re.compile("[\0-\x1f\x7f-\x9f]")
 
 
 class Kind(IntEnum):
+    """Distinguishes client events from the types of system event."""
+
     CLIENT = 0
     ERASURE = 1
     RECOVERY = 2
@@ -76,10 +78,12 @@ class Tenant:
 
     @staticmethod
     def derive(secret: bytes, name: str) -> Tenant:
+        """Derives the tenant key from the log's tenant secret. See `Client.tenant_key`."""
         message = b"qed tenant key v2\0" + _check_tenant_name(name).encode()
         return Tenant(name, hmac.digest(secret, message, "sha256")[:16])
 
     def to_json(self) -> dict[str, str]:
+        """The name and the secret tenant key, as in a saved proof."""
         return {"name": self.name, "key": self.key.hex()}
 
 

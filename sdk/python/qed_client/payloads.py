@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Literal, NamedTuple
 
-from .errors import IncompleteError, IncompleteError, VerificationError, require
+from .errors import IncompleteError, VerificationError, require
 from .headers import (
     TENANT_KINDS,
     ZERO,
@@ -40,6 +40,8 @@ Detail = Literal["entries", "headers", "payloads"]
 
 
 class Erasure(NamedTuple):
+    """The proven system event that erased a payload."""
+
     version: int
     reason: str
 

@@ -62,6 +62,7 @@ class Snapshot(Entry):
 
     @property
     def tree(self) -> Tree:
+        """The size and the root hash of the history tree."""
         return Tree(self.version + 1, self.history_digest)
 
 

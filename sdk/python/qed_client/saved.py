@@ -152,6 +152,7 @@ class Verifier:
         check_age(file.head.snapshot, file.finish(), self._max_age, now_ms())
 
     def snapshot(self, proof: str | bytes) -> SignedSnapshot:
+        """Verifies a saved snapshot, such as a head file."""
         with self._read(proof, "snapshot") as file:
             read_object(file.request)
         return file.head
@@ -159,6 +160,7 @@ class Verifier:
     def membership(
         self, proof: str | bytes, payload: Payload, *, version: int | None = None
     ) -> Membership:
+        """Verifies a saved proof of the payload's inclusion or absence. Check `exists`."""
         digest = lookup_digest(payload, self._tenant)
         with self._read(proof, "membership") as file:
             request = read_object(file.request, "eventDigest", "version", optional=["tenantName"])
@@ -175,6 +177,7 @@ class Verifier:
         return replace(found, _proof=file.text)
 
     def incremental(self, proof: str | bytes) -> Incremental:
+        """Verifies that the log only grew between the two snapshots of a saved proof."""
         with self._read(proof, "incremental") as file:
             version = read_number(read_object(file.request, "start")["start"])
             start = SignedSnapshot.from_json(file.response())

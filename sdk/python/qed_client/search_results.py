@@ -53,7 +53,7 @@ class QuickStatus:
 
     @property
     def verdict(self) -> Verdict:
-        """The status is at best `partial`, because a node can omit a match, or miscount, unnoticed."""
+        """The status is at best `partial`: a node can omit a match, or miscount, unnoticed."""
         not_checked = [CaveatCode.QUERY_MATCH]
         if self.unsearched.expired:
             not_checked.append(CaveatCode.HOLDS_AND_EXTENSIONS)
@@ -91,6 +91,8 @@ class TopValues(NamedTuple):
 
 
 class Histogram(NamedTuple):
+    """The number of matches over time."""
+
     width: timedelta
     buckets: list[tuple[datetime, int]]
     """The start of each and its number of matches, the oldest first."""

@@ -66,7 +66,9 @@ class RecordRetry(unittest.TestCase):
         def record(key: str, role: str, time: str | None, **options: Any) -> Any:
             client = Client(url, trust=vkey, api_key=api_key, timeout=120, **options)
             actor: Any = {"id": "u", "metadata": {"role": role, "share": 1e21}}
-            return client.record(action="retried", actor=actor, occurred_at=time, idempotency_key=f"py/{key}")
+            return client.record(
+                action="retried", actor=actor, occurred_at=time, idempotency_key=f"py/{key}"
+            )
 
         for key, time in ("default", None), ("dated", "2001-01-01T00:00:00Z"):
             first, again = record(key, "admin", time), record(key, "admin", time)

@@ -245,7 +245,8 @@ class LiveTest(unittest.TestCase):
         for prefix in "a", "A":
             key = f"{prefix}{time.time_ns():031d}"
             self.assertEqual(
-                connect().add("x", idempotency_key=key).version, connect().add("x", idempotency_key=key).version
+                connect().add("x", idempotency_key=key).version,
+                connect().add("x", idempotency_key=key).version,
             )
 
     @unittest.skipUnless(DIGEST_ONLY, "QED_DIGEST_ONLY is not set")
@@ -256,7 +257,9 @@ class LiveTest(unittest.TestCase):
         added = Client(endpoint, trust=vkey, allow_incomplete=True).add("dropped")
         self.assertRegex(str(added.incomplete), "payload-not-stored.*are logged")
         client = Client(endpoint, trust=vkey, send_payloads=False)
-        self.assertEqual(client.event(caught.exception.result[0].version).payload_status, "not-stored")
+        self.assertEqual(
+            client.event(caught.exception.result[0].version).payload_status, "not-stored"
+        )
         self.assertFalse(client.add("digest").is_stored)
         with clock_ahead(600):
             self.assert_code("receipt-time", lambda: client.add("backdated"))
@@ -343,7 +346,9 @@ class LiveTest(unittest.TestCase):
         endpoint, vkey, api_key = (TENANTS or "").split(" ")
         client = Client(endpoint, trust=vkey, api_key=api_key)
         events = client.find_by_label("accounting", tenant=DEFAULT_TENANT, order="asc").events
-        self.assertEqual([event.payload_status for event in events], ["erased", "present", "not-stored"])
+        self.assertEqual(
+            [event.payload_status for event in events], ["erased", "present", "not-stored"]
+        )
         self.assertEqual(events[0].erasure and events[0].erasure.reason, "test")
         self.assertEqual(client.list(from_=0, to=2, all_tenants=True), events)
         editing(client, "/proofs/label", lambda page: page["events"][-1].pop("erasedBy"))
@@ -356,8 +361,12 @@ class LiveTest(unittest.TestCase):
         found = client.find_by_label("accounting", tenant=DEFAULT_TENANT, keep_proof=True)
         self.assertIn("payload-withheld", str(found.incomplete))
         strict, lenient = Verifier(trust=vkey), Verifier(trust=vkey, allow_incomplete=True)
-        self.assert_code("payload-withheld", lambda: strict.find_by_label(found.save(), "accounting"))
-        self.assertIn("payload-withheld", str(lenient.find_by_label(found.save(), "accounting").incomplete))
+        self.assert_code(
+            "payload-withheld", lambda: strict.find_by_label(found.save(), "accounting")
+        )
+        self.assertIn(
+            "payload-withheld", str(lenient.find_by_label(found.save(), "accounting").incomplete)
+        )
 
     @unittest.skipUnless(TENANTS, "QED_TENANTS is not set")
     def test_a_withheld_tenant_secret_is_not_the_result_of_a_query(self) -> None:
@@ -384,7 +393,9 @@ class LiveTest(unittest.TestCase):
         proof: Any = client.find_by_label(keep_proof=True).save()
         save("late-erasure", proof)
         verifier = Verifier(trust=vkey, tenant=client.tenant_key("python-late"))
-        self.assertEqual(verifier.find_by_label(proof).verdict.payloads, {"present": 100, "erased": 1})
+        self.assertEqual(
+            verifier.find_by_label(proof).verdict.payloads, {"present": 100, "erased": 1}
+        )
         proof = proof[: proof.rindex('{"consistency"')]
         self.assert_code("proof-malformed", lambda: verifier.find_by_label(proof))
 
@@ -411,7 +422,9 @@ class LiveTest(unittest.TestCase):
         absent = client.membership(f"{run} was never added")
         self.assertEqual((absent.exists, absent.verdict.relies_on_index), (False, "absence"))
         self.assertEqual(client.find_by_label(run).verdict.relies_on_index, "completeness")
-        self.assertEqual([event.payload for event in client.find_by_label(run).events], [run.encode()])
+        self.assertEqual(
+            [event.payload for event in client.find_by_label(run).events], [run.encode()]
+        )
         newest = client.snapshot()
         grown = client.incremental(0, newest.snapshot.version)
         self.assertGreaterEqual(grown.end, newest.snapshot.version)
@@ -439,7 +452,9 @@ class LiveTest(unittest.TestCase):
         client.add("something else")
         again = client.add(run, labels=[run], idempotency_key=f"{run} é")
         self.assertEqual((first.version, len(sent)), (again.version, 4))
-        self.assertEqual([event.version for event in client.find_by_label(run).events], [first.version])
+        self.assertEqual(
+            [event.version for event in client.find_by_label(run).events], [first.version]
+        )
         self.assert_code("key-reused", lambda: client.add("another", idempotency_key=f"{run} é"))
 
     def test_an_unknown_outcome_names_the_key(self) -> None:
@@ -450,7 +465,9 @@ class LiveTest(unittest.TestCase):
             return fail
 
         client = connect(cut, timeout=0.5)
-        error = self.assert_code("outcome-unknown", lambda: client.add("x", idempotency_key="python/x"))
+        error = self.assert_code(
+            "outcome-unknown", lambda: client.add("x", idempotency_key="python/x")
+        )
         self.assertIn("python/x", str(error))
 
     def test_rejects_rollback(self) -> None:

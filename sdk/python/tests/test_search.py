@@ -91,7 +91,8 @@ class SearchTest(unittest.TestCase):
 
     def test_verdict(self) -> None:
         client = client_of(allow_incomplete=True)
-        self.assertEqual({client.quick_search().verdict.status, client.quick_search_stats().verdict.status}, {"partial"})
+        for result in client.quick_search(), client.quick_search_stats():
+            self.assertEqual(result.verdict.status, "partial")
         client = editing(client, "/search", lambda page: page["unsearched"].update(withheld=1))
         self.assertEqual(client.quick_search().verdict.status, "incomplete")
 
@@ -103,7 +104,9 @@ class SearchTest(unittest.TestCase):
         self.assertEqual(client.find_by_label().count, 0)
 
     def test_stats(self) -> None:
-        stats: Any = client_of().quick_search_stats("login", by=["outcome"], top=1, buckets=5, fields=True)
+        stats: Any = client_of().quick_search_stats(
+            "login", by=["outcome"], top=1, buckets=5, fields=True
+        )
         self.assertEqual((stats.count, stats.by["outcome"]), (5, ({"failure": 4}, 1, 0, False)))
         self.assertEqual(stats.histogram.width, timedelta(days=1))
         self.assertEqual(stats.fields.names["action"], 5)
@@ -114,12 +117,16 @@ class SearchTest(unittest.TestCase):
                 client_of(asked).quick_search(from_=3)
         token = client_of().create_viewer_token(label="mine").token
         self.assertEqual(search_all(client_of(api_key=token)), [2])
-        self.assertRaisesRegex(VerificationError, "scope", client_of({}, api_key=token).quick_search)
+        self.assertRaisesRegex(
+            VerificationError, "scope", client_of({}, api_key=token).quick_search
+        )
 
     def test_rejects_answers_to_other_requests(self) -> None:
         unproven = editing(client_of(), "/search", lambda page: page.update(proof=None))
         for client in client_of({"limit": 3}), unproven:
-            self.assertRaisesRegex(VerificationError, "proof-malformed", client.quick_search, limit=2)
+            self.assertRaisesRegex(
+                VerificationError, "proof-malformed", client.quick_search, limit=2
+            )
         with self.assertRaisesRegex(VerificationError, "answered for version 7"):
             client_of({"at": 7}).quick_search_stats()
 

@@ -70,7 +70,7 @@ class TenantsTest(unittest.TestCase):
         conflict = QedError("consistency-mismatch", "the log was restored")
         issued = patch.object(client._pool, "call")
         with issued, patch.object(client._session, "query_labels", side_effect=conflict):
-            self.assertRaisesRegex(QedError, "restored", client.tenant, "acme")
+            self.assertRaisesRegex(QedError, "restored", client.tenant_key, "acme")
             self.assertRaisesRegex(QedError, "restored", client.create_viewer_token, tenant="acme")
 
     def test_whitespace_around_the_key(self) -> None:

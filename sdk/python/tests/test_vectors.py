@@ -225,7 +225,8 @@ class VectorsTest(unittest.TestCase):
         def check(case: Vectors) -> None:
             response = json.dumps(case["response"]).encode()
             with patch.object(Node, "send", return_value=(200, {}, response)):
-                tenant = Client("http://log", trust=vectors["vkey"]).tenant_key(vectors["tenant"]["name"])
+                client = Client("http://log", trust=vectors["vkey"])
+                tenant = client.tenant_key(vectors["tenant"]["name"])
             if case["holds"]:
                 self.assertEqual(tenant, tenant_of(vectors))
 

@@ -68,7 +68,7 @@ describeUnless(missing)('a release', () => {
     root = mkdtempSync(join(tmpdir(), 'qed-test-'));
     clone = emptyDirectory('qed');
     const sources = '.gitignore package.json package-lock.json LICENSE README.md SECURITY.md';
-    for (const name of `${sources} scripts sdk docs deploy src/client/README.md dist/bin dist/src dist/web dist/qed-client`.split(
+    for (const name of `${sources} scripts sdk examples/sdks docs deploy src/client/README.md dist/bin dist/src dist/web dist/qed-client`.split(
       ' ',
     ))
       cpSync(join(ROOT, name), join(clone, name), { recursive: true });

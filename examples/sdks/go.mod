@@ -1,0 +1,7 @@
+module tour
+
+go 1.22
+
+require example.org/qed/sdk/go v1.0.0
+
+replace example.org/qed/sdk/go => ../../sdk/go
