@@ -1,6 +1,7 @@
-// The verdict of qed verify in brief. A file chooses its own subject, so its scope and limits are
-// stated even without --verbose.
+// The result of qed verify, in brief and as JSON. A file chooses its own subject, so its scope and
+// limits are stated even without --verbose.
 import { hasPassed, type Brief } from '../../src/base/verdict.ts';
+import { encodeHex } from '../../src/crypto/encoding.ts';
 import { shellQuote } from '../../src/crypto/private-key.ts';
 import { BY_INDEX } from '../../src/verify/index-reliance.ts';
 import { COMPLETENESS_HINT, describeAuthentic, type SavedMatches } from '../../src/verify/queries/matches.ts';
@@ -89,4 +90,46 @@ export function completenessAdvice({ events = [], eventCount }: SavedMatches): s
   const caution =
     eventCount === 0 ? '\nThis saves every tenant that you can read, unless you add --tenant:' : '';
   return `${wrap(COMPLETENESS_HINT)}${caution}\n  qed search${scope} --save ${COMPLETE_EXPORT}`;
+}
+
+/** What a file proves, for --json. The members are named as in the SDK's results. */
+export function contentJson(content: FileContent): object {
+  switch (content.kind) {
+    case 'membership':
+      return {
+        exists: content.exists,
+        version: content.version,
+        queryVersion: content.queryVersion,
+        eventDigest: encodeHex(content.eventDigest),
+        snapshotVersion: content.snapshot.version,
+      };
+    case 'tlog-proof':
+      return { exists: true, version: content.version, eventDigest: encodeHex(content.eventDigest) };
+    case 'incremental':
+      return { start: content.start.version, end: content.snapshot.version };
+    case 'snapshot': {
+      const { version, historyDigest, hyperDigest } = content.snapshot;
+      return { hyperDigest: encodeHex(hyperDigest), historyDigest: encodeHex(historyDigest), version };
+    }
+    case 'label': {
+      const { query, tenant, period, rules, bounds, count, eventCount, from, to } = content;
+      // A file with only a count is complete for no versions.
+      const listed = bounds.limit > 0 && { eventCount, from, to };
+      return { query, tenant: tenant?.name, period, rules, bounds, count, ...listed };
+    }
+    case 'checkpoints':
+      return { count: content.count, size: content.size };
+    case 'erasure':
+      return { eventCount: content.eventCount, versionCount: content.versionCount, tenants: content.tenants };
+    case 'matches':
+      return { query: content.query, eventCount: content.eventCount };
+    case 'receipt':
+      return { from: content.from, to: content.to, writer: content.writer, time: content.time };
+    case 'evidence':
+      return { ...content.evidence, origin: content.origin };
+    case 'range': {
+      const { eventCount, from, to, snapshot } = content;
+      return { eventCount, from, to, snapshotVersion: snapshot.version };
+    }
+  }
 }

@@ -23,6 +23,36 @@ import { runClient, runCommand, runQed } from '../../testutils/fixtures/run-clie
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { clientCommand } from './client.ts';
 
+it('names the members of --json as the SDK does, and prints no tenant key', () =>
+  withMemoryServer(async ({ url, vkey, directory }) => {
+    async function verify(result: { save: () => Promise<string> }): Promise<unknown> {
+      const path = join(directory, 'saved.json');
+      writeFileSync(path, await result.save());
+      return JSON.parse((await runClient(['verify', path, '--vkey', vkey, '--json'])).out);
+    }
+    const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
+    const added = await client.add('public');
+    const { version } = await client.add('paid', { tenant: 'acme', labels: ['a'] });
+    expect(await verify(added)).toMatchObject({ time: added.time, writer: added.writer });
+    expect(await verify(await client.membership('public'))).toMatchObject({
+      exists: true,
+      version: added.version,
+      queryVersion: version,
+      eventDigest: encodeHex(added.eventDigest),
+    });
+    expect(await verify(await client.incremental(0, version))).toMatchObject({ start: 0, end: version });
+
+    const found = client.findByLabel('a', { tenant: 'acme', keepProof: true });
+    for await (const event of found) expect(event.payload).toEqual(encodeUtf8('paid'));
+    expect(await verify(found)).toMatchObject({
+      ...found.proven,
+      query: [['a']],
+      tenant: 'acme',
+      eventCount: 1,
+      events: [{ payload: 'paid', payloadStatus: 'present' }],
+    });
+  }));
+
 describe('membership', () => {
   /** A default-tenant event that has the digest of the tenant's event. */
   const blindingInput = (event: string, { key }: TenantKey): Uint8Array =>

@@ -46,7 +46,7 @@ import { eventLine } from './print-events.ts';
 import { printFields, reportVerdict, verboseOption, type VerdictFlags } from './print.ts';
 import { queryOptions, readEventDigest, readVersion } from './event-flags.ts';
 import { describeQuery, hasTenant } from '../../src/verify/queries/label-run.ts';
-import { briefOf, completenessAdvice } from './verify-summary.ts';
+import { briefOf, completenessAdvice, contentJson } from './verify-summary.ts';
 import { ComparedLog } from '../../src/verify/live/compare.ts';
 import { withCaveats } from '../../src/verify/caveats.ts';
 import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
@@ -300,15 +300,16 @@ function print(checked: ComparedFile, flags: PrintOptions, context: ProcessConte
   const { content, verified, verdict } = checked;
   const isUsable = hasPassed(verdict.status);
   // The content of a file that does not cover the request could be mistaken for the result.
-  const fields = isUsable || content.kind === 'evidence' ? fieldsOf(content) : {};
+  const showsContent = isUsable || content.kind === 'evidence';
   const hasEvents =
     content.kind === 'matches' ||
     content.kind === 'erasure' ||
     (content.kind === 'label' && content.bounds.limit > 0);
   const events = isUsable && hasEvents ? content.events : undefined;
   if (flags.json) {
+    const members = showsContent ? contentJson(content) : {};
     context.out(
-      formatJson({ verified, verdict, events: events?.map(eventJson), ...fields, ...flags.compared }),
+      formatJson({ verified, verdict, events: events?.map(eventJson), ...members, ...flags.compared }),
     );
     return;
   }
@@ -324,6 +325,7 @@ function print(checked: ComparedFile, flags: PrintOptions, context: ProcessConte
     // "OK" could be read as a verdict on the log.
     if (verified) return;
   } else {
+    const fields = showsContent ? fieldsOf(content) : {};
     const { KeyDigest: _, ...brief } = fields;
     const claim = isUsable &&
       content.kind === 'matches' && { Query: `${content.query || 'all events'} (according to the file)` };
@@ -340,7 +342,9 @@ function print(checked: ComparedFile, flags: PrintOptions, context: ProcessConte
   if (content.kind === 'matches') context.err(completenessAdvice(content));
 }
 
-function fieldsOf(proven: FileContent): Readonly<Record<string, string | number | boolean | null>> {
+function fieldsOf(
+  proven: Exclude<FileContent, { kind: 'evidence' }>,
+): Readonly<Record<string, string | number | boolean | null>> {
   switch (proven.kind) {
     case 'membership':
       return {
@@ -387,8 +391,6 @@ function fieldsOf(proven: FileContent): Readonly<Record<string, string | number 
         writer: proven.writer,
         time: new Date(proven.time).toISOString(),
       };
-    case 'evidence':
-      return { ...proven.evidence, log: proven.origin };
     case 'range':
       return {
         events: proven.eventCount,

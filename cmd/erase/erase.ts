@@ -318,7 +318,8 @@ function printPlan(plan: ErasurePreview, flags: Flags, context: ProcessContext):
   const json = {
     matches: plan.matches,
     strategy: plan.status.strategy,
-    erasable: Array.from(plan.versions, ([tenant = null, versions]) => ({
+    erasable: plan.erasable,
+    versions: Array.from(plan.versions, ([tenant = null, versions]) => ({
       tenant,
       ranges: rangesOf(versions),
     })),

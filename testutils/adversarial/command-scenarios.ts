@@ -212,8 +212,8 @@ export const COMMAND_SCENARIOS: readonly Scenario[] = [
         ...connection,
       ]);
       const tenant = z.object({ ranges: z.array(z.array(z.int())) });
-      const { matches, erasable } = z
-        .object({ matches: z.int(), erasable: z.array(tenant) })
+      const { matches, versions: erasable } = z
+        .object({ matches: z.int(), versions: z.array(tenant) })
         .parse(decodeJson(out));
       return { events: matches, erased: erasable.flatMap(({ ranges }) => ranges) };
     },
@@ -233,8 +233,8 @@ export const COMMAND_SCENARIOS: readonly Scenario[] = [
       const connection = ['-e', c.log.url, `--timeout=${TIMEOUT_MS / 1000}`];
       const flags = ['--query=theft', '--quick', '--dry-run', '--reason=test'];
       const tenant = z.object({ ranges: z.array(z.tuple([z.int(), z.int()])) });
-      const { erasable } = z
-        .object({ erasable: z.array(tenant) })
+      const { versions: erasable } = z
+        .object({ versions: z.array(tenant) })
         .parse(decodeJson(await qed(c, ['erase', ...flags, ...connection])));
       const versions = erasable
         .flatMap(({ ranges }) => ranges)
