@@ -156,6 +156,7 @@ export interface OriginalValues {
 
 export class QedError extends Error {
   override readonly name = 'QedError';
+  /** The identifier to match on in a program, instead of the message. */
   readonly code: ErrorCode;
   /** What the user should do next, if the message does not make it clear. */
   readonly hint: string | undefined;
@@ -190,6 +191,7 @@ export class QedError extends Error {
     if (options.original) Object.defineProperty(this, 'original', { value: options.original });
   }
 
+  /** The category of the error. Only `verification` means that a check has failed. */
   get kind(): ErrorKind {
     return errorTable[this.code].kind;
   }

@@ -58,6 +58,7 @@ import { detectMissingSuffix } from './tenants.ts';
 import { type TenantKey } from '../protocol/tenant.ts';
 import { type ErasurePreview, type ErasurePreviewOptions } from './erasure/api.ts';
 import { previewErasure } from './erasure/erasure.ts';
+import { type SearchPrimitives } from '../search/verify/source.ts';
 import { withRecord } from '../verify/live/recorded-session.ts';
 import { openVerifier } from '../verify/live/open-verifier.ts';
 
@@ -120,64 +121,168 @@ export interface ClientOptions {
   /** Runs a task after pending I/O. Default: `setImmediate` on Node, else a microtask. */
   readonly defer?: ((task: () => void) => void) | undefined;
   /** Hash and signature implementations. Default: OpenSSL on Node, else JavaScript. */
-  readonly primitives?: Session['primitives'] | undefined;
+  readonly primitives?: SearchPrimitives | undefined;
   /** Sends the requests, for example through a proxy. Ignored with `transport`. */
   readonly fetch?: typeof fetch | undefined;
   /** Sends the HTTP requests. Default: `node:http` on Node, else `fetch`. */
   readonly transport?: Transport | undefined;
+  /** The clock, in Unix milliseconds. Default: `Date.now`. */
   readonly now?: (() => number) | undefined;
+  /** Returns secure random bytes. Default: `crypto.getRandomValues`. */
   readonly random?: ((length: number) => Uint8Array) | undefined;
+  /** Waits, as between retries. Default: a timer. */
   readonly sleep?: ((milliseconds: number, signal?: AbortSignal) => Promise<void>) | undefined;
 }
 
+/**
+ * A client of one log. Its methods throw a `QedError`, whose `kind` is `verification` if the log's
+ * response must not be trusted. On a log with tenants, a read needs a `tenant`.
+ */
 export interface Client extends Administration {
-  /** Appends a standard audit event. Without an idempotency key, each call logs a new one. */
+  /**
+   * Appends a standard audit event, and verifies the log's receipt. Each call logs a new event,
+   * unless it repeats an `idempotencyKey`.
+   *
+   * @example
+   * const { version } = await log.record({
+   *   tenant: 'acme',
+   *   action: 'document.deleted',
+   *   actor: { id: 'usr_81' },
+   *   targets: [{ type: 'document', id: 'doc_3' }],
+   * });
+   */
   readonly record: (event: AuditEvent, options?: RecordOptions) => Promise<RecordedEvent>;
-  readonly add: (event: Payload, options?: AddOptions) => Promise<Added>;
-  readonly addBulk: (events: readonly Payload[], options?: BulkOptions) => Promise<AddedBulk>;
+  /**
+   * Appends text, bytes or an object as one event, and verifies the log's receipt. The event is
+   * logged once, even if the client has to retry. Concurrent calls are logged in any order.
+   *
+   * @example
+   * const { version } = await log.add('alice pays bob 10', { labels: ['user:alice'] });
+   */
+  readonly add: (payload: Payload, options?: AddOptions) => Promise<Added>;
+  /**
+   * Appends up to 10,000 events in order, either all or none, and verifies the log's receipt.
+   *
+   * @example
+   * const { versions } = await log.addBulk(['alice signs in', 'bob signs in'], {
+   *   labels: [['user:alice'], ['user:bob']],
+   * });
+   */
+  readonly addBulk: (payloads: readonly Payload[], options?: BulkOptions) => Promise<AddedBulk>;
+  /**
+   * Appends up to 10,000 events by the SHA-256 digests of their payloads, like `addBulk`. The log
+   * can prove their membership, but has no payloads to return or search.
+   */
   readonly addDigests: (eventDigests: readonly Uint8Array[], options?: BulkOptions) => Promise<AddedBulk>;
+  /**
+   * Proves that a payload is in the log, or that it is not. Absence is not an error, so test
+   * `exists`. Wrap an object as `{ payload: object }`.
+   *
+   * @example
+   * const { exists, version } = await log.membership('alice pays bob 10');
+   */
   readonly membership: (query: MembershipQuery, options?: ReadScope) => Promise<Membership>;
-  /** Proves membership of up to 1,000 events in one request. */
-  readonly memberships: (events: EventsQuery, options?: ReadScope) => Promise<Memberships>;
-  /** All events that match a query such as `actor:alice "not authorized"`, indexed or not. */
+  /**
+   * Proves the membership of up to 1,000 payloads in one request. The result's `events` has null
+   * for each one that is absent.
+   */
+  readonly memberships: (payloads: EventsQuery, options?: ReadScope) => Promise<Memberships>;
+  /**
+   * Finds all events that match a query, newest first, and proves that none is missing. The search
+   * runs when you iterate over it, or call a method such as `count`. Pass any value that comes from
+   * outside through `quoteValue`.
+   *
+   * @example
+   * const denied = log.search('actor.id=usr_81 denied', { tenant: 'acme', since: '1h' });
+   * for await (const { version, text } of denied) console.log(version, text);
+   */
   readonly search: (query: string, options?: SearchOptions) => Search;
   /**
-   * A search that is many times faster than a `search` that must scan, because the node answers.
-   * Each match is verified, but counts are not, nor that there are no other matches.
+   * Lets the node find the matches, which is many times faster than a `search` that must scan. Each
+   * match is verified, but others may be missing and counts are not proven, so the verdict is at
+   * best `partial`.
+   *
+   * @example
+   * const failures = log.quickSearch('outcome:failure', { tenant: 'acme', limit: 50 });
+   * for await (const { version, text } of failures) console.log(version, text);
    */
   readonly quickSearch: (query: string, options?: QuickSearchOptions) => QuickSearch;
-  /** All events that carry the labels. It reads labels only: use `search` for payloads. */
+  /**
+   * Finds the events that carry the labels, newest first, and proves that none in the log's index
+   * is missing. `['a', ['b', 'c']]` means a AND (b OR c). To look inside payloads, use `search`.
+   *
+   * @example
+   * for await (const { text } of log.findByLabel('user:alice', { limit: 50 })) console.log(text);
+   */
   readonly findByLabel: (query: LabelQuery, options?: FindOptions) => LabelResult;
-  /** The events in a range, in log order. */
+  /**
+   * Reads the events of the versions `from` to `to`, both inclusive, oldest first, and proves that
+   * none is missing. With a tenant or a label, it reads only their events, by the log's index.
+   *
+   * @example
+   * for await (const event of log.list({ tenant: 'acme', from: 0, to: 99 }))
+   *   console.log(event.version, event.payloadStatus, event.text);
+   */
   readonly list: (options?: ListOptions) => AsyncGenerator<LoggedEvent, void>;
   /**
    * Shows what erasing the matches of a strict search would remove, and changes nothing until its
    * `run` is called. The query `*` selects a whole tenant. Needs the scopes read and erase.
+   *
+   * @example
+   * const preview = await log.previewErasure('alice@acme.example', { tenant: 'acme' });
+   * console.log(preview.erasable, preview.actors.values);
+   * await preview.run({ reason: 'request 17' });
    */
   readonly previewErasure: (query: string, options?: ErasurePreviewOptions) => Promise<ErasurePreview>;
   /** Streams a copy of a saved proof that is linked to the current log, after a key is revoked. */
   readonly refresh: (file: ProofFile, request?: FileRequest) => AsyncGenerator<string, void>;
+  /**
+   * Proves that the log only grew between two versions. Each is rounded up to the end of its batch.
+   */
   readonly incremental: (start: number, end: number) => Promise<Incremental>;
-  /** The newest snapshot, or the first one that covers a version. */
+  /** Fetches and verifies the newest signed snapshot, or the first one that covers a version. */
   readonly snapshot: (version?: number) => Promise<SnapshotFound>;
+  /**
+   * Reads the event at a version, and proves that it is in the log. Throws `version-unknown` if the
+   * log, or the selected tenant or label, has none there.
+   *
+   * @example
+   * const { payload, payloadStatus } = await log.event(17);
+   * console.log(payload ? `${payload.length} bytes` : payloadStatus);
+   */
   readonly event: (version: number, options?: Selection) => Promise<EventFound>;
   /** Derives a tenant's key from the proven tenant secret, for use with a bound credential. */
   readonly tenantKey: (name: string) => Promise<TenantKey>;
   /** The name of the client's tenant, from the options or a bound credential. */
   readonly tenant: string | undefined;
-  /** Labels that contain the text, in any case; common ones for ''. Not proven or complete. */
+  /**
+   * Suggests labels that contain the text, ignoring case, or common ones for empty text. The list
+   * is neither proven nor complete.
+   */
   readonly suggestLabels: (text: string, options?: ReadScope) => Promise<readonly string[]>;
-  /** Like `suggestLabels`, for tenant names. Needs an unbound key. `limit`: 20, at most 500. */
+  /**
+   * Suggests up to `limit` tenant names that contain the text, without a proof: 20 by default, and
+   * at most 500. Needs an API key that is not bound to a tenant.
+   */
   readonly suggestTenants: (text: string, limit?: number) => Promise<readonly string[]>;
+  /**
+   * Fetches what a node reports about itself. Nothing in it is verified, so never use its `vkey` as
+   * `trust`.
+   */
   readonly info: () => Promise<Info>;
-  /** Creates a short-lived read token and a console link for one tenant, or one label in it. */
+  /**
+   * Creates a short-lived read token and a console link for one tenant, or one label in it.
+   *
+   * @example
+   * const { link } = await log.createViewerToken({ tenant: 'acme' });
+   */
   readonly createViewerToken: (options?: ViewerTokenOptions) => Promise<ViewerToken>;
   /**
    * The trust configuration, also usable for files: `verifyFile(file, {}, client.trust)`.
    * Undefined if verification is disabled.
    */
   readonly trust: TrustRoot | undefined;
-  /** The latest verified snapshot. */
+  /** Returns the latest snapshot that this client has verified, if any. Sends no request. */
   readonly head: () => Promise<SignedSnapshotJson | undefined>;
 }
 
@@ -292,6 +397,13 @@ const completeIn =
     return result;
   };
 
+/**
+ * Creates a client that verifies the log's responses against `trust`. It connects on the first
+ * call. Create one and share it, so that concurrent appends share requests.
+ *
+ * @example
+ * const log = createClient({ endpoints: ['http://127.0.0.1:8800'], trust: vkey, apiKey });
+ */
 export function createClient(options: ClientOptions): Client {
   const session = openSession(rejectUnknownOptions('createClient', options, CLIENT_OPTIONS));
   const interactive = { ...session, timeoutMs: options.timeoutMs ?? INTERACTIVE_TIMEOUT_MS };

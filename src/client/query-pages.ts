@@ -21,10 +21,11 @@ export interface QueryOptions extends ReadScope {
   /** The last version. Default: the end of the log. */
   readonly to?: number | undefined;
   /**
-   * Inclusive bounds of the log time: a date, an age such as `1h`, a UTC day or a timestamp. For
+   * The inclusive start of the log time: a date, an age such as `1h`, a UTC day or a timestamp. For
    * the time that events state, use `search`.
    */
   readonly loggedSince?: string | Date | undefined;
+  /** The inclusive end of the log time, in the same forms as `loggedSince`. */
   readonly loggedUntil?: string | Date | undefined;
   /** Default: `desc`, newest first. */
   readonly order?: 'asc' | 'desc' | undefined;

@@ -44,7 +44,12 @@ export function readRequest(request: FileRequest) {
 
 /**
  * Verifies a saved proof, an export, a tlog-proof or evidence offline. Throws if a check fails or,
- * without `allowIncomplete`, cannot be completed.
+ * without `allowIncomplete`, cannot be completed. `request` says what the file must prove; what it
+ * omits is taken from the file.
+ *
+ * @example
+ * const file = await readFile('alice.ndjson', 'utf8');
+ * const { verdict, content } = await verifyFile(file, { label: 'user:alice' }, vkey);
  */
 export async function verifyFile(
   file: ProofFile,

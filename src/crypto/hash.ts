@@ -69,6 +69,7 @@ export function digestEach(
   });
 }
 
+/** SHA-256 in plain JavaScript, which runs in every runtime. */
 export const portableHash: Hash = {
   digest: (data) => sha256(data),
   digestTo(data, out, at) {

@@ -53,6 +53,7 @@ const GROUPS_MAX = 100;
 /** Parsers for the lines of a format that extends policies, by keyword. */
 type Extensions = Readonly<Record<string, (words: readonly string[]) => void>>;
 
+/** Parses a witness policy, which says who must cosign a snapshot. Throws if it is malformed. */
 export function parsePolicy(text: string, extensions: Extensions = {}): Policy {
   if (text.length > POLICY_CHARS_MAX) throw malformed(`it has more than ${POLICY_CHARS_MAX} characters`);
   // Tab and newline are the only control characters. A string with a lone surrogate is not text.

@@ -57,10 +57,12 @@ export function isSameKey(a: Verifier, b: Verifier): boolean {
   return a.name === b.name && a.type === b.type && equalBytes(a.publicKey, b.publicKey);
 }
 
+/** Formats a public key as a vkey: `<name>+<key ID>+<key>`. */
 export function formatVkey({ name, id, type, publicKey }: Verifier): string {
   return `${name}+${encodeHex(idBytes(id))}+${encodeBase64(concat(Uint8Array.of(type), publicKey))}`;
 }
 
+/** Parses a vkey, such as the one that `qed start` prints. Throws if it is malformed. */
 export function parseVkey(text: string): Verifier {
   const parts = typeof text === 'string' ? /^([^+]*)\+([0-9a-f]{8})\+(.*)$/s.exec(text) : null;
   const key = parts && decodeBase64(parts[3]!);

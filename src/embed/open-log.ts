@@ -53,7 +53,15 @@ const OPEN_TIMEOUT_MS = 60_000;
 /** Concurrent appends share a batch only if each has a connection. */
 const CONNECTIONS_MAX = 256;
 
-/** Resolves when every event that was acknowledged before, even before a crash, is readable. */
+/**
+ * Opens or creates a single-node log inside this process. Resolves when every event that was
+ * acknowledged before, even before a crash, is readable.
+ *
+ * @example
+ * const log = await openLog({ path: 'audit-log', preset: 'audit' });
+ * await log.record({ action: 'user.login', actor: { id: 'usr_81' } });
+ * await log.close();
+ */
 export async function openLog(options: LogOptions): Promise<Log> {
   rejectUnknownOptions('openLog', options, OPTIONS);
   if (!options.path) throw new QedError('bad-request', 'openLog requires the path of a data directory');

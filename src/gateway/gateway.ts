@@ -62,6 +62,7 @@ export interface GatewayOptions {
   /** CA certificates for the nodes, in PEM. Default: those that Node trusts. */
   readonly ca?: string | undefined;
   readonly transport?: Transport | undefined;
+  /** Called with news about delivery, such as a failure or a recovery. */
   readonly onEvent?: ((event: GatewayEvent) => void) | undefined;
 }
 
@@ -126,9 +127,9 @@ export interface GatewayReceipt extends Receipt {
 const ADD_OPTIONS = { labels: true, tenant: true, idempotencyKey: true } as const;
 
 export interface Gateway {
-  /** Resolves when the event is on the disk of this machine. */
+  /** Queues an event for delivery. Resolves when it is on the disk of this machine. */
   readonly add: (
-    event: Payload,
+    payload: Payload,
     options?: {
       readonly labels?: readonly string[] | undefined;
       readonly tenant?: string | undefined;
@@ -136,7 +137,9 @@ export interface Gateway {
       readonly idempotencyKey?: string | undefined;
     },
   ) => Promise<GatewayReceipt>;
+  /** Queues a batch of events that are already encoded. Most programs use `add`. */
   readonly take: (request: SpoolRequest) => Promise<GatewayReceipt>;
+  /** Reports the state of the spool and of delivery. */
   readonly status: () => GatewayStatus;
   /** Why events cannot be accepted now; undefined if they can. */
   readonly readinessError: () => QedError | undefined;
@@ -146,7 +149,10 @@ export interface Gateway {
   readonly drain: () => Promise<void>;
   /** Resolves when draining completes. */
   readonly drained: Promise<void>;
-  /** Pending events are delivered when the gateway is reopened. */
+  /**
+   * Stops delivery, and releases the spool. Pending events are delivered when the gateway is
+   * reopened.
+   */
   readonly close: () => Promise<void>;
 }
 
@@ -161,6 +167,14 @@ const MAINTENANCE_MS = 1_000;
 const PURGE_PAUSE_FACTOR = 9;
 const PURGE_PAUSE_MS = 5_000;
 
+/**
+ * Opens a gateway inside this process. It keeps events in a spool on the local disk, delivers them
+ * to the log, and verifies their receipts.
+ *
+ * @example
+ * const gateway = await createGateway({ to: [url], spool: 'spool', trust: vkey, apiKey });
+ * await gateway.add('alice pays bob 10');
+ */
 export async function createGateway(options: GatewayOptions): Promise<Gateway> {
   rejectUnknownOptions('createGateway', options, OPTIONS);
   // The application may change its working directory.

@@ -1,5 +1,7 @@
 // The kinds of event, stored in the last byte of an entry. Only the kind identifies a system event,
 // never a payload or label. Kinds 3 and 4 are unassigned.
+
+/** The values of an event's `kind`. All but `client` are system events. */
 export const KIND = {
   client: 0,
   erasure: 1,

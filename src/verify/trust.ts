@@ -61,6 +61,7 @@ export function trustKey(log: Verifier, policy?: Policy): TrustRoot {
   return checked({ log, next: undefined, past: [], policy });
 }
 
+/** Parses the text of a trust file, or a vkey. Throws if it is malformed. */
 export function parseTrust(text: string): TrustRoot {
   if (!/\s/.test(text.trim())) return trustKey(parseVkey(text.trim()));
   const next: Verifier[] = [];

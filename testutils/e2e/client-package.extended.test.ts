@@ -12,6 +12,7 @@ import { parseViewerLink } from '../../src/client/viewer-token.ts';
 import { qedProcesses } from './harness/processes.ts';
 import { freePort } from '../fixtures/temp.ts';
 import { found } from '../fixtures/wait-until.ts';
+import { publicFunctions } from '../project/public-api.ts';
 import { describeUnless } from '../fixtures/prerequisites.ts';
 
 const run = promisify(execFile);
@@ -112,6 +113,16 @@ describeUnless(!built && 'there is no dist; run npm run build')('the package qed
     const args = ['--conditions', condition, '--input-type=module', '--eval', program];
     const { stdout } = await run(process.execPath, args, { cwd: project });
     expect(stdout.trim().split('/').at(-1)).toBe(file);
+  });
+
+  it('declares every function and method with the comment of its source', () => {
+    const commentsOf = (folder: string, extension: string) =>
+      publicFunctions(
+        ['client/index', 'client/viewer/mount'].map((entry) => join(folder, entry + extension)),
+        (path) => readFileSync(path, 'utf8'),
+      ).map(({ name, comment }) => `${name}: ${comment}`);
+    const packaged = commentsOf(join(project, 'node_modules/qed-client/types'), '.d.ts');
+    expect(commentsOf(join(ROOT, 'src'), '.ts').filter((one) => !packaged.includes(one))).toEqual([]);
   });
 
   it('type-checks with the README programs under strict options', async () => {

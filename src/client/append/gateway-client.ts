@@ -29,7 +29,10 @@ export interface Queued {
 }
 
 export interface GatewayClient {
-  /** Adds the time and a salt, and queues the event once. Each call queues a new event. */
+  /**
+   * Queues a standard audit event. Resolves when it is on the gateway's disk, which is no proof
+   * that it is logged. Each call queues a new event.
+   */
   readonly record: (event: AuditEvent) => Promise<Queued>;
 }
 
@@ -42,6 +45,14 @@ export const GATEWAY_CLIENT_OPTIONS: OptionNames<GatewayClientOptions> = {
   transport: true,
 };
 
+/**
+ * Creates a client that queues events at a gateway, even while the log is unavailable. The gateway
+ * delivers them, and verifies their receipts.
+ *
+ * @example
+ * const gateway = createGatewayClient({ endpoint: 'http://127.0.0.1:9000' });
+ * await gateway.record({ tenant: 'acme', action: 'user.login', actor: { id: 'usr_81' } });
+ */
 export function createGatewayClient(options: GatewayClientOptions): GatewayClient {
   rejectUnknownOptions('createGatewayClient', options, GATEWAY_CLIENT_OPTIONS);
   const { endpoint, timeoutMs = INTERACTIVE_TIMEOUT_MS, ...others } = options;

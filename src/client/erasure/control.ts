@@ -21,5 +21,6 @@ export interface ErasureControl {
    * Aborting rejects the call. A run that has begun to erase stops, and its result is incomplete.
    */
   readonly signal?: AbortSignal | undefined;
+  /** Called as the preview or the run advances. */
   readonly onProgress?: ((progress: ErasureProgress) => void) | undefined;
 }

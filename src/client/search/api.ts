@@ -29,12 +29,13 @@ export type Strategy = 'scan' | 'chains' | 'node';
 export interface SearchBounds {
   /** The first version. */
   readonly from?: number | undefined;
-  /** The last version. */
+  /** The last version, inclusive. */
   readonly to?: number | undefined;
   /**
    * The inclusive start of the time range: a date, an age such as `1h`, a timestamp or a UTC day.
    */
   readonly since?: string | Date | undefined;
+  /** The inclusive end of the time range, in the same forms as `since`. */
   readonly until?: string | Date | undefined;
 }
 
@@ -150,7 +151,19 @@ export interface FieldCounts extends ValueCounts {
 export interface Search extends AsyncIterable<Match> {
   /** Describes the latest run, up to its last match. Plain data. */
   readonly status: SearchStatus;
+  /**
+   * Counts the matches. `status` then says what was proven.
+   *
+   * @example
+   * const count = await log.search('outcome:failure', { tenant: 'acme' }).count();
+   */
   readonly count: () => Promise<number>;
+  /**
+   * Counts the matches for each value of a field, most frequent first.
+   *
+   * @example
+   * const { values } = await log.search('denied', { tenant: 'acme' }).countBy('actor.id');
+   */
   readonly countBy: (field: string) => Promise<FieldCounts>;
   /** Counts the matches over time. By event time, it omits erased and expired events. */
   readonly histogram: (bucketsMax?: number) => Promise<TimeCounts>;
@@ -163,8 +176,11 @@ export interface Search extends AsyncIterable<Match> {
   readonly save: () => AsyncGenerator<string, void>;
   /**
    * Streams matches in log order until aborted, starting at `from`, `since` or the next event.
-   * `since` and `until` are log times here, so that a backdated event is not skipped.
-   * Calls `onError` and retries while the log is unreachable.
+   * `since` and `until` are log times here, so that a backdated event is not skipped. Calls
+   * `onError` and retries while the log is unreachable.
+   *
+   * @example
+   * for await (const { text } of log.search('', { tenant: 'acme' }).follow()) console.log(text);
    */
   readonly follow: (onError?: (error: QedError) => void) => AsyncGenerator<Match, void>;
 }

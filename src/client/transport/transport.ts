@@ -20,6 +20,7 @@ export function responseBytesMax(url: string): number {
   return url.includes('/private/payloads/') ? PAYLOAD_CHUNK_BYTES_MAX : RESPONSE_BYTES_MAX;
 }
 
+/** Creates a transport that sends a client's requests with `fetch`. */
 export function fetchTransport(fetchWith: typeof fetch = fetch): Transport {
   return async (method, url, headers, body, signal) => {
     const content = body === undefined ? {} : { body: new Uint8Array(body) };

@@ -45,7 +45,7 @@ export interface ViewerOptions {
    * @example
    * filter: new URLSearchParams(location.search)
    */
-  readonly filter?: ViewerFilter | { readonly get: (name: string) => string | null } | undefined;
+  readonly filter?: ViewerFilter | QueryParameters | undefined;
   /**
    * Called when the reader changes the filter.
    *
@@ -62,6 +62,12 @@ export interface ViewerOptions {
   readonly onError?: ((error: unknown) => void) | undefined;
 }
 
+/** The part of `URLSearchParams` that the viewer uses. */
+interface QueryParameters {
+  /** Returns the value of a parameter, or null. */
+  readonly get: (name: string) => string | null;
+}
+
 export interface MountedViewer {
   /** Removes the viewer. None of its options is called afterwards. */
   readonly unmount: () => void;
@@ -73,6 +79,7 @@ export interface MountedViewer {
  */
 export interface ViewerContainer {
   readonly ownerDocument: object;
+  /** Adds the viewer's frame, as `Element.append` does. */
   readonly append: (child: never) => void;
 }
 
@@ -105,7 +112,14 @@ const OPTIONS: OptionNames<ViewerOptions> = {
 /** The wait after a failure to get the first link grows by this step, up to the maximum. */
 const [RETRY_STEP_MS, RETRY_MAX_MS] = [1_000, 30_000];
 
-/** Adds the viewer to an element, which it fills. The node needs the page's `--embed-origin`. */
+/**
+ * Adds the viewer to an element, which it fills. The node needs the page's `--embed-origin`.
+ *
+ * @example
+ * const { unmount } = mountViewer(element, {
+ *   link: async () => (await fetch('/audit/link', { method: 'POST' })).text(),
+ * });
+ */
 export function mountViewer(container: ViewerContainer, options: ViewerOptions): MountedViewer {
   rejectUnknownOptions('mountViewer', options, OPTIONS);
   if (!fieldsOf(container)['ownerDocument'] || typeof fieldsOf(options)['link'] !== 'function')

@@ -93,6 +93,7 @@ export function formatSnapshot(snapshot: Snapshot): SnapshotJson {
   };
 }
 
+/** Converts a signed snapshot to its JSON form, with digests in hex. */
 export function formatSignedSnapshot({ snapshot, audit, checkpoint }: SignedSnapshot): SignedSnapshotJson {
   return { snapshot: formatSnapshot(snapshot), audit: audit.map(encodeHex), checkpoint };
 }
@@ -141,6 +142,7 @@ export const parseSnapshot = object('snapshot', {
   ...ENTRY_REST,
 });
 
+/** Parses the JSON form of a signed snapshot, without verifying it. */
 export const parseSignedSnapshot = object('signedSnapshot', {
   snapshot: parseSnapshot,
   audit: readDigests,

@@ -84,10 +84,18 @@ export interface VerifiedMembership extends VerifiedSnapshot {
   readonly time: number | null;
 }
 
+/**
+ * Verifies the JSON of a signed snapshot, and throws if a check fails. Unlike a client, it compares
+ * the snapshot with no earlier one.
+ */
 export function verifySignedSnapshot(json: unknown, trust: Trust, primitives = PORTABLE): VerifiedSnapshot {
   return checkSignedSnapshot(parseSignedSnapshot(json), trust, primitives);
 }
 
+/**
+ * Verifies a response of `POST /proofs/membership` against the query, and throws if a check fails.
+ * A proof of absence also passes, so test `exists`.
+ */
 export function verifyMembership(
   json: unknown,
   query: MembershipQuery,

@@ -28,6 +28,7 @@ import { forkEvidence, keyChangeError, relateByProof, survivingSize, type Kept }
 
 /** Persists the head. `load` returns the last saved JSON value, or undefined. */
 export interface HeadStore {
+  /** Returns the value that `save` last stored, or undefined if there is none. */
   readonly load: () => Promise<unknown>;
   /**
    * Stores the head. `previous` is the value that this client last loaded or saved. See
