@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"slices"
 
 	qed "example.org/qed/sdk/go"
 )
@@ -56,9 +55,9 @@ func main() {
 	}
 	fmt.Println("label query:", found.Count, found.Verdict().Status)
 
-	// Test for a caveat by its code.
-	if slices.Contains(found.Verdict().NotChecked, qed.CaveatUnlabelledEvents) {
-		fmt.Println("caveat: events about invoice 7 may lack its label")
+	// Show the codes of what that query did not check.
+	for _, code := range found.Verdict().NotChecked {
+		fmt.Println("not checked:", code)
 	}
 
 	// Prove that one payload is in the log, and that another is not.

@@ -43,9 +43,9 @@ for await (const event of found) {
 }
 console.log('label query:', found.count, found.verdict.status);
 
-// Test for a caveat by its code.
-if (found.verdict.notChecked.includes('unlabelled-events')) {
-  console.log('caveat: events about invoice 7 may lack its label');
+// Show the codes of what that query did not check.
+for (const code of found.verdict.notChecked) {
+  console.log('not checked:', code);
 }
 
 // Prove that one payload is in the log, and that another is not.

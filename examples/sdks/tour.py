@@ -2,7 +2,7 @@
 
 from os import environ
 
-from qed_client import CaveatCode, Client, Event
+from qed_client import Client, Event
 
 # Connect. The API key is bound to a tenant, so every call is limited to that tenant.
 log = Client(
@@ -43,9 +43,9 @@ for event in found.events:
     print("labelled:", event.version, (event.payload or b"").decode())
 print("label query:", found.count, found.verdict.status)
 
-# Test for a caveat by its code.
-if CaveatCode.UNLABELLED_EVENTS in found.verdict.not_checked:
-    print("caveat: events about invoice 7 may lack its label")
+# Show the codes of what that query did not check.
+for code in found.verdict.not_checked:
+    print("not checked:", code)
 
 # Prove that one payload is in the log, and that another is not.
 for payload in ["invoice 8 sent", "invoice 9 sent"]:

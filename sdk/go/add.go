@@ -66,7 +66,8 @@ type Added struct {
 	ExpiresAt      time.Time
 	SignedSnapshot SignedSnapshot
 
-	proof func(context.Context) ([]byte, error)
+	proof   func(context.Context) ([]byte, error)
+	skipped []CaveatCode
 	// Incomplete is why the receipt is only partly verified, or nil. See Config.AllowIncomplete.
 	Incomplete error
 }
@@ -154,6 +155,7 @@ func (c *Client) AddBulk(ctx context.Context, events []Event, options ...AddOpti
 		incomplete := query.checkComplete(added, c.clock)
 		for i := range added {
 			added[i].Incomplete = incomplete
+			added[i].skipped = skippedChecks(c.trust, c.maxAge)
 		}
 		return added, requireComplete(incomplete, c.allowIncomplete)
 	}

@@ -1,10 +1,16 @@
 package qed
 
+import "time"
+
 // CaveatCode names something that was not checked. The codes are stable, and the same as in the
 // command line and the other SDKs. docs/reference/caveats.md says how to close each gap.
 type CaveatCode string
 
 const (
+	// CaveatWitnessQuorum means that Trust requires no witnesses, so others could see another history.
+	CaveatWitnessQuorum CaveatCode = "witness-quorum"
+	// CaveatFreshness means that MaxAge is not set, so newer events may exist.
+	CaveatFreshness CaveatCode = "freshness"
 	// CaveatLogIndex means that Verdict.ReliesOnIndex is true only if the log built its index
 	// correctly.
 	CaveatLogIndex CaveatCode = "log-index"
@@ -21,3 +27,14 @@ const (
 	// payload that is reported as expired.
 	CaveatHoldsAndExtensions CaveatCode = "holds-and-extensions"
 )
+
+// skippedChecks returns the codes of the optional checks that a configuration does not require.
+func skippedChecks(trust *trust, maxAge time.Duration) (codes []CaveatCode) {
+	if trust.quorum == nil {
+		codes = append(codes, CaveatWitnessQuorum)
+	}
+	if maxAge == 0 {
+		codes = append(codes, CaveatFreshness)
+	}
+	return codes
+}

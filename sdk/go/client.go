@@ -279,7 +279,8 @@ type Membership struct {
 	EventDigest    Digest
 	SignedSnapshot SignedSnapshot
 
-	proof []byte
+	proof   []byte
+	skipped []CaveatCode
 }
 
 // Save returns the proof as a document for [Verifier] or `qed verify`.
@@ -322,6 +323,7 @@ func (c *Client) Membership(ctx context.Context, payload []byte) (*Membership, e
 	if tenant.name != "" {
 		saved["tenantName"] = tenant.name
 	}
+	found.skipped = skippedChecks(c.trust, c.maxAge)
 	found.proof, err = c.savedProof(ctx, "membership", saved, signed, savedResponse{Response: response})
 	if err != nil {
 		return nil, err
@@ -420,14 +422,15 @@ type Incremental struct {
 	Start, End      int64
 	SignedSnapshots struct{ Start, End SignedSnapshot }
 
-	proof []byte
+	proof   []byte
+	skipped []CaveatCode
 }
 
 // Save returns the proof as a document for [Verifier] or `qed verify`.
 func (i Incremental) Save(context.Context) ([]byte, error) { return i.proof, nil }
 
-func incrementalOf(start, end SignedSnapshot, proof []byte) *Incremental {
-	grown := &Incremental{Start: start.Snapshot.Version, End: end.Snapshot.Version, proof: proof}
+func incrementalOf(start, end SignedSnapshot, proof []byte, skipped []CaveatCode) *Incremental {
+	grown := &Incremental{Start: start.Snapshot.Version, End: end.Snapshot.Version, proof: proof, skipped: skipped}
 	grown.SignedSnapshots.Start, grown.SignedSnapshots.End = start, end
 	return grown
 }
@@ -456,7 +459,7 @@ func (c *Client) Incremental(ctx context.Context, start, end int64) (*Incrementa
 	if err != nil {
 		return nil, err
 	}
-	return incrementalOf(*first, *last, saved), nil
+	return incrementalOf(*first, *last, saved, skippedChecks(c.trust, c.maxAge)), nil
 }
 
 // consistencyProof fetches and verifies the proof between two verified snapshots.

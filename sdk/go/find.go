@@ -91,6 +91,7 @@ type LabelResult struct {
 	notChecked []CaveatCode
 	payloads   map[PayloadStatus]int
 	proof      []byte
+	skipped    []CaveatCode
 }
 
 // Save returns the proof as a document for [Verifier] or `qed verify`. It requires KeepProof.
@@ -138,7 +139,7 @@ func (c *Client) FindByLabels(ctx context.Context, clauses [][]string, options F
 			return nil, fail("tenant-key-missing", "cannot save a proof: the log has no tenants yet")
 		}
 		to := min(bounds.to, withoutTenants.Snapshot.Version)
-		return &LabelResult{Proven: InclusiveRange{bounds.from, to}, SignedSnapshot: *withoutTenants}, nil
+		return &LabelResult{Proven: InclusiveRange{bounds.from, to}, SignedSnapshot: *withoutTenants, skipped: skippedChecks(c.trust, c.maxAge)}, nil
 	}
 	found, withheld := c.queryLabels(ctx, clauses, options)
 	if found == nil {
@@ -155,6 +156,7 @@ func (c *Client) FindByLabels(ctx context.Context, clauses [][]string, options F
 			return nil, withheld
 		}
 	}
+	found.skipped = skippedChecks(c.trust, c.maxAge)
 	found.Incomplete = withheld
 	return found, requireComplete(found.Incomplete, c.allowIncomplete)
 }

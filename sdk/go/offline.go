@@ -170,7 +170,7 @@ func (v Verifier) Incremental(proof []byte) (*Incremental, error) {
 	if err := f.finish(); err != nil {
 		return nil, err
 	}
-	return incrementalOf(start, f.head, proof), nil
+	return incrementalOf(start, f.head, proof, skippedChecks(f.trust, f.maxAge)), nil
 }
 
 // Membership verifies a saved proof of the event's presence or absence. Check Exists.
@@ -193,6 +193,7 @@ func (v Verifier) Membership(proof, payload []byte) (*Membership, error) {
 	if found.Exists && tenant.name != "" {
 		return nil, fail("tenant-unproven", "a membership proof does not prove the tenant: use a receipt or a saved query")
 	}
+	found.skipped = skippedChecks(f.trust, f.maxAge)
 	found.proof = proof
 	return found, nil
 }
@@ -230,6 +231,7 @@ func (v Verifier) Receipt(proof []byte, event Event) (*Added, error) {
 		isMissing := func(label string) bool { return !slices.Contains(one.Labels, label) }
 		if one.PayloadDigest == digest && one.Tenant == tenant && !slices.ContainsFunc(event.Labels, isMissing) {
 			added := addedOf(listed.entries[i:i+1], f.head, func(context.Context) ([]byte, error) { return proof, nil })
+			added[0].skipped = skippedChecks(f.trust, f.maxAge)
 			added[0].Incomplete = receiptQuery{events: sent[i:]}.checkComplete(added, f.clock)
 			return &added[0], requireComplete(added[0].Incomplete, v.AllowIncomplete)
 		}
@@ -309,6 +311,7 @@ func (v Verifier) FindByLabels(proof []byte, clauses [][]string, options FindOpt
 		partial.Hint = "To verify that part, pass the options with which it was saved."
 		incomplete = partial
 	}
+	found.skipped = skippedChecks(f.trust, f.maxAge)
 	found.SignedSnapshot, found.proof, found.Incomplete = f.head, proof, incomplete
 	return found, requireComplete(incomplete, v.AllowIncomplete)
 }

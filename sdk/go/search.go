@@ -94,6 +94,8 @@ type QuickStatus struct {
 	Notes      []NodeNote
 	// Incomplete is set if payloads are withheld. See Config.AllowIncomplete.
 	Incomplete error
+
+	skipped []CaveatCode
 }
 
 // QuickSearchResult has authentic events of the scope. That they match the query, and that no
@@ -151,6 +153,7 @@ func (c *Client) QuickSearch(ctx context.Context, query string, options QuickSea
 	if run.next != "" {
 		result.Cursor = fmt.Sprintf(cursorFormat, run.at, run.last, run.next)
 	}
+	result.skipped = skippedChecks(c.trust, c.maxAge)
 	result.Incomplete = result.Unsearched.incomplete(c.clock)
 	return result, requireComplete(result.Incomplete, c.allowIncomplete)
 }

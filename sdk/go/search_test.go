@@ -94,7 +94,7 @@ func TestEmptyTrail(t *testing.T) {
 		config.Tenant = test.tenant
 		found, err := connect(t, config).FindByLabel(ctx, "absent", FindOptions{})
 		must(t, err)
-		equal(t, found.Verdict().NotChecked, append([]CaveatCode{CaveatLogIndex}, test.notChecked...))
+		equal(t, found.Verdict().NotChecked, append([]CaveatCode{CaveatWitnessQuorum, CaveatFreshness, CaveatLogIndex}, test.notChecked...))
 		equal(t, found.Verdict().Status == VerdictPartial, test.notChecked != nil)
 		page, err := connect(t, config).QuickSearch(ctx, "absent", QuickSearchOptions{})
 		must(t, err)

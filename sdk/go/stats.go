@@ -96,6 +96,7 @@ func (c *Client) QuickSearchStats(ctx context.Context, query string, options Sta
 	if stats.SnapshotVersion != search.at {
 		return nil, fail("query-mismatch", "the node returned the statistics of another snapshot")
 	}
+	stats.skipped = skippedChecks(c.trust, c.maxAge)
 	stats.Incomplete = stats.Unsearched.incomplete(c.clock)
 	return stats, requireComplete(stats.Incomplete, c.allowIncomplete)
 }

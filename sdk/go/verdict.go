@@ -5,8 +5,7 @@ import "slices"
 // Verdict says what a result proves, and what it does not.
 type Verdict struct {
 	Status VerdictStatus
-	// NotChecked has the codes of what the result does not cover. It never has those for freshness and
-	// witnesses, which are checked only if Config.MaxAge and Config.Trust require them.
+	// NotChecked has the codes of what the result does not cover.
 	NotChecked []CaveatCode
 	// ReliesOnIndex is the part of the result that relies on the log's index, if any.
 	ReliesOnIndex IndexClaim
@@ -29,7 +28,7 @@ const (
 
 // Verdict is at best partial, because a node can omit a match, or miscount, unnoticed.
 func (s QuickStatus) Verdict() Verdict {
-	notChecked := []CaveatCode{CaveatQueryMatch}
+	notChecked := append(slices.Clone(s.skipped), CaveatQueryMatch)
 	if s.Unsearched.Expired > 0 {
 		notChecked = append(notChecked, CaveatHoldsAndExtensions)
 	}
@@ -44,7 +43,7 @@ func (r LabelResult) Verdict() Verdict {
 	if slices.Contains(r.notChecked, CaveatTenantKey) {
 		status = VerdictPartial
 	}
-	notChecked := append([]CaveatCode{CaveatLogIndex}, r.notChecked...)
+	notChecked := slices.Concat(r.skipped, []CaveatCode{CaveatLogIndex}, r.notChecked)
 	if r.payloads[PayloadExpired] > 0 {
 		notChecked = append(notChecked, CaveatHoldsAndExtensions)
 	}
@@ -59,7 +58,7 @@ func (r LabelResult) Verdict() Verdict {
 
 // Verdict is verified unless Incomplete is set.
 func (a Added) Verdict() Verdict {
-	return Verdict{Status: unlessIncomplete(VerdictVerified, a.Incomplete)}
+	return Verdict{Status: unlessIncomplete(VerdictVerified, a.Incomplete), NotChecked: slices.Clone(a.skipped)}
 }
 
 // Verdict is verified for both inclusion and absence: see Exists.
@@ -68,11 +67,13 @@ func (m Membership) Verdict() Verdict {
 	if m.Exists {
 		claim = IndexFirstVersion
 	}
-	return Verdict{Status: VerdictVerified, NotChecked: []CaveatCode{CaveatLogIndex}, ReliesOnIndex: claim}
+	return Verdict{Status: VerdictVerified, NotChecked: append(slices.Clone(m.skipped), CaveatLogIndex), ReliesOnIndex: claim}
 }
 
 // Verdict is always verified, because any other outcome is an error.
-func (Incremental) Verdict() Verdict { return Verdict{Status: VerdictVerified} }
+func (i Incremental) Verdict() Verdict {
+	return Verdict{Status: VerdictVerified, NotChecked: slices.Clone(i.skipped)}
+}
 
 func unlessIncomplete(status VerdictStatus, incomplete error) VerdictStatus {
 	if incomplete != nil {

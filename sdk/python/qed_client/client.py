@@ -13,7 +13,7 @@ from ssl import SSLContext
 from types import EllipsisType
 
 from .audit_event import Entity, audit_payload, record_once
-from .caveats import CaveatCode
+from .caveats import CaveatCode, skipped_checks
 from .chains import Interval, Order
 from .credentials import DefaultTenant, expects_unbound, read_credential, token_claims
 from .errors import (
@@ -118,6 +118,7 @@ class Client:
         self._pool = NodePool(endpoints, api_key, ssl_context, unbound, stale)
         self._head = Tracker(read_trust(trust), head_file, head)
         self._session = Session(self._pool, self._head, max_age, to_ms(payloads_as_of))
+        self._skipped = skipped_checks(self._head.trust, max_age)
         self._tenant = tenant
         self._is_viewer = bool(token_claims(api_key))
         label = token_claims(api_key).get("label")
@@ -396,7 +397,9 @@ class Client:
             events = [one.to_json() for one in request.events]
             saved = {"from": receipt.entries[0].version, "events": events}
             proof = self._session.save("receipt", saved, accepted, [receipt.to_json()], deadline)
-        added = mark_incomplete(receipt.added(accepted.signed, proof), receipt, request, now_ms())
+        # The maximum age applies only to reads.
+        added = receipt.added(accepted.signed, proof, skipped_checks(self._head.trust, None))
+        added = mark_incomplete(added, receipt, request, now_ms())
         return require_complete(added, added[0].incomplete, self._allow_incomplete)
 
     # --- searches
@@ -436,7 +439,7 @@ class Client:
             hint = "To count, use quick_search_stats."
             raise QedError("bad-request", "limit must be at least 1", hint)
         search = self._begin(query, tenant, all_tenants, since, until, time, from_, to, cursor)
-        found = search.matches(sort, order, limit)
+        found = replace(search.matches(sort, order, limit), _skipped=self._skipped)
         return require_complete(found, found.incomplete, self._allow_incomplete)
 
     def quick_search_stats(
@@ -463,7 +466,7 @@ class Client:
         check_is_list("by", by)
         check_switches(fields=fields)
         search = self._begin(query, tenant, all_tenants, since, until, time, from_, to, None)
-        stats = search.stats(list(by), top, buckets, fields)
+        stats = replace(search.stats(list(by), top, buckets, fields), _skipped=self._skipped)
         return require_complete(stats, stats.incomplete, self._allow_incomplete)
 
     def _begin(
@@ -538,8 +541,9 @@ class Client:
         if empty:
             message = "cannot save a proof: the log has no named tenants yet"
             require(not keep_proof, "tenant-key-missing", message)
-            return empty
+            return replace(empty, _skipped=self._skipped)
         found = self._session.query_labels(query, deadline, keep_proof)
+        found = replace(found, _skipped=self._skipped)
         if found.count == 0:
             found = replace(found, notes=explain_empty(self._session, query, deadline))
             if not self._is_confirmed(resolved, deadline):
@@ -644,7 +648,7 @@ class Client:
                 # Membership proofs can be public. A denied caller can look up no other tenant.
                 if error.code not in ("unauthorized", "forbidden"):
                     raise
-        return replace(found, _proof=saved)
+        return replace(found, _proof=saved, _skipped=self._skipped)
 
     def _check_tenant(self, version: int, tenant: Tenant, deadline: float) -> None:
         """Verifies that the entry is in the tenant's chain, because a default-tenant writer can
@@ -692,7 +696,7 @@ class Client:
         proof = self._session.save(
             "incremental", {"start": version}, last, [first.to_json()], deadline
         )
-        return Incremental(SnapshotPair(first, last.signed), proof)
+        return Incremental(SnapshotPair(first, last.signed), proof, self._skipped)
 
 
 def _check_scope(tenant: object, all_tenants: bool) -> None:

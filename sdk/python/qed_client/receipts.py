@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any, NamedTuple
 
+from .caveats import CaveatCode
 from .errors import IncompleteError, QedError, check_is_list, require
 from .headers import (
     GIVEN_MAX,
@@ -70,13 +71,14 @@ class Added:
     is_stored: bool
     signed_snapshot: SignedSnapshot = field(repr=False)
     _proof: str | None = field(default=None, repr=False)
+    _skipped: tuple[CaveatCode, ...] = field(default=(), repr=False)
     incomplete: IncompleteError | None = field(default=None, compare=False)
     """Why the receipt is only partly verified. The event is logged: do not resend it."""
 
     @property
     def verdict(self) -> Verdict:
         """The status is `verified`, unless `incomplete` is set."""
-        return Verdict("incomplete" if self.incomplete else "verified")
+        return Verdict("incomplete" if self.incomplete else "verified", self._skipped)
 
     def save(self) -> str:
         """Returns the receipt as a document for `Verifier` or `qed verify`. Needs `keep_proof`.
@@ -140,7 +142,9 @@ class Receipt:
         ]
         return {"entries": entries, "history": [one.hex() for one in self.history]}
 
-    def added(self, signed: SignedSnapshot, proof: str | None = None) -> list[Added]:
+    def added(
+        self, signed: SignedSnapshot, proof: str | None, skipped: tuple[CaveatCode, ...]
+    ) -> list[Added]:
         return [
             Added(
                 one.version,
@@ -150,6 +154,7 @@ class Receipt:
                 header.is_stored,
                 signed,
                 proof,
+                skipped,
             )
             for one, header in zip(self.entries, self.headers)
         ]

@@ -32,13 +32,15 @@ class Membership:
     event_digest: bytes
     signed_snapshot: SignedSnapshot = field(repr=False)
     _proof: str | None = field(default=None, repr=False)
+    _skipped: tuple[CaveatCode, ...] = field(default=(), repr=False)
 
     @property
     def verdict(self) -> Verdict:
         """The status is `verified` for both inclusion and absence: see `exists`."""
+        not_checked = (*self._skipped, CaveatCode.LOG_INDEX)
         if self.exists:
-            return Verdict("verified", (CaveatCode.LOG_INDEX,), "the first version")
-        return Verdict("verified", (CaveatCode.LOG_INDEX,), "absence")
+            return Verdict("verified", not_checked, "the first version")
+        return Verdict("verified", not_checked, "absence")
 
     def save(self) -> str:
         """Returns the proof as a document for `Verifier` or `qed verify`."""
@@ -74,6 +76,7 @@ class Incremental:
 
     signed_snapshots: SnapshotPair
     _proof: str = field(repr=False)
+    _skipped: tuple[CaveatCode, ...] = field(default=(), repr=False)
 
     @property
     def start(self) -> int:
@@ -88,7 +91,7 @@ class Incremental:
     @property
     def verdict(self) -> Verdict:
         """The status is always `verified`, because any other outcome is an error."""
-        return Verdict("verified")
+        return Verdict("verified", self._skipped)
 
     def save(self) -> str:
         """Returns the proof as a document for `Verifier` or `qed verify`."""
@@ -112,6 +115,7 @@ class LabelResult:
     _not_checked: tuple[CaveatCode, ...] = field(default=(), repr=False)
     _is_cut_off: bool = field(default=False, repr=False)
     _proof: str | None = field(default=None, repr=False)
+    _skipped: tuple[CaveatCode, ...] = field(default=(), repr=False)
 
     @property
     def incomplete(self) -> IncompleteError | None:
@@ -135,7 +139,7 @@ class LabelResult:
         elif CaveatCode.TENANT_KEY in self._not_checked:
             status = "partial"
         payloads = Counter(event.payload_status for event in self.events)
-        not_checked = [CaveatCode.LOG_INDEX, *self._not_checked]
+        not_checked = [*self._skipped, CaveatCode.LOG_INDEX, *self._not_checked]
         if payloads["expired"]:
             not_checked.append(CaveatCode.HOLDS_AND_EXTENSIONS)
         return Verdict(status, tuple(not_checked), "completeness", payloads)

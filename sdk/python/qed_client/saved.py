@@ -8,6 +8,7 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Any
 
+from .caveats import skipped_checks
 from .chains import Interval, Order
 from .errors import IncompleteError, QedError, check_switches, require, require_complete
 from .headers import Payload, Tenant, bytes_of, lookup_digest
@@ -142,6 +143,7 @@ class Verifier:
         check_switches(allow_incomplete=allow_incomplete)
         self._allow_incomplete = allow_incomplete
         self._trust = read_trust(trust)
+        self._skipped = skipped_checks(self._trust, max_age)
         self._tenant = _with_key(tenant)
         self._max_age, self._as_of = max_age, to_ms(payloads_as_of)
 
@@ -174,7 +176,7 @@ class Verifier:
         found = membership_of(digest, response.entry, file.head, version)
         message = "a membership proof does not prove the tenant: use a receipt or a saved query"
         require(not found.exists or self._tenant is None, "tenant-unproven", message)
-        return replace(found, _proof=file.text)
+        return replace(found, _proof=file.text, _skipped=self._skipped)
 
     def incremental(self, proof: str | bytes) -> Incremental:
         """Verifies that the log only grew between the two snapshots of a saved proof."""
@@ -183,7 +185,7 @@ class Verifier:
             start = SignedSnapshot.from_json(file.response())
             _check_request(start.snapshot.version == version <= file.head.snapshot.version)
             file.accept(start)
-        return Incremental(SnapshotPair(start, file.head), file.text)
+        return Incremental(SnapshotPair(start, file.head), file.text, self._skipped)
 
     def receipt(self, proof: str | bytes, events: Iterable[Event | Payload]) -> list[Added]:
         """Verifies that exactly these events were logged at consecutive versions."""
@@ -201,9 +203,8 @@ class Verifier:
             first = read_number(request["from"])
             receipt = open_saved_receipt(file.response(), first, sent, file.head.snapshot)
             _check_request(request["events"] == [one.to_json() for one in sent])
-        added = mark_incomplete(
-            receipt.added(file.head, file.text), receipt, AppendRequest(sent, None), now_ms()
-        )
+        added = receipt.added(file.head, file.text, self._skipped)
+        added = mark_incomplete(added, receipt, AppendRequest(sent, None), now_ms())
         return require_complete(added, added[0].incomplete, self._allow_incomplete)
 
     def find_by_label(
@@ -238,7 +239,7 @@ class Verifier:
                 lambda _: (read_object(file.response(), *CHAIN), file.head, context),
                 expects_whole,
             )
-        found = replace(found, _proof=file.text)
+        found = replace(found, _proof=file.text, _skipped=self._skipped)
         return require_complete(found, found.incomplete, self._allow_incomplete)
 
 

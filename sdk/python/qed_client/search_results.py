@@ -1,7 +1,7 @@
 """The results of searches that a node evaluates, and their parsing."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
@@ -50,11 +50,12 @@ class QuickStatus:
     notes: list[NodeNote]
     incomplete: IncompleteError | None = None
     """Set if payloads are withheld."""
+    _skipped: tuple[CaveatCode, ...] = field(default=(), repr=False)
 
     @property
     def verdict(self) -> Verdict:
         """The status is at best `partial`: a node can omit a match, or miscount, unnoticed."""
-        not_checked = [CaveatCode.QUERY_MATCH]
+        not_checked = [*self._skipped, CaveatCode.QUERY_MATCH]
         if self.unsearched.expired:
             not_checked.append(CaveatCode.HOLDS_AND_EXTENSIONS)
         return Verdict("incomplete" if self.incomplete else "partial", tuple(not_checked))
@@ -135,7 +136,7 @@ def read_stats(
     tops = read_object(response["by"], *dict.fromkeys(by))
     return QuickStats(
         read_number(response["count"]),
-        {field: _read_top(top) for field, top in tops.items()},
+        {name: _read_top(top) for name, top in tops.items()},
         _read_histogram(response["histogram"]) if has_histogram else None,
         _read_fields(response["fields"]) if has_fields else None,
         **vars(report),

@@ -29,8 +29,7 @@ class Verdict:
 
     status: VerdictStatus
     not_checked: tuple[CaveatCode, ...] = ()
-    """The codes of what the result does not cover. It never has those for freshness and witnesses,
-    which are checked only if `max_age` and `trust` require them."""
+    """The codes of what the result does not cover."""
     relies_on_index: IndexClaim | None = None
     """The part of the result that relies on the log's index."""
     payloads: Counter[PayloadStatus] | None = None

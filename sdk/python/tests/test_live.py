@@ -542,6 +542,29 @@ class LiveTest(unittest.TestCase):
             save(kind, json.dumps(evidence))
 
     @unittest.skipUnless(POLICY, "QED_POLICY is not set")
+    def test_every_result_lists_the_skipped_checks(self) -> None:
+        optional = {"witness-quorum", "freshness"}
+        strict = {"trust": Path(POLICY or "").read_text(), "max_age": 3600}
+        for options, skipped in ({"trust": VKEY}, optional), (strict, set()):
+            client, verifier, run = connect(**options), Verifier(**options), new_name()
+            added = client.add(run, labels=[run], keep_proof=True)
+            self.assertEqual(set(added.verdict.not_checked), skipped | {"freshness"})
+            member, grown = client.membership(run), client.incremental(0, added.version)
+            found = client.find_by_label(run, keep_proof=True)
+            for result in [
+                member,
+                grown,
+                found,
+                client.quick_search("absent"),
+                client.quick_search_stats("absent"),
+                verifier.receipt(added.save(), [Event(run, [run])])[0],
+                verifier.membership(member.save(), run),
+                verifier.incremental(grown.save()),
+                verifier.find_by_label(found.save(), run),
+            ]:
+                self.assertEqual(set(result.verdict.not_checked) & optional, skipped, result)
+
+    @unittest.skipUnless(POLICY, "QED_POLICY is not set")
     def test_policies(self) -> None:
         client = connect(trust=Path(POLICY or "").read_text())
         client.add("cosigned")

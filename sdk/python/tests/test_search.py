@@ -16,6 +16,7 @@ from qed_client import Client, IncompleteError, QedError, Tenant, VerificationEr
 from .test_live import Response, Send, connect, editing
 
 ENDPOINT, VKEY, ADMIN = os.environ.get("QED_SEARCH", "").split() or ("", "", "")
+SKIPPED = "witness-quorum", "freshness"
 
 
 def client_of(asked: dict[str, Any] | None = None, **options: Any) -> Client:
@@ -80,11 +81,13 @@ class SearchTest(unittest.TestCase):
 
     def test_empty_trail_under_a_supplied_tenant_key(self) -> None:
         client = client_of()
-        self.assertEqual(client.find_by_label(tenant="newco").verdict.not_checked, ("log-index",))
+        self.assertEqual(
+            client.find_by_label(tenant="newco").verdict.not_checked, (*SKIPPED, "log-index")
+        )
         for name, expected in ("acme", ()), ("newco", ("tenant-key",)):
             viewer = client_of(api_key=client.create_viewer_token(tenant=name).token, tenant=name)
             not_checked = viewer.find_by_label("absent").verdict.not_checked
-            self.assertEqual(not_checked, ("log-index", *expected))
+            self.assertEqual(not_checked, (*SKIPPED, "log-index", *expected))
             self.assertEqual(viewer.quick_search("absent").events, [])
             verdict = viewer.find_by_label("absent").verdict.status
             self.assertEqual(verdict, "partial" if expected else "verified")
@@ -149,10 +152,12 @@ class SearchTest(unittest.TestCase):
 
     def test_expired_payloads_are_not_checked_for_holds(self) -> None:
         found = client_of().find_by_label("mine")
-        self.assertEqual(found.verdict.not_checked, ("log-index",))
+        self.assertEqual(found.verdict.not_checked, (*SKIPPED, "log-index"))
         found = replace(found, events=[replace(found.events[0], payload_status="expired")])
-        self.assertEqual(found.verdict.not_checked, ("log-index", "holds-and-extensions"))
+        self.assertEqual(found.verdict.not_checked, (*SKIPPED, "log-index", "holds-and-extensions"))
         page = client_of().quick_search("")
-        self.assertEqual(page.verdict.not_checked, ("query-match",))
+        self.assertEqual(page.verdict.not_checked, (*SKIPPED, "query-match"))
         page = replace(page, unsearched=page.unsearched._replace(expired=1))
-        self.assertEqual(page.verdict.not_checked, ("query-match", "holds-and-extensions"))
+        self.assertEqual(
+            page.verdict.not_checked, (*SKIPPED, "query-match", "holds-and-extensions")
+        )
