@@ -100,6 +100,8 @@ export function chunkPath<Item>({ name }: ChunkType<Item>, version: number): str
 /** The first version of a chunk. Undefined unless the path is canonical. */
 export function parseChunkPath<Item>(type: ChunkType<Item>, path: string): number | undefined {
   const [, bundle = '', slot] = /^\w+\/\w+\/(.+)\/(\d{1,3})$/.exec(path) ?? [];
-  const version = (parseTilePath(`tile/0/${bundle}`)?.index ?? NaN) * TILE_WIDTH + Number(slot);
+  const tile = parseTilePath(`tile/0/${bundle}`);
+  if (!tile) return undefined;
+  const version = tile.index * TILE_WIDTH + Number(slot);
   return Number.isSafeInteger(version) && chunkPath(type, version) === path ? version : undefined;
 }

@@ -12,7 +12,7 @@ import { trustKey } from '../verify/trust.ts';
 import { createQuorumTracker, PUBLISHED_MAX, type QuorumSource } from '../verify/live/witness-quorum.ts';
 
 const log = logOf(10);
-const [one, two, three] = [witness(51), witness(52), witness(53)] as const;
+const [one, two, three] = [witness(51), witness(52), witness(53)];
 const policy = thresholdPolicy(
   [one, two, three].map(({ verifier }) => verifier),
   2,

@@ -254,18 +254,18 @@ function createHealth(parts: NodeParts, { metrics, logger }: NodeOptions, runtim
     runtime.tasks?.readiness.error() ??
     runtime.pipeline?.applier.proposalError() ??
     runtime.guards?.clocks.error();
-  const health = watchHealth(
-    (error) => {
+  const health = watchHealth({
+    onFailure: (error) => {
       if (error.code === 'read-only') logger.warn(withHint(error));
       else if (error.kind !== 'verification') logger.error({ err: error }, 'the node rejects appends');
       else logger.error({ err: error }, 'THIS NODE HAS STOPPED SERVING: its data cannot be trusted');
       if (error.code === 'head-rollback') runtime.leavesAt = performance.now() + LEAVE_MS;
     },
-    () => runtime.pipeline?.applier.lagError(),
+    lagError: () => runtime.pipeline?.applier.lagError(),
     // Everything that makes this node reject appends, other than load.
-    () => runtime.guards?.disk?.error() ?? writeError(),
-    () => runtime.guards?.disk?.isClusterFull() === true && writeError() === undefined,
-  );
+    unavailable: () => runtime.guards?.disk?.error() ?? writeError(),
+    isOnlyClusterFull: () => runtime.guards?.disk?.isClusterFull() === true && writeError() === undefined,
+  });
   if (parts.isReadOnly) health.reportWriteFailure(readOnlyError('append'));
   parts.state.onMalformed((error) => {
     metrics.malformed.inc();

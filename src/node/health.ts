@@ -54,17 +54,23 @@ export interface HealthWatch {
 /** Reads and scrubbing find the others again. */
 const DAMAGED_FILES_MAX = 1_000;
 
-/**
- * `lagError` reports an unfinished catch-up, and `unavailable` a transient condition that would
- * fail an append (readiness.ts). `isOnlyClusterFull` says that the condition is just the cluster's
- * lack of space.
- */
-export function watchHealth(
-  onFailure: (error: QedError) => void,
-  lagError: () => QedError | undefined = () => undefined,
-  unavailable: () => QedError | undefined = () => undefined,
-  isOnlyClusterFull: () => boolean = () => false,
-): HealthWatch {
+export interface HealthOptions {
+  /** Receives the first failed write, and the first corruption. */
+  readonly onFailure?: (error: QedError) => void;
+  /** Reports an unfinished catch-up. */
+  readonly lagError?: () => QedError | undefined;
+  /** Reports a transient condition that would fail an append (readiness.ts). */
+  readonly unavailable?: () => QedError | undefined;
+  /** Whether that condition is just the cluster's lack of space. */
+  readonly isOnlyClusterFull?: () => boolean;
+}
+
+export function watchHealth({
+  onFailure = () => undefined,
+  lagError = () => undefined,
+  unavailable = () => undefined,
+  isOnlyClusterFull = () => false,
+}: HealthOptions = {}): HealthWatch {
   let failedWrite: QedError | undefined;
   let corruption: QedError | undefined;
   let warning: string | undefined;

@@ -59,7 +59,7 @@ export async function openArchivedLog(options: Options): Promise<ArchivedLog> {
       state,
       identity: { keepsEvents: true },
       signed: { at },
-      health: watchHealth(() => undefined),
+      health: watchHealth(),
       metrics: createMetrics(),
       pipeline: () => ({ applier: { linearize: () => Promise.resolve() } }),
     },

@@ -35,7 +35,8 @@ export function isByEventTime({ bounds: { since, until }, time }: TimeRange): bo
   return time === 'event' && (since ?? until) !== undefined;
 }
 
-export function isWholeDays({ bounds: { since = NaN, until = NaN } }: TimeRange): boolean {
+export function isWholeDays({ bounds: { since, until } }: TimeRange): boolean {
+  if (since === undefined || until === undefined) return false;
   return since % DAY_MS === 0 && (until + 1) % DAY_MS === 0;
 }
 

@@ -72,8 +72,9 @@ export function checkTable(file: string, table: Uint8Array): void {
     const restarts = viewOf(index).getUint32(index.length - 4, true);
     const rows = new ByteReader(index.subarray(0, -4 - 4 * restarts), corrupt);
     while (rows.remaining > 0) {
-      // The lengths of the shared key prefix, of the rest of the key, and of the handle.
-      const [, keyBytes] = [rows.varint(), rows.varint(), rows.varint()];
+      rows.varint(); // The length of the prefix that the key shares with the previous one.
+      const keyBytes = rows.varint();
+      rows.varint(); // The length of the handle.
       rows.skip(keyBytes);
       follow(rows);
     }

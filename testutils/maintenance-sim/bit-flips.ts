@@ -61,7 +61,10 @@ async function unreadableIn(bytes: Uint8Array, flipped: Uint8Array): Promise<Set
 function unsealedBlock({ db }: Member, name: string, { version }: Event, bytes: Uint8Array): Set<number> {
   const row = readerOf(db.values.get(keyText(keyOf(ROW.payloadBundle, bundleOf(version)))) ?? EMPTY);
   while (row.remaining > 0) {
-    const [file, offset, length] = [row.varint(), row.varint(), row.varint(), row.varint()];
+    const file = row.varint();
+    const offset = row.varint();
+    const length = row.varint();
+    row.varint(); // The fourth number does not locate the block.
     if (readVersions(row).includes(version) && fileName(file, '.payloads') === name)
       return serialsIn(bytes.subarray(offset, offset + length));
   }

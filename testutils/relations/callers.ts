@@ -332,7 +332,7 @@ export async function nodeGuard({ kept, shown, trust }: Case): Promise<string> {
     log: trust.log,
     held: () => tree,
     linearize: () => Promise.resolve(),
-    watch: watchHealth(() => undefined),
+    watch: watchHealth(),
     logger,
   });
   return (await guard.checkCheckpoint(headOf(kept).note, 'a peer').finally(guard.close))

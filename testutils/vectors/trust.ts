@@ -115,7 +115,7 @@ function liveCase(why: string, code: Outcome, stored: Tree | null, live: Tree, t
 }
 
 function liveCases() {
-  const [OUTDATED, MISMATCH, LOST] = ['trust-outdated', 'consistency-mismatch', 'history-lost'] as const;
+  const [OUTDATED, MISMATCH, LOST] = ['trust-outdated', 'consistency-mismatch', 'history-lost'];
   return [
     liveCase('rule 1: the log key', null, null, [LOG, 7]),
     liveCase('rule 1: a past key', OUTDATED, null, [FIRST, 3]),

@@ -207,7 +207,9 @@ function* partsOf(decode: ParsedBody['decode']): Parts {
       const bytes = Buffer.byteLength(payload);
       if (part.length === BATCH_EVENTS_MAX || partBytes + bytes > PART_BYTES_MAX) {
         yield part;
-        [part, partBytes, resumedAt] = [[], 0, performance.now()];
+        part = [];
+        partBytes = 0;
+        resumedAt = performance.now();
       }
       part.push(payload);
       partBytes += bytes;

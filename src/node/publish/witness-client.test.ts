@@ -19,7 +19,7 @@ import {
 
 const log = logOf(12);
 const { log: verifier } = log.trust;
-const [one, two, three] = [cosignerOf(31), cosignerOf(32), cosignerOf(33)] as const;
+const [one, two, three] = [cosignerOf(31), cosignerOf(32), cosignerOf(33)];
 const signed = (version: number): SignedSnapshot => parseSignedSnapshot(log.signedSnapshot(version));
 
 type Result = { readonly status: number; readonly text: string };

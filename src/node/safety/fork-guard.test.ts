@@ -31,7 +31,7 @@ const opened: ForkGuard[] = [];
 afterEach(() => opened.splice(0).forEach((heads) => heads.close()));
 
 function open(size: number, committed = size): Fixture {
-  const watch = watchHealth(() => undefined);
+  const watch = watchHealth();
   const events: string[] = [];
   const heads = createForkGuard({
     log: log.trust.log,

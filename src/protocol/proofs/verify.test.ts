@@ -334,7 +334,7 @@ it.each<unknown>([log.signer.vkey, undefined, null, {}])('rejects %p in place of
 
 describe('cosignatures', () => {
   const checkpoint: Checkpoint = { origin, size: 7, root: hex(latest.snapshot.historyDigest) };
-  const [one, two, three] = [witness(3), witness(4), witness(5)] as const;
+  const [one, two, three] = [witness(3), witness(4), witness(5)];
   const cosigners = [one.verifier, two.verifier];
   const trust = (count: number): Trust => ({ ...log.trust, policy: thresholdPolicy(cosigners, count) });
   const cosigned = (...lines: string[]): unknown => ({

@@ -9,7 +9,9 @@ import { type Expected } from '../../verify/saved/kind.ts';
 
 export function checkPeriod({ since, until }: Expected): void {
   if ((since ?? until) === undefined) return;
-  if ((parseDay(since ?? '') ?? NaN) <= (parseDay(until ?? '') ?? NaN)) return;
+  const firstDay = parseDay(since ?? '');
+  const lastDay = parseDay(until ?? '');
+  if (firstDay !== undefined && lastDay !== undefined && firstDay <= lastDay) return;
   throw new QedError('option-malformed', 'since and until must be the first and last UTC day of a period', {
     hint: 'Specify both, as in 2026-03-01 and 2026-03-31.',
   });

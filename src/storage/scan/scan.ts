@@ -86,7 +86,8 @@ function runAt(bytes: Uint8Array, offset: number, first: number): PackedRun | un
   const view = viewOf(bytes);
   let [checked, crc] = [offset, first >>> 0];
   for (const [end, count] of possibleEnds(bytes, offset)) {
-    [checked, crc] = [end, codec.checksum(bytes.subarray(checked, end), crc)];
+    crc = codec.checksum(bytes.subarray(checked, end), crc);
+    checked = end;
     if (crc === view.getUint32(end))
       return new PackedRun(codec.hash, bytes.subarray(offset, end), first, first + count);
   }

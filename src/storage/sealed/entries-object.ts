@@ -82,8 +82,14 @@ export interface EntriesIndex {
   readonly systemPayloads: (version: number) => Block<Bundle['systemPayloads']>;
 }
 
-const FRAMES_PER_BUNDLE = TILE_WIDTH / BLOCK_EVENTS + 2;
 const runCount = (events: number): number => Math.ceil(events / BLOCK_EVENTS);
+
+// The positions of the frames that follow the runs, in a bundle with this many events.
+const tileFrame = (events: number): number => runCount(events);
+const systemPayloadsFrame = (events: number): number => tileFrame(events) + 1;
+
+const frameCount = (events: number): number => systemPayloadsFrame(events) + 1;
+const FRAMES_PER_BUNDLE = frameCount(TILE_WIDTH);
 
 function partialRoot(hash: Hash, tile: Tile): Uint8Array {
   return tilePeaks(tile).reduce((right, left) => nodeHash(hash, left, right));
@@ -183,7 +189,7 @@ function readTable({ hash }: Codec, { descriptor }: Named, reader: ByteReader) {
   for (const [first, end] of split(descriptor.first, descriptor.end, TILE_WIDTH)) {
     times.push(reader.u64());
     hashes.push(reader.bytes(DIGEST_BYTES));
-    for (let i = 0; i < runCount(end - first) + 2; i++) offsets.push(offsets.at(-1)! + reader.varint());
+    for (let i = 0; i < frameCount(end - first); i++) offsets.push(offsets.at(-1)! + reader.varint());
   }
   const roots = concatAll(hashes);
   const isComplete = offsets.at(-1) === descriptor.footerOffset && times[0] === descriptor.time;
@@ -237,11 +243,11 @@ function indexOf(
     },
     tile(version) {
       const range = rangeOf(version, TILE_WIDTH);
-      return frameAt(range, runCount(range.end - range.first), (body) => body);
+      return frameAt(range, tileFrame(range.end - range.first), (body) => body);
     },
     systemPayloads(version) {
       const range = rangeOf(version, TILE_WIDTH);
-      return frameAt(range, runCount(range.end - range.first) + 1, (body) => {
+      return frameAt(range, systemPayloadsFrame(range.end - range.first), (body) => {
         const reader = parserOf(body);
         return new Map(reader.repeat(() => [range.first + reader.u8(), reader.sized()] as const));
       });

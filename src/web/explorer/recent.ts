@@ -27,7 +27,8 @@ export async function findRecent(
   eventsMax: number,
   signal: AbortSignal | undefined,
 ): Promise<Recent | undefined> {
-  const [to = 0, oldestRow = 0] = [rows[0], rows.at(-1)];
+  const to = rows[0] ?? 0;
+  const oldestRow = rows.at(-1) ?? 0;
   if (to < eventsMax) return undefined;
   const options = { ...searchOptionsOf(query), to, signal };
   let span = query.tenant === undefined ? eventsMax : to + 1;

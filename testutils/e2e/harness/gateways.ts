@@ -31,7 +31,8 @@ const TIMEOUT_MS = 600_000;
 /** Sends `events` events per gateway, with the log down for `downtimeMs` meanwhile. */
 export async function runGatewayCrashTest(events: number, downtimeMs: number): Promise<GatewayCrashResult> {
   return withProcesses(async ({ start }, directory) => {
-    const [logPort, ...ports] = [await freePort(), await freePort(), await freePort()];
+    const logPort = await freePort();
+    const ports = [await freePort(), await freePort()] as const;
     const logUrl = `http://127.0.0.1:${logPort}`;
     const any = '127.0.0.1:0';
     const startLog = (): RunningProcess =>
