@@ -34,7 +34,8 @@ it('adds, imports and searches events, and verifies the export', () =>
       expect(ran).toEqual({ ...ran, exitCode: 0 });
       return ran.out;
     }
-    const [input, saved] = [join(directory, 'my events.txt'), join(directory, 'export.ndjson')];
+    const input = join(directory, 'my events.txt');
+    const saved = join(directory, 'export.ndjson');
     fs.writeFileSync(input, 'alice pays\r\nbob pays\r\n');
     await qed('add', 'carol pays');
     await qed('import', input);

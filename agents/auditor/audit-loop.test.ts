@@ -39,7 +39,8 @@ import { filesOfLog } from '../../testutils/fakes/memory-files.ts';
  * the same in all logs.
  */
 function batches(counts: readonly number[], { seed = 1, shared = 0 } = {}): Uint8Array[][] {
-  const [common, own] = [seededRandom(1), seededRandom(seed)];
+  const common = seededRandom(1);
+  const own = seededRandom(seed);
   const known: Uint8Array[] = [];
   return counts.map((count, at) =>
     Array.from({ length: count }, () => {
@@ -197,7 +198,9 @@ async function start(at: World, { path, trust = trustKey(log.trust.log) }: Optio
   };
   let release = (): void => undefined;
   const released = new Promise<void>((resolve) => (release = resolve));
-  const [known, readiness, registry] = [{ trust, verifier: trust.log }, trackReadiness(now), new Registry()];
+  const known = { trust, verifier: trust.log };
+  const readiness = trackReadiness(now);
+  const registry = new Registry();
   let listeners: Parameters<Agent['listen']> | undefined;
   const ignore = (): void => undefined;
   const agent = {
@@ -962,7 +965,8 @@ describe('membership probes', () => {
   ])('repeat a query that the log evades with %s', async (_name, evade) => {
     const at = world();
     let hidden: Uint8Array | undefined;
-    let [evaded, answered] = [0, 0];
+    let evaded = 0;
+    let answered = 0;
     at.lies = {
       membership(digest) {
         const truth = log.membership(digest);

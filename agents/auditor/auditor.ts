@@ -161,7 +161,8 @@ async function start(agent: Agent, options: AuditorOptions, known: TrustedLog, c
   });
   defer(follower.close);
 
-  const [{ tracker, recheck }, { replica }] = [follower, replayer];
+  const { tracker, recheck } = follower;
+  const { replica } = replayer;
   const client = createLogClient(agent.source, Date.now);
   const shared = { log, primitives, conditions, readiness, raise: agent.alert, now, client, replica };
   const isEmpty = (): boolean => follower.isEmpty() && replica.size === 0;

@@ -34,7 +34,8 @@ it.each([
   [SKEW_MS, []],
   [SKEW_MS + 1, ['entry-backdated']],
 ])('checks an entry backdated by %i ms, behind a correctly dated head', async (ms, expected) => {
-  let [logTime, time] = [START, START];
+  let logTime = START;
+  let time = START;
   await withApi({ now: () => logTime }, async (api) => {
     const { check, codes, offered } = watch(api, () => time);
     await check();

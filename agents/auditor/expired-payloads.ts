@@ -23,7 +23,8 @@ export function openExpiredPayloads(replica: AuditReplica, now: () => number) {
   const saved = replica.store.get(EXPIRED);
   for (let at = 0; saved && at < saved.length; at += ROW_BYTES) {
     const row = saved.slice(at, at + ROW_BYTES);
-    const [expiresAt, size] = [readU64(row.slice(0, 8))!, readU64(row.slice(8, 16))!];
+    const expiresAt = readU64(row.slice(0, 8))!;
+    const size = readU64(row.slice(8, 16))!;
     const tenantId = row.slice(16);
     byTenant.set(encodeHex(tenantId), { tenantId, expiresAt, size });
   }

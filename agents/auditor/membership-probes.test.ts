@@ -4,7 +4,9 @@ import { type AlertInput } from '../runtime/alerts/alerts.ts';
 import { createProbe, type ProbeKind } from './membership-probes.ts';
 
 const digest = (byte: number) => new Uint8Array(32).fill(byte);
-const [logged, random, other] = [digest(1), digest(2), digest(3)];
+const logged = digest(1);
+const random = digest(2);
+const other = digest(3);
 
 async function probe(kind: ProbeKind, served: readonly Uint8Array[]) {
   const { trust, membership } = signedLog([served]);

@@ -152,7 +152,8 @@ export const summary = ([problem]: Reported): string =>
 
 export const callers = {
   async 'catch-up'({ log, signed, size, batches, served, readers }: Forged): Promise<Reported> {
-    const [remote, local] = [await openState(), await openState()];
+    const remote = await openState();
+    const local = await openState();
     for (const [at, input] of batches.entries()) {
       const { index, time, ...request } = batchOf(at + 1, input);
       await applyRecord(remote, index, { time, requests: [request] });

@@ -100,7 +100,8 @@ it('accepts payloads that are erased or expire during the audit', async () => {
     batches: [event, retention({ lifetimeMs: 60_000 }), event, erasureOf(0)],
     payload: [2, null],
   });
-  let [published, clock] = [filesOfLog(forged.served, 3), forged.signed.snapshot.time];
+  let published = filesOfLog(forged.served, 3);
+  let clock = forged.signed.snapshot.time;
   const items: PayloadReader['items'] = (from, to) => {
     [published, clock] = [forged.files, clock + 60_000];
     return forged.readers.payloads.items(from, to);
@@ -129,7 +130,8 @@ it('resumes cosigning once a withheld payload is served', async () => {
 
 it.each(['audit', 'agent'] as const)('the %s requires an expired payload under a hold', async (caller) => {
   const lifetimeMs = 60_000;
-  const [free, held] = [retention({ lifetimeMs }), retention({ lifetimeMs, hold: true })];
+  const free = retention({ lifetimeMs });
+  const held = retention({ lifetimeMs, hold: true });
   const judge = async (...batches: Scenario['batches']) =>
     summary(await callers[caller](build({ batches, payload: [1, null] })));
   expect(await judge(free, event)).toBe('accepted');
@@ -156,7 +158,8 @@ it.each(['audit', 'agent'] as const)('the %s requires a payload under a longer l
 it('reports a missing payload whose hold was hidden behind an old head', () =>
   withTempDir(async (statePath) => {
     const lifetimeMs = 60_000;
-    const [free, held] = [retention({ lifetimeMs }), retention({ lifetimeMs, hold: true })];
+    const free = retention({ lifetimeMs });
+    const held = retention({ lifetimeMs, hold: true });
     const forged = build({ batches: [free, event, held, free], payload: [1, null] });
     for (const publicOnly of [false, true]) {
       const earlier = await openAgent(forged, { publicOnly }, statePath);
@@ -177,7 +180,8 @@ it('reports a missing payload whose hold was hidden behind an old head', () =>
 it('reports a missing payload whose hold was hidden from the previous audit', () =>
   withTempDir(async (statePath) => {
     const lifetimeMs = 60_000;
-    const [free, held] = [retention({ lifetimeMs }), retention({ lifetimeMs, hold: true })];
+    const free = retention({ lifetimeMs });
+    const held = retention({ lifetimeMs, hold: true });
     async function judge(...batches: Scenario['batches']): Promise<string> {
       const { checks } = await auditOf(build({ batches, payload: [1, null] }), { statePath });
       return summary(checks.filter(({ status }) => status !== 'verified'));

@@ -180,7 +180,8 @@ function nodeResponse(
 }
 
 function listOf(list: readonly SignedSnapshotJson[], search: URLSearchParams) {
-  const [from, limit] = [Number(search.get('from') ?? 0), Number(search.get('limit') ?? 256)];
+  const from = Number(search.get('from') ?? 0);
+  const limit = Number(search.get('limit') ?? 256);
   return jsonResponse(200, { snapshots: list.filter((one) => one.snapshot.version >= from).slice(0, limit) });
 }
 
@@ -534,7 +535,8 @@ describe('after a recovery', () => {
       origin: 'example.org/log/2',
       seed: 2,
     });
-  const [recovered, rewritten] = [recoveredFrom(1), recoveredFrom(7)];
+  const recovered = recoveredFrom(1);
+  const rewritten = recoveredFrom(7);
   function trustOf({ snapshots, trust }: SignedLog): TrustRoot {
     const cut = { size: CUT, root: snapshots[CUT - 1]!.historyDigest };
     return parseTrust(continueTrust(formatVkey(log.trust.log), trust.log, cut, false));

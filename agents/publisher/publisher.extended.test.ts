@@ -34,7 +34,8 @@ it('neither loses nor duplicates snapshots when killed', () =>
     const log = logOf(400);
     const stub = await serveStubLog(log);
     const later = stub.published.splice(50);
-    const [file, database] = [join(directory, 'a.jsonl'), join(directory, 'a.db')];
+    const file = join(directory, 'a.jsonl');
+    const database = join(directory, 'a.db');
     const metrics = `127.0.0.1:${await freePort()}`;
     const commandLine = `agent publisher --qedUrls ${stub.url} --vkey ${stub.vkey} --state-dir ${directory}/state -l warn
       --bind 127.0.0.1:${await freePort()} --metrics-addr ${metrics} --sink file:${file} --sink sqlite:${database}`;

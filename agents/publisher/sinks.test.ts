@@ -383,7 +383,9 @@ describe('WebSocket', () => {
   it('replays from a version on, and then follows', async () => {
     const { server, add } = await serve();
     await add(0, 10);
-    const [all, some, fresh] = [read(server, '?from=0'), read(server, '?from=7'), read(server, '')];
+    const all = read(server, '?from=0');
+    const some = read(server, '?from=7');
+    const fresh = read(server, '');
     await until(
       'the replay',
       () => all.lines.length === 10 && some.lines.length === 3 && server.stats().readers === 3,
@@ -445,7 +447,8 @@ describe('WebSocket', () => {
     await server.close();
     const slowServer = await openWsServer({ host: '127.0.0.1', port: 0, journal: big });
     servers.push(slowServer);
-    const [slow, fast] = [read(slowServer, ''), read(slowServer, '')];
+    const slow = read(slowServer, '');
+    const fast = read(slowServer, '');
     await until('both arrive', () => slowServer.stats().readers === 2);
     slow.socket.pause();
     for (let from = 0; from < 50; from++) {

@@ -175,7 +175,8 @@ async function publish(agent: Agent): Promise<void> {
 }
 
 it("reports an invalid snapshot in the log's list, and a fork beside it", async () => {
-  const [real, fork] = [logOf(3), logOf(3, 2)];
+  const real = logOf(3);
+  const fork = logOf(3, 2);
   const signedSnapshot: SignedLog['signedSnapshot'] = (version) =>
     version === 1 ? { ...real.signedSnapshot(1), audit: [] } : fork.signedSnapshot(version);
   const stub = await serveStubLog({ ...fork, signedSnapshot });

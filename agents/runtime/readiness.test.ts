@@ -15,7 +15,8 @@ function setUp() {
 it('names each check that has never succeeded, or not recently', () => {
   const { declare, after } = setUp();
   expect(after(0)).toEqual(['startup missing']);
-  const [a, b] = [declare('a', 10), declare('b', 20)];
+  const a = declare('a', 10);
+  const b = declare('b', 20);
   a.pass();
   expect(after(0)).toEqual(['b missing']);
   b.pass();

@@ -71,7 +71,8 @@ export function trackReadiness(now: () => number): Readiness {
  * state without any head may be passed only if a node has just reported an empty log.
  */
 export function declareHeadChecks({ declare }: Readiness, maxAgeMs: number, now: () => number) {
-  const [log, proofs] = [declare('log', maxAgeMs), declare('proofs', maxAgeMs)];
+  const log = declare('log', maxAgeMs);
+  const proofs = declare('proofs', maxAgeMs);
   const startedAt = now();
   return (state: HeadState<Checkpoint>, served: readonly Checkpoint[]): void => {
     const sizes = served

@@ -29,7 +29,8 @@ export async function conflictsOf(
 function readConflict(json: unknown, log: Verifier, primitives: Primitives): readonly Contradiction[] {
   const { stored, refused } = fieldsOf(json);
   try {
-    const [known, other] = [parseSignedSnapshot(stored), parseSignedSnapshot(refused)];
+    const known = parseSignedSnapshot(stored);
+    const other = parseSignedSnapshot(refused);
     for (const one of [known, other]) checkSignedSnapshot(one, { log }, primitives);
     return contradict(known, other) ? [{ known, other }] : [];
   } catch (error) {

@@ -69,7 +69,8 @@ export function approveOwnBranch(options: ComparisonOptions, knowsFork: () => bo
 /** True if one of the two extends the other. Reports a fork, and throws if neither is proven. */
 async function agreesWithHead(options: ComparisonOptions, checkpoint: SignedCheckpoint): Promise<boolean> {
   const { client, primitives } = options;
-  const [log, head] = [options.log(), options.head()];
+  const log = options.log();
+  const head = options.head();
   if (!log || !head) throw new QedError('version-unknown', 'no events are verified');
   const { older, newer } = pairOf(checkpoint, headOf(log, head));
   const { hash } = primitives;

@@ -67,7 +67,8 @@ async function survive(
 ): Promise<void> {
   const env = { ...credentials, TEST_SEGMENT_LENGTH: '256' };
   const log = await logAt(directory, env);
-  const [archiving, backup] = [`--archive ${store.name} --archive-every 0.1`, `${store.name}-backup`];
+  const archiving = `--archive ${store.name} --archive-every 0.1`;
+  const backup = `${store.name}-backup`;
   let node = await log.start(archiving);
   const trust = parseVkey((await log.info()).vkey);
   const audit = () => auditArchive({ files: archiveFiles(store), log: trust });

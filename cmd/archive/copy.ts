@@ -30,7 +30,8 @@ export const copyCommand: Command<typeof options> = {
     const { copyArchive } = await import('../../src/archive/copy/copy-archive.ts');
     const { openStoredHeads } = await import('./stored-heads.ts');
     const heads = openStoredHeads(flags.from, trust, flags, context);
-    const [from, to] = [await openStoreAt(flags.from, '--from'), await openStoreAt(flags.to, '--to')];
+    const from = await openStoreAt(flags.from, '--from');
+    const to = await openStoreAt(flags.to, '--to');
     context.defer(() => Promise.all([from.close(), to.close()]));
     const result = await copyArchive({
       from,

@@ -33,7 +33,8 @@ it('serves its copy only while the archive is known to have no later erasure', (
     const archive = join(path, 'archive');
     const node = await start('a', { archive: { store: openDirectory(archive), everyMs: 20 } });
     await until('it is ready', () => isReady(node));
-    const [nodeUrl, vkey] = [`http://${node.addresses.httpAddr}`, node.node.identity.signer.vkey];
+    const nodeUrl = `http://${node.addresses.httpAddr}`;
+    const vkey = node.node.identity.signer.vkey;
     const client = createClient({ endpoints: [nodeUrl], apiKey: OPERATOR_KEY, trust: vkey });
     const trust = parseTrust(vkey);
     const files = signedArchiveFiles(openDirectory(archive), trust);

@@ -23,7 +23,8 @@ import { until } from '../../testutils/fixtures/wait-until.ts';
 
 const LOST = 'versions 0 to 255 are lost';
 const GAPS = [{ first: 0, end: 256 }];
-const [SIZE, ERASED] = [1103, 7];
+const SIZE = 1103;
+const ERASED = 7;
 
 const admin = ({ addresses }: Server, ...args: string[]) =>
   runQed([...args, '-k', OPERATOR_KEY, '--mgmt-endpoint', addresses.mgmtAddr!]);

@@ -103,7 +103,8 @@ function simulatedClock() {
 it('finds and repairs damage to files and objects that nobody reads', () => {
   const clock = simulatedClock();
   return withLog(clock, async ({ server, content, files, named, flip, isIntact }) => {
-    const [sealed, open] = [files(/-\d+\.entries/)[1]!, files(/^\d+\.entries/)[0]!];
+    const sealed = files(/-\d+\.entries/)[1]!;
+    const open = files(/^\d+\.entries/)[0]!;
     const intact = readFileSync(open);
     const checkpoints = () => named('checkpoints/').map((name) => Buffer.from(content.get(name)!).toString());
     const signed = checkpoints();
@@ -162,7 +163,8 @@ it('accepts a loss only on request and without an outage, and fills the gaps fro
   withLog(
     { cacheBytes: 0 },
     async ({ server, start, stop, options, store, content, backup, named, flip, repair }) => {
-      const [entries, payloads] = [named('entries/')[0]!, named('payloads/')[1]!];
+      const entries = named('entries/')[0]!;
+      const payloads = named('payloads/')[1]!;
       await stop(server);
       flip(entries);
       const forged = compressRows(nodeCodec, [{ version: 600, payload: encodeUtf8('forged'), labels: [] }]);

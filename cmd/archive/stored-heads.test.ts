@@ -15,7 +15,8 @@ import { type ProcessContext } from '../cli/process-context.ts';
 import { replaceHeads } from '../client/heads-file.ts';
 import { openStoredHeads, type HeadsFile } from './stored-heads.ts';
 
-const [HEAD, SIZE] = [300, 520];
+const HEAD = 300;
+const SIZE = 520;
 const AROUND_HEAD = [{ first: 256, end: 512 }];
 
 function logWith(rewritten?: number): SignedLog {

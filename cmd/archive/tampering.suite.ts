@@ -37,7 +37,8 @@ const { log } = signed.trust;
 const { size } = signed.balloon;
 const truth: PayloadCounts = { present: 264, erased: 1, expired: 0, withheld: 0 };
 const segmentLength = 256;
-const [honest, older] = [memoryObjectStore(), memoryObjectStore()];
+const honest = memoryObjectStore();
+const older = memoryObjectStore();
 
 async function archiveLog(): Promise<void> {
   await publishLog(older, signedLog(batches.slice(0, 1)), { segmentLength });

@@ -54,7 +54,8 @@ it.each(['audit', 'restore'])('opens the trees of %s within --memory', (name) =>
       limits.push(memoryBudget().limit);
       return load(...args);
     });
-    const [flags, state] = [['--trust', vkey, '--memory', '3G'], join(directory, 'state')];
+    const flags = ['--trust', vkey, '--memory', '3G'];
+    const state = join(directory, 'state');
     const { exitCode } = await (
       name === 'audit'
         ? runCommand(auditCommand, ['audit', path, '--state-dir', state, ...flags])
@@ -66,8 +67,10 @@ it.each(['audit', 'restore'])('opens the trees of %s within --memory', (name) =>
 
 it('keeps the evidence of earlier audits', () =>
   withTempDir(async (directory) => {
-    const [{ path, vkey }, fork] = [await archive(directory, 'one'), await archive(directory, 'other')];
-    const [earlier, later] = [join(directory, 'evidence.json'), join(directory, 'evidence-2.json')];
+    const { path, vkey } = await archive(directory, 'one');
+    const fork = await archive(directory, 'other');
+    const earlier = join(directory, 'evidence.json');
+    const later = join(directory, 'evidence-2.json');
     writeFileSync(earlier, 'earlier');
     const args = ['audit', path, '--vkey', vkey, '--compare', fork.path, '--evidence', earlier];
     for (let run = 0; run < 2; run++)
@@ -95,7 +98,8 @@ it('is incomplete if the state directory cannot be written', () =>
 
 it('prints the verdict and the evidence if their files cannot be written', () =>
   withTempDir(async (directory) => {
-    const [{ path, vkey }, fork] = [await archive(directory, 'one'), await archive(directory, 'other')];
+    const { path, vkey } = await archive(directory, 'one');
+    const fork = await archive(directory, 'other');
     const missing = join(directory, 'missing', 'file');
     const args = ['audit', path, '--vkey', vkey, '--report', missing, '--evidence', missing];
 
@@ -112,7 +116,8 @@ it('prints the verdict and the evidence if their files cannot be written', () =>
   }));
 
 describe('--compare with a sink', () => {
-  const [log, fork] = [logOf('a', 'b', 'c'), logOf('x', 'y', 'z')];
+  const log = logOf('a', 'b', 'c');
+  const fork = logOf('x', 'y', 'z');
   const audited = logOf('a', 'b');
   const line = (version: number, of = log): string => JSON.stringify(of.signedSnapshot(version));
 
@@ -135,7 +140,8 @@ describe('--compare with a sink', () => {
     ['two histories beyond the checkpoint', [line(2), line(2, fork)], 1, 'Evidence is in'],
   ])('checks a file with %s', (_name, lines, exitCode, text) =>
     withTempDir(async (directory) => {
-      const [compare, path] = [await comparer(directory), join(directory, 'sink')];
+      const compare = await comparer(directory);
+      const path = join(directory, 'sink');
       writeFileSync(path, lines.map((one) => `${one}\n`).join(''));
       expect(await compare(`file:${path}`)).toEqual([exitCode, expect.stringContaining(text)]);
     }),
@@ -143,7 +149,8 @@ describe('--compare with a sink', () => {
 
   it('verifies a database, but no sink that it cannot read', () =>
     withTempDir(async (directory) => {
-      const [compare, path] = [await comparer(directory), join(directory, 'sink')];
+      const compare = await comparer(directory);
+      const path = join(directory, 'sink');
       expect(await compare(`file:${directory}`)).toEqual([2, expect.stringContaining('store-failed')]);
       expect(await compare('ws::6001')).toEqual([64, '']);
       const sink = openSqliteSink({ path, trust: log.trust, now: () => 0, onContradiction: () => undefined });
@@ -155,7 +162,8 @@ describe('--compare with a sink', () => {
 });
 
 describe('a recovered log', () => {
-  const [kept, ahead] = [logOf('a', 'b'), logOf('a', 'b', 'lost')];
+  const kept = logOf('a', 'b');
+  const ahead = logOf('a', 'b', 'lost');
   const previousVkey = kept.signer.vkey;
   const second = { origin: 'example.org/log/2', seed: 2 };
   const { vkey, verifier } = signedLog([], second).signer;
@@ -165,7 +173,8 @@ describe('a recovered log', () => {
       [...events.map((event) => payloadRequest([event])), systemRequest(hash, recoveryEvent, record)],
       second,
     );
-  const [recovered, rewritten] = [recoveredFrom('a', 'b'), recoveredFrom('x', 'b')];
+  const recovered = recoveredFrom('a', 'b');
+  const rewritten = recoveredFrom('x', 'b');
   const trustOf = (log = kept, isRevoked = false) =>
     continueTrust(previousVkey, verifier, { size: 2, root: log.snapshots[1]!.historyDigest }, isRevoked);
 

@@ -117,7 +117,8 @@ function reportError(thrown: unknown, { _: words, json, forget }: Invocation, co
   const { code, kind, message } = error;
   const name = words.join(' ');
   const verdict = decideVerdict([name], [checkFromError(name, error)]);
-  const [isRejected, isUsage] = [verdict.status === 'failed', code === 'option-malformed'];
+  const isRejected = verdict.status === 'failed';
+  const isUsage = code === 'option-malformed';
   context.exit(isUsage ? EXIT_USAGE : VERDICT_EXIT_CODES[verdict.status]);
   const hint =
     error.hint ?? hintFor(code, forget !== undefined) ?? (isUsage ? `See qed ${name} --help.` : undefined);

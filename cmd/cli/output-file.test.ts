@@ -6,7 +6,9 @@ import { replaceablePath, writeOutputFile } from './output-file.ts';
 
 it('replaces the target of a link, and never writes to the previous file', () =>
   withTempDir(async (directory) => {
-    const [file, previous, link] = [join(directory, 'a'), join(directory, 'b'), join(directory, 'c')];
+    const file = join(directory, 'a');
+    const previous = join(directory, 'b');
+    const link = join(directory, 'c');
     writeFileSync(file, 'old');
     linkSync(file, previous);
     symlinkSync(file, link);

@@ -22,7 +22,8 @@ export function widthOf(text: string): number {
 
 /** Ends the text with an ellipsis if it is wider than `width`. */
 export function truncate(text: string, width: number): string {
-  let [kept, used] = ['', 0];
+  let kept = '';
+  let used = 0;
   for (const character of text) {
     used += widthOfCharacter(character);
     if (used > width) return `${kept}…`;

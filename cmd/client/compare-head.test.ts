@@ -10,7 +10,8 @@ it.each([
   [2, 'accepted'],
   [3, 'consistency-mismatch'],
 ])('compares every verified checkpoint with the head (%#)', (last, expected) => {
-  const [real, other] = [logEndingWith(2), logEndingWith(last)];
+  const real = logEndingWith(2);
+  const other = logEndingWith(last);
   const heads = [0, 1].map((version) =>
     openHead(trustKey(real.trust.log), other.signedSnapshot(version).checkpoint, 'saved'),
   );

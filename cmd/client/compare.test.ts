@@ -43,7 +43,8 @@ function serve(
   tamper: Tamper = (json) => json,
 ): Transport {
   return (_method, url, _headers, body) => {
-    const [log, path] = [current(), url.slice(URL.length)];
+    const log = current();
+    const path = url.slice(URL.length);
     requests.push(path);
     const { start, end } = (decodeJson(body ?? '{}') ?? {}) as { start?: number; end: number };
     const version = path === '/snapshots/0' ? 0 : log.balloon.size - 1;
@@ -390,7 +391,8 @@ describe('the output of a feed', () => {
   });
 
   it('takes no checkpoint from the content of an event', async () => {
-    const [checkpoint, genuine] = [noteOf(rewritten, 9), noteOf(honest, 9)];
+    const checkpoint = noteOf(rewritten, 9);
+    const genuine = noteOf(honest, 9);
     const posing = { format: 'qed-proof/v3', version: 1, eventDigest: '00', checkpoint };
     const file = linesOf(
       { ...posing, ...otlp({ attributes: [attribute(checkpoint)] }), 'qed.version': '1' },
@@ -414,7 +416,8 @@ describe('the output of a feed', () => {
   });
 
   it('does not pass with a damaged line, which hides no rewrite either', async () => {
-    const [note, forged] = [noteOf(honest, 9), noteOf(honest, 7).replace('\n7\n', '\n8\n')];
+    const note = noteOf(honest, 9);
+    const forged = noteOf(honest, 7).replace('\n7\n', '\n8\n');
     const foreign = noteOf(logOf(1, 1, NEW_KEY), 1);
     expect(await compare(`{"ver\n${feedOf(note)}`, honest)).toMatchObject(incomplete('line 1 is not JSON'));
     expect(await compare(feedOf(foreign, note), honest)).toMatchObject(incomplete('is not trusted'));
@@ -502,7 +505,8 @@ it('prints the verdict, the checkpoint of the log and the path of the evidence a
 
 it('reports a rewrite in HTML, and writes evidence although the stored head contradicts the file', () =>
   withTempDir(async (directory) => {
-    const [report, heads] = [join(directory, 'report.html'), join(directory, 'heads.json')];
+    const report = join(directory, 'report.html');
+    const heads = join(directory, 'heads.json');
     const network = { transport: serve(() => rewritten) };
     const get = [
       'client',

@@ -6,7 +6,8 @@ import { API_KEY, withMemoryServer } from '../../testutils/fixtures/memory-serve
 import { runQed } from '../../testutils/fixtures/run-client.ts';
 import { withRetryNotice } from './retry-notice.ts';
 
-const [one, two] = ['http://127.0.0.1:1', 'http://127.0.0.1:2'];
+const one = 'http://127.0.0.1:1';
+const two = 'http://127.0.0.1:2';
 const rejected: Transport = () =>
   Promise.reject(Object.assign(new Error('connect ECONNREFUSED'), { code: 'ECONNREFUSED' }));
 const responding =

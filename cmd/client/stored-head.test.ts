@@ -89,7 +89,8 @@ describe('commands', () => {
         const heads = ['--heads', join(log.directory, 'heads.json')];
         const verify = (file: readonly string[]) =>
           runClient(['verify', ...file, '--vkey', log.vkey, ...heads]);
-        const [real, forged] = [await saveFiles(log, 'real'), await saveFiles(fork, 'forged')];
+        const real = await saveFiles(log, 'real');
+        const forged = await saveFiles(fork, 'forged');
         await run(log, 'get', ...heads);
         for (const file of real) expect((await verify(file)).exitCode).toBe(0);
         for (const file of forged) expect((await verify(file)).exitCode).toBe(1);
@@ -194,7 +195,8 @@ describe('the heads file', () => {
 
   it('writes through a symbolic link', () =>
     withTempDir(async (directory) => {
-      const [path, link] = [join(directory, 'heads.json'), join(directory, 'link')];
+      const path = join(directory, 'heads.json');
+      const link = join(directory, 'link');
       forgetHeads(path, TRUST);
       symlinkSync(path, link);
       await openHeads(link, TRUST).save({ checkpoint: 'shared' } as SignedSnapshotJson);

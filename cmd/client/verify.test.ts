@@ -76,7 +76,8 @@ describe('membership', () => {
           exists,
         });
 
-      const [file, query] = [join(directory, 'proof.json'), ['--event-digest', blinded, '--tenant', 'acme']];
+      const file = join(directory, 'proof.json');
+      const query = ['--event-digest', blinded, '--tenant', 'acme'];
       const tlog = join(directory, 'proof.tlog');
       await run('membership', ...query, '--save', file, '--save-tlog-proof', tlog);
       const key = ['--tenant-key', '0'.repeat(32), '--vkey', vkey];
@@ -167,7 +168,8 @@ describe('membership', () => {
         expect((await denied.memberships(['never'])).verdict.status).toBe('incomplete');
         expect((await denied.membership('absent')).verified).toBe(true);
 
-        const [file, tlog] = [join(directory, 'proof.json'), join(directory, 'proof.tlog')];
+        const file = join(directory, 'proof.json');
+        const tlog = join(directory, 'proof.tlog');
         const query = ['--event', 'never', '--tenant', 'acme', '--tenant-key', encodeHex(tenant.key)];
         for (const command of [
           ['membership', '--save', file, '--save-tlog-proof', tlog],
@@ -204,7 +206,8 @@ describe('membership', () => {
         exists: false,
       });
 
-      const [event, proof] = [join(directory, 'event'), join(directory, 'proof.json')];
+      const event = join(directory, 'event');
+      const proof = join(directory, 'proof.json');
       writeFileSync(event, input);
       const log = ['-e', url, '--vkey', vkey];
       await runClient([
@@ -301,7 +304,8 @@ describe('a revoked key', () => {
   /** Returns the exit code, and the text of the file afterwards. */
   const verify = (text: string, flags: readonly string[], isRevoked = true) =>
     withTempDir(async (directory) => {
-      const [file, trust] = [join(directory, 'file'), join(directory, 'trust')];
+      const file = join(directory, 'file');
+      const trust = join(directory, 'trust');
       writeFileSync(file, text);
       const cut = treeOf(await old.client.snapshot());
       writeFileSync(trust, continueTrust(old.vkey, current.trust.log, cut, isRevoked));
@@ -316,7 +320,8 @@ describe('a revoked key', () => {
 
   it.each(['save', 'saveTlogProof'] as const)('refreshes only an honest result of %s', async (save) => {
     const [honest, forged] = await memberships();
-    const [text, forgery] = [await honest[save](), await forged[save]()];
+    const text = await honest[save]();
+    const forgery = await forged[save]();
     expect(await verify(text, ['--event=b'], false)).toEqual({ exitCode: 0, text });
     expect(await verify(text, ['--event=b'])).toEqual({ exitCode: 2, text });
     const refreshed = await verify(text, ['--event=b', '--refresh']);

@@ -110,7 +110,8 @@ it('ignores a pid file whose pid another process has reused', async () => {
   const one = openCluster(directory);
   const node = one.nodes[0]!;
   writeFileSync(pidPath(one, node), JSON.stringify({ pid: process.pid, began: 'at another time' }));
-  const [state, local] = [inspectProcess(one, node), findLocalNode(directory, urlOf(node))];
+  const state = inspectProcess(one, node);
+  const local = findLocalNode(directory, urlOf(node));
   // If the check is broken, the cleanup must not kill this process.
   rmSync(pidPath(one, node));
   expect(state).toEqual({ state: 'stopped', pid: undefined, isStale: true });

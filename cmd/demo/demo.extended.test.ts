@@ -22,7 +22,8 @@ test('serves audited events of several tenants, and deletes them on exit', () =>
     );
     const { token, vkey } = parseViewerLink(link)!;
     const clientWith = (key?: string) => createClient({ endpoints: [url], trust: vkey, apiKey: key });
-    const [viewer, operator] = [clientWith(token), clientWith(apiKey)];
+    const viewer = clientWith(token);
+    const operator = clientWith(apiKey);
     expect(await operator.suggestTenants('')).toEqual(['acme', 'globex', 'initech']);
     expect((await viewer.suggestLabels('role.gr'))[0]).toBe('action:role.grant');
     expect(await viewer.suggestLabels('actor.id:user_9')).toEqual([]);

@@ -22,7 +22,8 @@ const READY_POLL_MS = 10;
 const LIVE_INTERVAL_MS = 2_000;
 /** This user's events in the first tenant are erased, and no further ones are generated. */
 const ERASED = { tenant: DEMO_TENANTS[0], name: 'Noah Berg' };
-const [ADMIN, WRITER] = ['operator', 'backend'];
+const ADMIN = 'operator';
+const WRITER = 'backend';
 
 type TenantEvent = { readonly tenant: string; readonly event: DemoEvent };
 

@@ -47,7 +47,8 @@ const ALERTS_MAX = 1_000;
 export async function runDemo({ path, http, logger, print, signal }: DemoOptions): Promise<void> {
   const pages = readConsole();
   if (!pages) throw new QedError('not-found', 'the console was not built', { hint: 'Run npm run build.' });
-  const [identityPath, trustPath] = [join(path, 'auditor_key.pem'), join(path, 'trust.txt')];
+  const identityPath = join(path, 'auditor_key.pem');
+  const trustPath = join(path, 'trust.txt');
   const { verifier, privateKey } = openAgentIdentity(identityPath, AUDITOR);
   const cosigner = createCosigner(verifier.name, privateKey);
   const witnessLine = `witness ${AUDITOR} ${cosigner.vkey}`;

@@ -39,7 +39,8 @@ describe('a person', () => {
 
   it('leaves no trace of a person or of the query, and passes the audit', () =>
     withTestCluster(async ({ path, start, stopGracefully }) => {
-      const [archive, proof] = [join(path, 'archive'), join(path, 'erased.json')];
+      const archive = join(path, 'archive');
+      const proof = join(path, 'erased.json');
       let serverLog = '';
       const server = await start('a', {
         archive: { store: openDirectory(archive), everyMs: 20 },
@@ -47,7 +48,8 @@ describe('a person', () => {
         logsAccess: true,
       });
       await until('it is ready', () => isReady(server));
-      const [url, trust] = [`http://${server.addresses.httpAddr}`, server.node.identity.signer.vkey];
+      const url = `http://${server.addresses.httpAddr}`;
+      const trust = server.node.identity.signer.vkey;
       const qed = (...args: string[]) => succeed(...args, '-e', url, '-k', OPERATOR_KEY, '--trust', trust);
       const client = createClient({ endpoints: [url], apiKey: OPERATOR_KEY, trust });
       const filesWith = (text: string) => filesContaining(path, Buffer.from(text));

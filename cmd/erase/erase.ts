@@ -401,7 +401,8 @@ function formatRanges(ranges: Ranges): string {
 function readRanges(given: readonly string[]): Ranges {
   const ranges = splitList(given).map((text): [number, number] => {
     const [, start = '', end = start] = /^(\d+)(?:-(\d+))?$/.exec(text) ?? [];
-    const [first, last] = [decodeDecimal(start), decodeDecimal(end)];
+    const first = decodeDecimal(start);
+    const last = decodeDecimal(end);
     if (first !== undefined && last !== undefined && first <= last) return [first, last];
     throw usage(`--version: ${JSON.stringify(text)} is not a version or a range such as 20-25`);
   });

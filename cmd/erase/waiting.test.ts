@@ -28,7 +28,8 @@ async function erase(flags: string, { statusAt, interruptsAt }: Script): Promise
     const { version } = await client.add('ann', { tenant: 'acme' });
     await client.add('ann', { tenant: 'globex' });
     const inject = injectTransport(api.app);
-    let [polls, isInterrupted] = [0, false];
+    let polls = 0;
+    let isInterrupted = false;
     const transport: typeof inject = async (...request) => {
       const [, url, , , signal] = request;
       if (interruptsAt !== undefined && url.includes(interruptsAt) && !isInterrupted)

@@ -207,7 +207,8 @@ for (const format of ['otlp', 'ndjson'])
         withVictoriaLogs(join(directory, 'storage'), async (otlpUrl, query) => {
           const { origin } = new URL(otlpUrl);
           const post = format === 'otlp' ? otlpUrl : `${origin}/insert/jsonline`;
-          const [kept, evidence] = [join(directory, 'kept.ndjson'), join(directory, 'evidence.json')];
+          const kept = join(directory, 'kept.ndjson');
+          const evidence = join(directory, 'evidence.json');
           const page = readFileSync(join(import.meta.dirname, '../../docs/guides/keep-evidence.md'), 'utf8');
           const advised = /-d 'query=(.*)'/.exec(page)![1]!;
 

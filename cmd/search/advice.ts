@@ -15,7 +15,8 @@ export interface Advised extends Pick<SearchStatus, 'hints' | 'completeQuery'> {
 }
 
 /** Events per second of a complete scan, with a sieve and without. */
-const [RATE_MAX, RATE_MIN] = [70_000, 15_000];
+const RATE_MAX = 70_000;
+const RATE_MIN = 15_000;
 
 /** Another query must not move the cursor of a feed. */
 const FEED = { cursor: undefined };

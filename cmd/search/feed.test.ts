@@ -75,7 +75,8 @@ it('rejects a cursor that is corrupt, or for another log, tenant or query', () =
     expect((await qed(`${line} --no-verify`)).err).toContain('requires verification');
     await withMemoryServer(
       async (server) => {
-        const [other, { vkey }] = [commandOf(server), server];
+        const other = commandOf(server);
+        const { vkey } = server;
         await other('add --event event-9');
         expect((await other(`${line} --vkey ${vkey}`)).err).toContain('different log');
         expect(await other(line)).toMatchObject({ events: '', exitCode: 64 });

@@ -128,7 +128,8 @@ export interface SearchRequest {
 
 export function readRequest(flags: Flags, now: number): SearchRequest {
   for (const [left, right] of CONFLICTS) {
-    const [one, other] = [givenOf(flags, left), givenOf(flags, right)];
+    const one = givenOf(flags, left);
+    const other = givenOf(flags, right);
     if (one && other) throw usage(`--${one} cannot be combined with --${other}`);
   }
   if (flags.fields && flags.format === 'ndjson')

@@ -23,7 +23,8 @@ function withArchive(work: (archive: string, trust: string) => Promise<void>, le
     const store = openDirectory(archive);
     const server = await start('a', { archive: { store, everyMs: 20 }, segmentLength: 256 });
     await until('it is ready', () => isReady(server));
-    const [url, trust] = [`http://${server.addresses.httpAddr}`, server.node.identity.signer.vkey];
+    const url = `http://${server.addresses.httpAddr}`;
+    const trust = server.node.identity.signer.vkey;
     const client = createClient({ endpoints: [url], apiKey: OPERATOR_KEY, trust });
     await client.add('payment of alice', { tenant: 'acme' });
     await client.add('payment of bob', { tenant: 'acme', labels: ['user:bob'] });

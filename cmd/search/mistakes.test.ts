@@ -262,7 +262,8 @@ describe('notes on meaning', () => {
       await qed(log, 'import', ['login mfa=true']);
       const preview = async (query: string) =>
         (await qed(log, `erase --query ${query} --reason 17 --dry-run`)).out;
-      const [plain, negated] = [await preview('mfa=true'), await preview('login\tNOT\tmfa=true')];
+      const plain = await preview('mfa=true');
+      const negated = await preview('login\tNOT\tmfa=true');
       expect(plain).toMatch(/^Selected: 1 event .* message \(version 2\)/m);
       expect(plain).toMatch(/^Not erased: 1 event .* not as a field \(version 1\)/m);
       expect(negated).toMatch(/^Not erased: 1 event .* message \(version 2\)/m);

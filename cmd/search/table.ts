@@ -15,7 +15,8 @@ const SAMPLE_MS = 1_000;
 const GAP = '  ';
 /** A narrower terminal has no room for the version, or for the text before a match. */
 const WIDE_TERMINAL = 100;
-const [CELL_WIDTH_MIN, CELL_WIDTH_MAX] = [4, 32];
+const CELL_WIDTH_MIN = 4;
+const CELL_WIDTH_MAX = 32;
 /** The message also gets what the other columns leave. */
 const MESSAGE_WIDTH = 16;
 

@@ -22,7 +22,9 @@ interface TourNode {
 }
 
 async function startNode(processes: Processes, path: string, name: string, first = ''): Promise<TourNode> {
-  const [http, raft, management] = [await freePort(), await freePort(), await freePort()];
+  const http = await freePort();
+  const raft = await freePort();
+  const management = await freePort();
   const flags =
     `-k my-key -p ${join(path, name)} --raftpath ${join(path, `${name}-raft`)} -y ${join(path, 'key')} ` +
     `--http-addr :${http} --raft-addr :${raft} --mgmt-addr :${management} -l info`;

@@ -11,7 +11,8 @@ import { peakBytesOf } from '../../testutils/bench/machine.ts';
 import { API_KEY, fillTo, startQed } from '../../testutils/bench/servers.ts';
 import { withProcesses, type Processes } from '../../testutils/e2e/harness/processes.ts';
 
-const [CONNECTIONS, WAVES] = [64, 3];
+const CONNECTIONS = 64;
+const WAVES = 3;
 /** Enough to fill the trees' share, and for V8 to grow its young generation. */
 const IMPORTED_EVENTS = 500_000;
 

@@ -22,7 +22,9 @@ it('creates private files in a world-readable directory', () =>
     ];
     for (const directory of [log, store, agent]) mkdirSync(directory, { mode: 0o755 });
     const address = async (): Promise<string> => `127.0.0.1:${await freePort()}`;
-    const [http, storeHttp, status] = [await address(), await address(), await address()];
+    const http = await address();
+    const storeHttp = await address();
+    const status = await address();
     const any = '127.0.0.1:0';
     const node = start(
       `start -p ${log} --store-payloads --gossip-addr off --http-addr ${http} --mgmt-addr ${any}`,

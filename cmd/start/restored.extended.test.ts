@@ -15,7 +15,8 @@ const added = z.looseObject({ signedSnapshot: z.unknown() });
 
 it('does not resume from an old copy when a store has a newer checkpoint', () =>
   processes.withDirectory(async (path) => {
-    const [url, store] = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
+    const url = `127.0.0.1:${await freePort()}`;
+    const store = `127.0.0.1:${await freePort()}`;
     const data = join(path, 'data');
     const start = (more = '') =>
       processes.start(

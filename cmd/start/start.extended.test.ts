@@ -61,7 +61,8 @@ it('keeps the API key out of the list of processes and out of the log', async ()
 });
 
 it('starts with a generated, encrypted key and generated certificates', async () => {
-  const [key, out] = [join(directory, 'key.pem'), join(directory, 'certs')];
+  const key = join(directory, 'key.pem');
+  const out = join(directory, 'certs');
   const env = { QED_KEY_PASSPHRASE: 'a passphrase of some length' };
   await runHere(['generate', 'keypair', '-o', key], env);
   await runHere(['generate', 'certs', '-o', out, '--host', '127.0.0.1']);

@@ -82,7 +82,8 @@ export async function runHere(
   const lines: string[] = [];
   const before = { ...process.env };
   Object.assign(process.env, env);
-  const [title, umask] = [process.title, process.umask(0o022)];
+  const title = process.title;
+  const umask = process.umask(0o022);
   const signals = (['SIGHUP', 'SIGINT', 'SIGTERM'] as const).map(
     (name) => [name, process.listenerCount(name)] as const,
   );

@@ -89,7 +89,8 @@ it.each(['entries/', 'payloads/'])('suggests a repair of missing %s, and reports
 
 it('reports a leader whose archive is empty, which starts a second one only on request', () =>
   withTestCluster(async ({ start }) => {
-    const [store, unmounted] = [memoryObjectStore(), memoryObjectStore()];
+    const store = memoryObjectStore();
+    const unmounted = memoryObjectStore();
     const a = await start('a', { archive: { store, everyMs: 20 } });
     await add(a, 'a secret');
     await until('it is archived', () => manifestIn(store)?.size === 1);

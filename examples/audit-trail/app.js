@@ -36,7 +36,8 @@ app.get('/api/:customer/overview', (request) => {
 
 app.post('/api/:customer/documents/:id/share', async (request) => {
   const { log, users, documents } = customerOf(request);
-  const [{ id }, { user }] = [request.params, request.query];
+  const { id } = request.params;
+  const { user } = request.query;
   const message = `${find(users, user)} shared ${find(documents, id)}.`;
   // If the event cannot be recorded, this throws and the request fails.
   await log.record({ action: 'document.shared', actor: { id: user }, targets: [{ type: 'document', id }] });
@@ -47,7 +48,8 @@ const NEXT_STATUS = { draft: 'in review', 'in review': 'final', final: 'draft' }
 
 app.post('/api/:customer/documents/:id/status', async (request) => {
   const { log, users, documents, statuses } = customerOf(request);
-  const [{ id }, { user }] = [request.params, request.query];
+  const { id } = request.params;
+  const { user } = request.query;
   const from = find(statuses, id);
   const to = NEXT_STATUS[from];
   const message = `${find(users, user)} marked ${find(documents, id)} as ${to}.`;

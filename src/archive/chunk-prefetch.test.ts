@@ -23,7 +23,8 @@ it('requests each chunk of a scan once, and reports an error at its position', a
 });
 
 it('bounds the number and size of prefetched chunks', async () => {
-  const [small, large] = [setup(1e6), setup(1e6, BYTES_MAX)];
+  const small = setup(1e6);
+  const large = setup(1e6, BYTES_MAX);
   await Promise.all([small.read(0, 1e6), large.read(0, 1e6), settle()]);
   expect([small.requested.length, large.requested.length]).toEqual([1 + CHUNKS_MAX, 1 + IN_FLIGHT_MAX]);
 });

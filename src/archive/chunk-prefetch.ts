@@ -12,7 +12,8 @@ export interface Scan {
 
 export const IN_FLIGHT_MAX = 6;
 /** Enough for a typical segment of the replay. Requests in flight may exceed the size. */
-export const [CHUNKS_MAX, BYTES_MAX] = [80, 32 * 1024 * 1024];
+export const CHUNKS_MAX = 80;
+export const BYTES_MAX = 32 * 1024 * 1024;
 
 type Fetched = Promise<File | undefined>;
 
@@ -22,7 +23,8 @@ export function prefetchChunks(
   { end, signal }: Scan,
 ): (from: number, to: number) => Fetched {
   const ahead = new Map<number, { readonly chunk: Fetched; bytes: number }>();
-  let [next, inFlight] = [0, 0];
+  let next = 0;
+  let inFlight = 0;
 
   const hasRoom = (): boolean =>
     ahead.size < CHUNKS_MAX && [...ahead.values()].reduce((sum, { bytes }) => sum + bytes, 0) < BYTES_MAX;

@@ -36,7 +36,9 @@ export const HEADERS: ChunkType<HeaderItem> = {
   }),
 };
 
-const [ABSENT, PRESENT, ERASED] = [0, 1, 2];
+const ABSENT = 0;
+const PRESENT = 1;
+const ERASED = 2;
 
 export const PAYLOADS: ChunkType<PayloadItem> = {
   name: 'payloads',

@@ -13,7 +13,8 @@ it.each([
   ['rolled back', ['a']],
   ['rewritten', ['a', 'x', 'c']],
 ])('does not rule out an erasure in an archive that was %s', async (_name, events) => {
-  const [store, log] = [memoryObjectStore(), logOf(events)];
+  const store = memoryObjectStore();
+  const log = logOf(events);
   await publishLog(store, log);
   const { version, historyDigest } = logOf(['a', 'b']).snapshots.at(-1)!;
   const copied = { size: version + 1, root: historyDigest };
@@ -30,7 +31,8 @@ it.each([1, 255, 256, 257, 299])(
       const first = sizes[i - 1] ?? 0;
       return first === erasure ? erasureOf(0) : payloadRequest(Array<string>(size - first).fill('a'));
     });
-    const [store, log] = [memoryObjectStore(), signedLog(batches)];
+    const store = memoryObjectStore();
+    const log = signedLog(batches);
     await publishLog(store, log);
     for (const { version, historyDigest } of log.snapshots) {
       const copied = { size: version + 1, root: historyDigest };

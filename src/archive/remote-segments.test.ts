@@ -47,7 +47,9 @@ function createMeter() {
 
 /** Each batch is a bundle with its own time, and has one event with the label `rare`. */
 async function openLog(bundles: number, segmentLength: number) {
-  const [store, bucket, meter] = [openMemoryStore(), memoryObjectStore(), createMeter()];
+  const store = openMemoryStore();
+  const bucket = memoryObjectStore();
+  const meter = createMeter();
   const disk = storeFiles(store);
   const hooks = { beforeRead: (): Promise<void> => Promise.resolve() };
   const files: SegmentFiles = {

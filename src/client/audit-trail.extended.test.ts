@@ -209,7 +209,8 @@ it('lists the log in order', async () => {
 it('follows the log from the start, retries after errors and stops when aborted', async () => {
   await open();
   const honest = injectTransport(api.app);
-  let [isDown, troubles] = [false, 0];
+  let isDown = false;
+  let troubles = 0;
   const follower = clientOf({
     sleep: fiftyTimesFaster,
     now: () => Date.now() * 50,

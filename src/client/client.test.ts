@@ -322,7 +322,8 @@ describe('network failures', () => {
     ['addBulk', undefined, 30_000],
   ] as const)('retries %s with timeoutMs %s for most of %d ms', async (method, timeoutMs, expectedMs) => {
     for (const jitter of [0, 128, 255]) {
-      const [log, clock] = [logTransport(), fakeClock()];
+      const log = logTransport();
+      const clock = fakeClock();
       const transport = scripted(log, ...new Array<Step>(100).fill(refusedConnection));
       const random = (length: number) => new Uint8Array(length).fill(jitter);
       const client = clientOf(log, { transport, random, timeoutMs, ...clock });
@@ -588,7 +589,9 @@ describe('a malicious log', () => {
     ['a membership', (client) => client.membership('event 0')],
   ])('cannot roll back, fork, appear empty or freeze in a request for %s', async (_what, query) => {
     const log = grown();
-    const [shorter, forked, empty] = [logTransport(), logTransport(), logTransport()];
+    const shorter = logTransport();
+    const forked = logTransport();
+    const empty = logTransport();
     shorter.log('event 0');
     for (const event of ['event 0', 'event 1', 'event X']) forked.log(event);
     let received = log;

@@ -146,7 +146,8 @@ async function checkTenantKey(
 ): Promise<Check[]> {
   if (!hasTenant(clausesOf(labels))) return [];
   if (!hasSuppliedKey(session, options, tenantName(selectTenant(session, options.tenant)))) return [];
-  const [tenant, chain] = [await session.resolveTenant(options.tenant), { label: session.token?.label }];
+  const tenant = await session.resolveTenant(options.tenant);
+  const chain = { label: session.token?.label };
   const heads = await Heads.prove(session, { tenant, chains: [chain], limit: 0 }, undefined);
   return heads.length(chain) === 0 ? [UNCONFIRMED_KEY] : [];
 }

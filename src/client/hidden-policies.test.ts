@@ -16,7 +16,8 @@ function clientOf(log: ReferenceLog): Client {
     if (pathname === '/snapshots/latest') return log.signedSnapshot();
     if (pathname === '/events/1') return log.list(1, 1, 'payloads');
     if (pathname === '/events') {
-      const [from, limit] = [Number(query.get('from')), Number(query.get('limit'))];
+      const from = Number(query.get('from'));
+      const limit = Number(query.get('limit'));
       return log.list(from, limit, 'payloads');
     }
     const request = JSON.parse(Buffer.from(body!).toString()) as { among?: number };

@@ -11,7 +11,8 @@ import { verifyFile, type Client, type ClientOptions } from './index.ts';
 import { type Transport } from './transport/transport.ts';
 
 const LIFETIME_MS = 1_000;
-const [ACME, ALL] = [{ tenant: 'acme' }, { allTenants: true }];
+const ACME = { tenant: 'acme' };
+const ALL = { allTenants: true };
 let api: TestApi;
 let time: number;
 let version: number;
@@ -143,7 +144,8 @@ it('fails, and is not merely incomplete, if the node proves the policies of anot
 
 it('says that a label token and a saved file cannot check holds', async () => {
   await expire();
-  const [byLabel, byTenant] = [(await withToken({ label: 'a' })).search(''), connect().search('', ACME)];
+  const byLabel = (await withToken({ label: 'a' })).search('');
+  const byTenant = connect().search('', ACME);
   await drain(byLabel);
   const file = await readText(byTenant.save());
   const clock = jest.spyOn(Date, 'now').mockReturnValue(time);

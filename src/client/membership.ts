@@ -78,7 +78,8 @@ export async function membership(
     'eventDigest' in target ? target.eventDigest : hash.digest(checkLookupPayload(bytesOf(target.payload)));
   checkDigest(given);
   // Copy the query now, because the caller may reuse it.
-  const [eventDigest, { version }] = [new Uint8Array(given), target];
+  const eventDigest = new Uint8Array(given);
+  const { version } = target;
   const orBlinded = 'orBlinded' in target && target.orBlinded === true;
   const resolved = await session.resolveTenant(tenant);
   const lookUp = (digest: Uint8Array) => fetchMembership(session, digest, version, resolved);

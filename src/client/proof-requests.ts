@@ -49,7 +49,8 @@ export async function incremental(session: Session, start: number, end: number):
   }
   const further = await fetchSnapshot(session, start, until);
   const accepted = await fetchSnapshot(session, end, until);
-  const [first, last] = [further.signedSnapshot, accepted.signedSnapshot];
+  const first = further.signedSnapshot;
+  const last = accepted.signedSnapshot;
   const batches = [
     ...(await checkBatch(session, start, further)),
     ...(await checkBatch(session, end, accepted)),

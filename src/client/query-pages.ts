@@ -80,7 +80,8 @@ function queryOf(session: RecordedSession, labels: LabelQuery, options: QueryOpt
   const { from, to, order = 'desc', limit = Infinity } = options;
   const dateOf = (bound: string | Date | undefined, side: 'since' | 'until') =>
     typeof bound === 'string' ? new Date(parseTime(bound, side, session.now())) : bound;
-  const [since, until] = [dateOf(options.loggedSince, 'since'), dateOf(options.loggedUntil, 'until')];
+  const since = dateOf(options.loggedSince, 'since');
+  const until = dateOf(options.loggedUntil, 'until');
   const clauses = clausesOf(labels);
   checkInterval(from ?? 0, to);
   checkInterval(since ?? 0, until);

@@ -35,7 +35,8 @@ export async function* proofLines(
     for (const input of inputs) {
       if ('response' in input) yield formatLine(input);
       else {
-        const [known, next] = [treeOf(largest.signedSnapshot), treeOf(input.further.signedSnapshot)];
+        const known = treeOf(largest.signedSnapshot);
+        const next = treeOf(input.further.signedSnapshot);
         yield formatLine({ consistency: (await link(session, known, next)).map(encodeHex) });
         if (next.size > known.size) largest = input.further;
       }
@@ -89,7 +90,8 @@ async function link(
   one: TreeHead,
   other: TreeHead,
 ): Promise<readonly Uint8Array[]> {
-  const [start, end] = [Math.min(one.size, other.size) - 1, Math.max(one.size, other.size) - 1];
+  const start = Math.min(one.size, other.size) - 1;
+  const end = Math.max(one.size, other.size) - 1;
   const hashes =
     start === end
       ? []

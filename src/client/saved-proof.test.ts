@@ -117,7 +117,8 @@ describe('a refresh', () => {
   });
 
   it('is refused for evidence', async () => {
-    const [one, other] = [await client.snapshot(), await clientOfLog(9, 'forked').snapshot()];
+    const one = await client.snapshot();
+    const other = await clientOfLog(9, 'forked').snapshot();
     const file = JSON.stringify(splitView(trust.log, one.checkpoint, other.checkpoint));
     expect((await verifyFile(file, {}, trust, NATIVE)).content.kind).toBe('evidence');
     expect(await refusalOf(() => readText(client.refresh(file)))).toBe(

@@ -43,7 +43,8 @@ async function collect<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
 }
 
 it('sends only the secret of a bound credential, and rejects a truncated one', async () => {
-  const [secret, tenant] = [`qed_${'a'.repeat(43)}`, { name: 'ü~???>>>', key: new Uint8Array(16) }];
+  const secret = `qed_${'a'.repeat(43)}`;
+  const tenant = { name: 'ü~???>>>', key: new Uint8Array(16) };
   const apiKey = formatBoundCredential(secret, tenant);
   expect(parseBoundCredential(apiKey)).toEqual({ secret, tenant });
   expect(parseBoundCredential('a~local~key')).toEqual({ secret: 'a~local~key' });
@@ -107,7 +108,8 @@ it('verifies the export of a query only if it is whole', async () => {
   const tenant = await client.tenantKey('acme');
   const query = { tenant, label: [['a'], ['b']] };
   const save = (text: string) => collect(client.search(text, { order: 'asc' }).save());
-  const [all, some] = [await save(''), await save('label:a label:b')];
+  const all = await save('');
+  const some = await save('label:a label:b');
   expect(await verify(all, { tenant })).toMatchObject({ eventCount: 212, from: 0, to: 212 });
   expect(await verify(some, query)).toMatchObject({ eventCount: 2 });
   await expect(verify(all, { label: [] })).rejects.toMatchObject({ code: 'tenant-unproven', kind: 'caller' });

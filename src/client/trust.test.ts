@@ -77,7 +77,8 @@ describe('vectors', () => {
 
 /** The old log has two events. The new one continues them with a third. */
 async function recovery() {
-  const [old, current] = [logTransport(), logTransport({ origin: 'example.org/é', seed: 2 })];
+  const old = logTransport();
+  const current = logTransport({ origin: 'example.org/é', seed: 2 });
   for (const log of [old, current]) for (const event of ['a', 'b']) log.log(event);
   current.log('recovered');
   const { snapshot } = await clientOf(old.vkey, old.transport).snapshot();

@@ -12,7 +12,9 @@ import { trustKey } from '../verify/trust.ts';
 import { createQuorumTracker, PUBLISHED_MAX, type QuorumSource } from '../verify/live/witness-quorum.ts';
 
 const log = logOf(10);
-const [one, two, three] = [witness(51), witness(52), witness(53)];
+const one = witness(51);
+const two = witness(52);
+const three = witness(53);
 const policy = thresholdPolicy(
   [one, two, three].map(({ verifier }) => verifier),
   2,

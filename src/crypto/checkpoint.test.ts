@@ -199,7 +199,8 @@ describe('cosignatures', () => {
   });
 
   it('bind their time', () => {
-    const [name, id] = [cosigners[0]!.name, cosigners[0]!.id];
+    const name = cosigners[0]!.name;
+    const id = cosigners[0]!.id;
     const signature = sign(seededKey(2), cosignedMessage(text, time));
     const withTime = (bytes: Uint8Array) =>
       signed + formatSignature({ name, id, signature: concat(bytes, signature) });

@@ -102,7 +102,8 @@ export function openCosignatures(
  * the three fields. They cover the whole text only because `parseCheckpoint` accepts no other line.
  */
 function isMlDsaCosignature(cosigner: Verifier, checkpoint: Checkpoint, signature: Uint8Array): boolean {
-  const [name, origin] = [encodeUtf8(cosigner.name), encodeUtf8(checkpoint.origin)];
+  const name = encodeUtf8(cosigner.name);
+  const origin = encodeUtf8(checkpoint.origin);
   const time = readU64(signature);
   // The length of the origin must fit in one byte.
   if (time === undefined || origin.length > NAME_BYTES_MAX) return false;

@@ -218,7 +218,9 @@ describe('acceptance rules', () => {
 
   it('rejects a valid signature if it or the key has another length', () => {
     const privateKey = privateKeyFromSeed(new Uint8Array(32));
-    const [publicKey, message, zero] = [publicKeyOf(privateKey), encodeUtf8('x'), Uint8Array.of(0)];
+    const publicKey = publicKeyOf(privateKey);
+    const message = encodeUtf8('x');
+    const zero = Uint8Array.of(0);
     const signature = sign(privateKey, message);
     expect(verify(publicKey, message, signature)).toBe(true);
     expect(verify(publicKey, message, concat(signature, zero))).toBe(false);

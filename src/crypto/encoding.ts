@@ -79,7 +79,8 @@ const CHUNK_DIGITS = 4096;
 export function decodeBase64Prefix(digits: Uint8Array): { bytes: Uint8Array; read: number } {
   const end = digits.length - (digits.length % 4);
   const out = new Uint8Array((end / 4) * 3 + 1);
-  const [input, output] = [viewOf(digits), viewOf(out)];
+  const input = viewOf(digits);
+  const output = viewOf(out);
   let read = 0;
   for (let to = 0; read === to && to < end;) {
     to = Math.min(end, to + CHUNK_DIGITS);

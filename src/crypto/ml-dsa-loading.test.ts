@@ -5,7 +5,8 @@ import { parseTrust } from '../verify/trust.ts';
 import { checkPolicy, loadAlgorithms } from './policy.ts';
 
 const { trust, membership } = readCosignatureVectors();
-const [classic, mlDsa] = [parseTrust(trust.ed25519).policy!, parseTrust(trust.mlDsa).policy!];
+const classic = parseTrust(trust.ed25519).policy!;
+const mlDsa = parseTrust(trust.mlDsa).policy!;
 const note = membership.signedSnapshot.checkpoint;
 
 it('loads only for a policy that needs it, and gives no verdict before', async () => {

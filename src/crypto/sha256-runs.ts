@@ -163,7 +163,14 @@ const SIMD = {
 };
 
 // Indexes of the local variables: two parameters, further integers, then vectors.
-const [GROUPS, BLOCKS, PARTS, DATA, DIGESTS, BLOCK, CONSTANTS, SUM] = [0, 1, 2, 3, 4, 5, 6, 7];
+const GROUPS = 0;
+const BLOCKS = 1;
+const PARTS = 2;
+const DATA = 3;
+const DIGESTS = 4;
+const BLOCK = 5;
+const CONSTANTS = 6;
+const SUM = 7;
 const NUMBERS = SUM - 2;
 const state = Array.from({ length: 8 }, (_, i) => SUM + 1 + i);
 const before = state.map((local) => local + 8);
@@ -281,7 +288,8 @@ function messageWord(i: number, prefix: number | undefined, runBytes: number): C
 
 function nextWord(round: number): Code {
   const word = (i: number): Code => get(words[(round + i) % 16]!);
-  const [a, b] = [word(1), word(14)];
+  const a = word(1);
+  const b = word(14);
   const mixed = add(
     xor(rotate(a, 7), rotate(a, 18), shift(a, 3)),
     xor(rotate(b, 17), rotate(b, 19), shift(b, 10)),
@@ -296,8 +304,14 @@ function nextWord(round: number): Code {
 function roundCode(round: number): Code {
   const at = (i: number): number => state[(i + 16 - round) % 8]!;
   const value = (i: number): Code => get(at(i));
-  const [a, b, c, d] = [value(0), value(1), value(2), value(3)];
-  const [e, f, g, h] = [value(4), value(5), value(6), value(7)];
+  const a = value(0);
+  const b = value(1);
+  const c = value(2);
+  const d = value(3);
+  const e = value(4);
+  const f = value(5);
+  const g = value(6);
+  const h = value(7);
   const choice = xor(g, and(e, xor(f, g)));
   const majority = or(and(a, b), and(c, or(a, b)));
   const word = add(loadSplat(get(CONSTANTS), 4 * round), get(words[round]!));

@@ -29,7 +29,8 @@ it('verifies appends, and proves after reopening that the log only grew', () =>
 
 it('runs the calls of an application, from an empty trail to an erasure', () =>
   withTempDir(async (path) => {
-    const [tenant, embedOrigins] = ['acme', ['http://localhost:3000']];
+    const tenant = 'acme';
+    const embedOrigins = ['http://localhost:3000'];
     await expect(openLog({ path, embedOrigins: ['*'] })).rejects.toThrow('embedOrigins');
     await (await openLog({ path, preset: 'audit' })).close();
     const log = await openLog({ path, preset: 'audit', embedOrigins });

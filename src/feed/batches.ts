@@ -59,7 +59,8 @@ export class Batches<Item> {
   }
 
   async #send(): Promise<void> {
-    const [items, next] = [this.#items, this.#next];
+    const items = this.#items;
+    const next = this.#next;
     this.#items = [];
     this.#bytes = 0;
     this.#isQueued = false;

@@ -20,7 +20,9 @@ const NAME_BYTES_MAX = 128;
 const MAP_BYTES_MAX = 200_000;
 /** A double preserves every decimal of this many digits. */
 const DOUBLE_DIGITS = 15;
-const [VARINT, FIXED64, SIZED] = [0, 1, 2];
+const VARINT = 0;
+const FIXED64 = 1;
+const SIZED = 2;
 
 type Field = readonly [number: number, kind: unknown];
 

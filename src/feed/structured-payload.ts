@@ -27,7 +27,8 @@ export function parseStructured(text: string): JsonContainer | undefined {
       open.pop();
       continue;
     }
-    const [parent, value] = [open.at(-1)!, valueOf(token)];
+    const parent = open.at(-1)!;
+    const value = valueOf(token);
     if (value === undefined) return undefined;
     if (Array.isArray(parent)) parent.push(value);
     else if (name === undefined) {

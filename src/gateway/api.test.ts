@@ -86,8 +86,10 @@ it('refuses audit events and unknown parameters, and spools nothing', () =>
 
 it('queues a standard event of the SDK once, despite an outage and a lost response', () =>
   withGateway(async (opened) => {
-    const [gateway, node] = [injectTransport(opened.app), injectTransport(opened.log.app)];
-    const [endpoint, event] = ['http://127.0.0.1', { action: 'user.login', actor: { id: 'u1' } }];
+    const gateway = injectTransport(opened.app);
+    const node = injectTransport(opened.log.app);
+    const endpoint = 'http://127.0.0.1';
+    const event = { action: 'user.login', actor: { id: 'u1' } };
     let attempts = 0;
     const transport: Transport = async (...request) => {
       const response = await gateway(...request);

@@ -138,7 +138,8 @@ it.each(seedList(10, 0))(
 
 describe('a gateway switches to a new range without loss', () => {
   async function atWork(): Promise<{ log: FakeLog; gateway: Running; random: Random }> {
-    const [log, random] = [new FakeLog(), seededRandom(1)];
+    const log = new FakeLog();
+    const random = seededRandom(1);
     const gateway = await start(memoryDisk(), log, random);
     await take(gateway, 'a0', 'a1', 'a2');
     await deliverAll(gateway);
@@ -227,7 +228,8 @@ describe('a gateway switches to a new range without loss', () => {
 });
 
 it('resumes its range in a restored log', async () => {
-  const [log, random] = [new FakeLog(), seededRandom(3)];
+  const log = new FakeLog();
+  const random = seededRandom(3);
   const gateway = await start(memoryDisk(), log, random);
   await take(gateway, 'a0', 'a1');
   await deliverAll(gateway);
@@ -240,7 +242,8 @@ it('resumes its range in a restored log', async () => {
 });
 
 it('replaces a permanently rejected event with a notice and continues', async () => {
-  const [log, random] = [new FakeLog(), seededRandom(4)];
+  const log = new FakeLog();
+  const random = seededRandom(4);
   const gateway = await start(memoryDisk(), log, random);
   log.rejected.add(digestOf('bad'));
   await take(gateway, 'a0', 'a1', 'bad', 'a3');
@@ -253,7 +256,8 @@ it('replaces a permanently rejected event with a notice and continues', async ()
 });
 
 it('does not trust an unproven delivery position', async () => {
-  const [log, random] = [new FakeLog(), seededRandom(5)];
+  const log = new FakeLog();
+  const random = seededRandom(5);
   const gateway = await start(memoryDisk(), log, random);
   await take(gateway, 'a0', 'a1');
   const port = log.port(noFaults);

@@ -360,7 +360,8 @@ function isOverLimit(spool: Spool, offset: number): boolean {
 /** The first pending events that fit one request. They share a nonce. */
 async function readBatch(spool: Spool, limit: number): Promise<readonly AcceptedEvent[]> {
   const events: AcceptedEvent[] = [];
-  let [labels, bytes] = [0, 0];
+  let labels = 0;
+  let bytes = 0;
   const { offset } = spool.proven;
   const end = spool.state.starts.find((start) => start.offset > offset)?.offset ?? Infinity;
   for await (const event of spool.read(offset, Math.min(limit, end - offset))) {

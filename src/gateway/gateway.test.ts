@@ -199,7 +199,9 @@ describe('tenants', () => {
       const trust = api.node.identity.signer.vkey;
       const transport = injectTransport(api.app);
       const gateway = await createGateway({ to: ['http://log'], trust, apiKey: 'admin', spool, transport });
-      const [tenants, buffer, labels] = [['one', 'two', 'six'], Buffer.alloc(3), ['']];
+      const tenants = ['one', 'two', 'six'];
+      const buffer = Buffer.alloc(3);
+      const labels = [''];
       try {
         await Promise.all(
           tenants.map((tenant) => {
@@ -240,7 +242,8 @@ describe('tenants', () => {
       const client = clientOf(api, { apiKey: 'admin' });
       await client.add('own', { tenant: 'acme', labels: ['label'] });
       const tenant = await client.tenantKey('acme');
-      const [labels, options] = [[['label']], { tenant: 'acme' }];
+      const labels = [['label']];
+      const options = { tenant: 'acme' };
       const found = client.findByLabel(labels, options);
       const bound = clientOf(api, { apiKey: 'admin', tenant });
       const lookup = client.membership('own', { tenant });
@@ -397,7 +400,8 @@ describe('restarts', () => {
 
   it('rejects a spool that lost its newest writes after a crash', () =>
     withTempDir(async (directory) => {
-      const [spool, copy] = [join(directory, 'spool'), join(directory, 'copy')];
+      const spool = join(directory, 'spool');
+      const copy = join(directory, 'copy');
       const transport: Transport = () => Promise.reject(new Error('connection refused'));
       const options = { to: ['http://127.0.0.1'], transport };
       const gateway = await createGateway({ ...options, spool });

@@ -324,7 +324,8 @@ async function openSpoolDirectory(
 
   /** Purges released events periodically, after a restart, and before closing. */
   async function maintain(signal: AbortSignal, running: Promise<void>): Promise<void> {
-    let [purgedBytes, nextPurgeAt] = [0, 0];
+    let purgedBytes = 0;
+    let nextPurgeAt = 0;
     for (let isLast = false; !isLast;) {
       await sleep(MAINTENANCE_MS, signal);
       isLast = signal.aborted;

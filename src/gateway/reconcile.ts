@@ -54,7 +54,8 @@ export async function endOfPrefix(
 ): Promise<number> {
   // Usually it holds for all.
   if (from >= to || (await holds(to - 1))) return to;
-  let [low, high] = [from, to - 1];
+  let low = from;
+  let high = to - 1;
   while (low < high) {
     const middle = Math.floor((low + high) / 2);
     if (await holds(middle)) low = middle + 1;

@@ -418,7 +418,9 @@ function encodeRow(bytes: number, acceptedAt: number, events: readonly SpoolEven
 
 function decodeRow(row: Uint8Array): AcceptedEvent {
   const reader = new ByteReader(row.subarray(U64_BYTES), corrupt);
-  const [acceptedAt, event, rest] = [reader.u64(), readEvent(reader), reader.rest()];
+  const acceptedAt = reader.u64();
+  const event = readEvent(reader);
+  const rest = reader.rest();
   return {
     ...event,
     acceptedAt,
@@ -429,7 +431,9 @@ function decodeRow(row: Uint8Array): AcceptedEvent {
 const labelsSchema = z.array(z.string());
 
 function readEvent(reader: ByteReader): SpoolEvent {
-  const [eventDigest, labels, tenant] = [reader.bytes(DIGEST_BYTES), reader.sized(), reader.sized()];
+  const eventDigest = reader.bytes(DIGEST_BYTES);
+  const labels = reader.sized();
+  const tenant = reader.sized();
   return {
     eventDigest,
     labels: labels.length === 0 ? [] : labelsSchema.parse(decodeJson(labels)),

@@ -53,7 +53,8 @@ it.each(['refused.ndjson', 'reserve', 'db/LOG', 'guard/000003.log'])(
   'a gateway does not start if %s is a symbolic link',
   (name) =>
     withTempDir(async (directory) => {
-      const [spool, target] = [join(directory, 'spool'), join(directory, 'target')];
+      const spool = join(directory, 'spool');
+      const target = join(directory, 'target');
       for (const database of ['db', 'guard']) mkdirSync(join(spool, database), { recursive: true });
       writeFileSync(target, 'kept');
       symlinkSync(target, join(spool, name));

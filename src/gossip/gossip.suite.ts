@@ -103,12 +103,10 @@ export function gossipSuite(name: string, openMember: OpenMember): void {
     });
 
     it('rejects a message if the validator throws', async () => {
-      const [a, b] = [
-        listen(await open()),
-        listen(await open(), () => {
-          throw new Error('no');
-        }),
-      ];
+      const a = listen(await open());
+      const b = listen(await open(), () => {
+        throw new Error('no');
+      });
       await connect(a.gossip, b.gossip);
       await until('a rejection', async () => {
         await print(a, 'x');
@@ -160,7 +158,8 @@ export function gossipSuite(name: string, openMember: OpenMember): void {
     });
 
     it('reports new subscribers and removes closed peers', async () => {
-      const [a, b] = [listen(await open()), listen(await open())];
+      const a = listen(await open());
+      const b = listen(await open());
       const reported: string[] = [];
       a.gossip.onListener((id) => reported.push(id));
       await connect(b.gossip, a.gossip);

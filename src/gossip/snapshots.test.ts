@@ -143,7 +143,8 @@ it('ignores a snapshot that is padded with signature lines', async () => {
 
 it('sends a joining node the snapshots that did not arrive over gossip, but accepts no forged one', async () => {
   const network = memoryNetwork();
-  const [agent, node] = [network.open(), network.open()];
+  const agent = network.open();
+  const node = network.open();
   const verifying = { trust: log.trust, primitives: NATIVE };
   joinSnapshots(agent, {
     ...verifying,

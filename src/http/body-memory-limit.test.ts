@@ -7,7 +7,8 @@ const newResponse = () => new PassThrough() as unknown as ServerResponse;
 
 it('ignores chunks and errors that arrive after the response', async () => {
   const limit = createBodyMemoryLimit(10);
-  const [body, response] = [new PassThrough(), newResponse()];
+  const body = new PassThrough();
+  const response = newResponse();
   const counted = limit.reserveStreaming(body, response).resume();
   await once(response.destroy(), 'close');
   body.end('late');
@@ -27,7 +28,9 @@ it('holds streamed chunks until the response ends', async () => {
 
 it('counts all copies of a body once it has ended, and refuses it then if they do not fit', async () => {
   const limit = createBodyMemoryLimit(10, 5);
-  const [slow, fast, response] = [new PassThrough(), new PassThrough(), newResponse()];
+  const slow = new PassThrough();
+  const fast = new PassThrough();
+  const response = newResponse();
   const slowCounted = limit.reserveStreaming(slow, newResponse());
   slow.write('12345678');
   await once(slowCounted, 'data');

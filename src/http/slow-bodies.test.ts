@@ -175,7 +175,8 @@ it.each([
 });
 
 it('accepts the appends of a tenant while its viewer token stalls many small bodies', async () => {
-  const [size, count] = [64 * 1024, 100];
+  const size = 64 * 1024;
+  const count = 100;
   const sockets = Array.from({ length: count }, () =>
     server.open('tenant-a/token', `content-length: ${size}`, Buffer.alloc(size - 1)),
   );

@@ -6,7 +6,9 @@ const sender = (tenant: string, bytes: number) => ({
   credential: { ...ANONYMOUS, tenant },
   body: new Uint8Array(bytes),
 });
-const [bulk, small, other] = [sender('a', 100_000), sender('a', 1), sender('b', 100_000)];
+const bulk = sender('a', 100_000);
+const small = sender('a', 1);
+const other = sender('b', 100_000);
 
 /** Turns in virtual time. `trace` runs the event loop, and returns what has happened in order. */
 function simulate() {

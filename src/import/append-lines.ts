@@ -181,7 +181,8 @@ async function readChunk(
   chunkEvents: number,
 ): Promise<{ events: InputEvent[]; digests: Uint8Array }> {
   const events: InputEvent[] = [];
-  let [bytes, labels] = [0, 0];
+  let bytes = 0;
+  let labels = 0;
   // A chunk that was sent before must be sent with the same events again.
   const isFull = (): boolean =>
     pending === null

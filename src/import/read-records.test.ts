@@ -32,7 +32,8 @@ it('reports an invalid record by number, and truncated gzip', async () => {
 });
 
 it.each([1, 22, 23, 1000])('never drops a gzip member, in parts of %i bytes', async (size) => {
-  const [a, b] = [gzipSync('a\n'), gzipSync('b\n')];
+  const a = gzipSync('a\n');
+  const b = gzipSync('b\n');
   expect(await read(Buffer.concat([a, b]), size)).toHaveLength(2);
   await expect(read(Buffer.concat([a, Buffer.of(0), b]), size)).rejects.toThrow('cannot read input');
 });

@@ -4,7 +4,8 @@ import { CLOSE_ARRAY, CLOSE_OBJECT, OPEN_ARRAY, OPEN_OBJECT, QUOTE } from '../in
 import { splitRecords, type RecordFormat } from '../ingest/split.ts';
 
 const BUFFER_BYTES_MAX = 256 * 1024 * 1024;
-const [LF, BACKSLASH] = [0x0a, 0x5c];
+const LF = 0x0a;
+const BACKSLASH = 0x5c;
 
 /** Receives consecutive parts, and returns the offset after the last boundary in each, or 0. */
 type FindBoundary = (part: Uint8Array) => number;
@@ -17,7 +18,8 @@ export async function* splitStream(
 ): AsyncGenerator<Uint8Array, void> {
   const findBoundary = format === 'json' ? createJsonBoundary() : lineBoundary;
   let buffered: Uint8Array[] = [];
-  let [bytes, count] = [0, 0];
+  let bytes = 0;
+  let count = 0;
   for await (const part of parts) {
     const end = findBoundary(part);
     if (end > 0) {
@@ -43,7 +45,9 @@ export async function* splitStream(
 
 /** Only tracks nesting. The splitter validates the syntax. */
 function createJsonBoundary(): FindBoundary {
-  let [depth, isString, isEscaped] = [0, false, false];
+  let depth = 0;
+  let isString = false;
+  let isEscaped = false;
   return (part) => {
     let end = 0;
     for (let at = 0; at < part.length; at++) {

@@ -24,7 +24,8 @@ import { runAtOnce, STEP_BYTES, type Steps } from './steps.ts';
 export const RECORD_FORMATS = ['auto', 'json', 'ndjson', 'text'] as const;
 export type RecordFormat = (typeof RECORD_FORMATS)[number];
 
-const [LF, CR] = [0x0a, 0x0d];
+const LF = 0x0a;
+const CR = 0x0d;
 const BOM = encodeUtf8('\ufeff');
 const EVENT_LIST = encodeUtf8('"EventList"');
 /** gzip, zstd, lz4, bzip2, PNG and PDF. Headers of tar, zip and xz, and UTF-16, have zero bytes. */
@@ -179,7 +180,8 @@ function* scanEnvelope(bytes: Uint8Array, start: number): Steps<Envelope | undef
 
 /** The offset of CloudTrail's `Records`, or of the `items` of a Kubernetes EventList. */
 function listOf(bytes: Uint8Array, members: Envelope['members']): number | undefined {
-  const [records, kind] = [members.get('Records'), members.get('kind')];
+  const records = members.get('Records');
+  const kind = members.get('kind');
   const isEventList = kind !== undefined && scanLiteral(bytes, kind, EVENT_LIST) !== INVALID;
   if (records === undefined ? !isEventList : members.size > 1) return undefined;
   const list = records ?? members.get('items');

@@ -12,7 +12,9 @@ import { type Steps } from './steps.ts';
 export const VALUE_BYTES_MAX = 16 * 1024;
 const MEMBERS_MAX = 1_000;
 const LEVELS_MAX = 4;
-const [OPEN, SEPARATOR, CLOSE] = [Uint8Array.of(OPEN_OBJECT), Uint8Array.of(COMMA), encodeUtf8('}')];
+const OPEN = Uint8Array.of(OPEN_OBJECT);
+const SEPARATOR = Uint8Array.of(COMMA);
+const CLOSE = encodeUtf8('}');
 
 /**
  * Returns a JSON object with a part of the record's content, and the size and digest of `source`:

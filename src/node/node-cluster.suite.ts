@@ -62,7 +62,9 @@ export async function joinThrough(member: TestMember, testMember: TestMember): P
 }
 
 export async function startThree(): Promise<[TestMember, TestMember, TestMember]> {
-  const [a, b, c] = [await createPlace('a'), await createPlace('b'), await createPlace('c')];
+  const a = await createPlace('a');
+  const b = await createPlace('b');
+  const c = await createPlace('c');
   await open(a, 'found');
   for (const testMember of [b, c]) await joinThrough(a, testMember);
   await until('all are voters', () => {

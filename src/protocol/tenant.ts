@@ -110,8 +110,11 @@ export function blindAll(
 ): Uint8Array {
   if (!tenants.some(Boolean)) return digests;
   const count = digests.length / DIGEST_BYTES;
-  const [blocks, blinded] = [new Uint8Array(2 * digests.length), new Uint8Array(digests.length)];
-  const [plain, input, output] = [viewOf(digests), viewOf(blocks), viewOf(blinded)];
+  const blocks = new Uint8Array(2 * digests.length);
+  const blinded = new Uint8Array(digests.length);
+  const plain = viewOf(digests);
+  const input = viewOf(blocks);
+  const output = viewOf(blinded);
   for (let i = 0, at = 0; i < count; i++, at += BLOCK_BYTES) {
     const key = tenants[i]?.key;
     if (!key) continue;

@@ -37,7 +37,8 @@ export async function appendToWalOnly(cluster: TestCluster, event: string): Prom
   const checkpoint = await appendOnce(cluster, event);
   const open = (name: string) =>
     openWal({ directory: join(cluster.path, name, 'raft'), disk: nodeDisk, random: randomBytes });
-  const [newer, older] = [await open('a'), await open('a.copy')];
+  const newer = await open('a');
+  const older = await open('a.copy');
   const records = newer.read(older.last.index + 1, newer.last.index, Infinity);
   await older.append(records, { ...newer.hardState, commit: older.hardState.commit });
   await Promise.all([newer.close(), older.close()]);

@@ -230,7 +230,8 @@ async function continueLog(context: Context, copied?: Copied): Promise<RecoveryR
       warnings.push(...(await carryOut(plan, state, context)));
       warnings.push(...(await takeOverArchive(state, context)));
     }
-    const [{ entries }, last] = [state, plan.cut - 1];
+    const { entries } = state;
+    const last = plan.cut - 1;
     const time = last < 0 ? undefined : await entries.loadHeaders([last], () => entries.time(last));
     const hadArchive = state.archiveFloor > 0 || context.from !== undefined;
     return { ...plan, warnings, term, time, hadArchive };

@@ -16,7 +16,8 @@ async function stoppedLog(cluster: TestCluster) {
   const { a, store, archive } = await startArchived(cluster);
   const content = await contentOf(a);
   await cluster.stop(a);
-  const [path, log] = [join(cluster.path, 'copy'), a.node.identity.signer.verifier];
+  const path = join(cluster.path, 'copy');
+  const log = a.node.identity.signer.verifier;
   return {
     store,
     archive,
@@ -84,7 +85,8 @@ it('recovers without downloading old segments', () =>
   withTestCluster(async (cluster) => {
     const { options, store, archive, content } = await stoppedLog(cluster);
     const { path, files: from, log } = options;
-    const [logKeyPath, cacheBytes] = [join(cluster.path, 'next.pem'), 2 ** 30];
+    const logKeyPath = join(cluster.path, 'next.pem');
+    const cacheBytes = 2 ** 30;
     createKeyFiles(logKeyPath, { name: 'next', type: LOG_KEY });
     const keys = { signer: readLogKey(logKeyPath, {}), trust: `${formatVkey(log)}\n` };
     await recover({ ...keys, path, from, archive: store, cacheBytes, acceptsDataLoss: true, now: Date.now });

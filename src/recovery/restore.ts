@@ -270,7 +270,8 @@ async function importWithheld(
 
 /** Counts as withheld the missing payloads that are neither erased nor free to expire. */
 async function recountRequired(counts: PayloadCounts, state: StateReader, time: number): Promise<void> {
-  let [required, unexpired] = [0, 0];
+  let required = 0;
+  let unexpired = 0;
   for (let from = 0; ;) {
     const versions = await state.payloads.missing(from, IMPORT_ENTRIES);
     if (versions.length === 0) break;

@@ -294,7 +294,8 @@ function errors(): void {
   it('records a rejection in its row, and delivers the others', async () => {
     await openLog();
     outbox.commit('acme', 'a', 'huge', 'c');
-    const [log, rejection] = [logClient(), new QedError('body-too-large', 'too large')];
+    const log = logClient();
+    const rejection = new QedError('body-too-large', 'too large');
     const append: LogClient['append'] = (row, condition) =>
       row.payload.includes('huge') ? Promise.reject(rejection) : log.append(row, condition);
     expect(await deliver({ ...log, append })).toEqual({

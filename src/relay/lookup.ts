@@ -61,7 +61,7 @@ async function firstEntries(
  */
 async function* storedEvents(session: Session, tenant: string, hits: readonly FoundEvent[]) {
   const open = new Set(hits);
-  for (let [from, limit] = [0, hits.length]; open.size > 0; limit = Math.min(2 * limit, PAGE_EVENTS_MAX)) {
+  for (let from = 0, limit = hits.length; open.size > 0; limit = Math.min(2 * limit, PAGE_EVENTS_MAX)) {
     from = Math.max(from, Math.min(...Array.from(open, ({ version }) => version)));
     const stored = new Map<string, LogPosition>();
     let count = 0;

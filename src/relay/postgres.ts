@@ -97,7 +97,8 @@ export function openPostgresOutbox(url: string): Outbox {
       if (ids.length > 0) await query(POSTPONE, ids, JSON.stringify(changes));
     },
     async remove(rows) {
-      const [ids, salts] = [rows.map(({ id }) => id), rows.map(({ salt }) => salt)];
+      const ids = rows.map(({ id }) => id);
+      const salts = rows.map(({ salt }) => salt);
       if (ids.length > 0) await query(REMOVE, ids, salts);
     },
     backlog: async () => (await query<Backlog>(BACKLOG))[0]!,

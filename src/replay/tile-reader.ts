@@ -130,7 +130,8 @@ export async function openTree(options: TreeOptions): Promise<Tree> {
   async function spanHash(span: Span): Promise<Uint8Array> {
     const nodes = subtreesOf(span).map(async (subtree) => {
       const { level, tile, row, position } = tilePosition(subtree);
-      const [from, count] = [position * 2 ** row, 2 ** row];
+      const from = position * 2 ** row;
+      const count = 2 ** row;
       const below = await hashes(level, tile);
       return perfectRoot(hash, below.subarray(from * DIGEST_BYTES, (from + count) * DIGEST_BYTES));
     });

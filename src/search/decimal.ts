@@ -49,7 +49,8 @@ function normalize(text: string): Decimal {
 function compareDigits(a: Decimal, b: Decimal): number {
   if (a.sign !== b.sign) return a.sign - b.sign;
   if (a.exponent !== b.exponent) return a.sign * (a.exponent - b.exponent);
-  const [left, right] = [a.digits.padEnd(b.digits.length, '0'), b.digits.padEnd(a.digits.length, '0')];
+  const left = a.digits.padEnd(b.digits.length, '0');
+  const right = b.digits.padEnd(a.digits.length, '0');
   if (left === right) return 0;
   return left > right ? a.sign : -a.sign;
 }

@@ -108,7 +108,8 @@ function randomEvent(random: Random): ReferenceEvent {
 function randomQuery(random: Random): string {
   if (random.chance(0.25))
     return `(${randomQuery(random)}${random.pick([' ', ' OR ', ' -', ' OR NOT '])}${randomQuery(random)})`;
-  const [field, value] = [random.pick(FIELDS), random.pick(VALUES)];
+  const field = random.pick(FIELDS);
+  const value = random.pick(VALUES);
   const test = random.pick([
     '*',
     'x*',
@@ -241,7 +242,8 @@ it.each([
   ['cidr:0.0.0.0/0', '{"cidr":"10.0.0.0/8"}', 'none'],
   ['cidr:0.0.0.0/0', '{"cidr":"0.0.0.0/0"}', 'strict'],
 ])('%s on %s matches: %s', (text, payload, level) => {
-  const [query, event] = [parseQuery(text), searched(logged(encodeUtf8(payload)))];
+  const query = parseQuery(text);
+  const event = searched(logged(encodeUtf8(payload)));
   expect([evaluate(query, event), evaluateStrictly(query, event)]).toEqual([
     level !== 'none',
     level === 'strict',

@@ -59,8 +59,10 @@ export interface TermTest {
 
 type TextTerm = Exclude<Term, { type: 'label' }>;
 
-const [tests, strictTests] = [new WeakMap<Term, TermTest>(), new WeakMap<Term, TermTest>()];
-const [exactTerms, aliasTerms] = [new WeakMap<Term, FieldTerm>(), new WeakMap<Term, FieldTerm>()];
+const tests = new WeakMap<Term, TermTest>();
+const strictTests = new WeakMap<Term, TermTest>();
+const exactTerms = new WeakMap<Term, FieldTerm>();
+const aliasTerms = new WeakMap<Term, FieldTerm>();
 
 /** The tests of a term, compiled once per term object. */
 export function testOf(term: TextTerm, isStrict = false): TermTest {

@@ -61,7 +61,8 @@ function randomTerm(random: Random): Question {
   const members = path.split('.').map((name) => `member("${name}")`);
   const any = (test: string) => `([${members.join(' | ')} | leaves | ${test}] | any)`;
   const [one, other] = [random.pick(SCALARS), random.pick(SCALARS)].map((value) => JSON.stringify(value));
-  const [low, high] = [random.pick(NUMBERS), random.pick(NUMBERS)];
+  const low = random.pick(NUMBERS);
+  const high = random.pick(NUMBERS);
   const operator = random.pick(['<', '<=', '>', '>=']);
   const isListed = any(`is(${one}) or is(${other})`);
   return random.pick([
@@ -82,7 +83,9 @@ function randomTerm(random: Random): Question {
 function randomQuestion(random: Random, depth: number): Question {
   if (depth === 0 || random.chance(0.4)) return randomTerm(random);
   const operand = () => randomQuestion(random, depth - 1);
-  const [a, b, c] = [operand(), operand(), operand()];
+  const a = operand();
+  const b = operand();
+  const c = operand();
   return random.pick([
     { query: `NOT ${a.query}`, filter: `(${a.filter}) | not` },
     { query: `(${a.query} ${b.query})`, filter: `(${a.filter}) and (${b.filter})` },

@@ -70,7 +70,8 @@ export function explainDifference(
     kind === 'labelled' ||
     labelClauses(request.query)?.every((clause) => clause.some((label) => event.labels?.includes(label)));
   const isDateOnly = isDated && hasTerms === true;
-  const [then, now] = [rulesAt(history, event.version), rulesAt(history, Infinity)];
+  const then = rulesAt(history, event.version);
+  const now = rulesAt(history, Infinity);
   const names = new Set([...rulesOf(request.query), ...(isDated ? [DATE_RULE] : [])]);
   const late = [...names].filter((name) => !rulesCover(name, then, now));
   let cause = `matches, but has a ${isDateOnly ? 'time' : 'value'} that the rules could not index`;

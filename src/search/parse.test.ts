@@ -128,7 +128,8 @@ it('prints any query so that it is parsed back', () => {
   ];
   const text = (length: number) => Array.from({ length }, () => random.pick(pieces)).join('');
   for (let i = 0; i < 400; i++) {
-    const [field, value] = [text(1 + random.below(3)), text(random.below(4))];
+    const field = text(1 + random.below(3));
+    const value = text(random.below(4));
     expect([seed, parseQuery(fieldTerm(field, value))]).toEqual([seed, { type: 'equals', field, value }]);
     const literals = [value, text(1), text(random.below(2))];
     const operands: Query[] = [

@@ -60,9 +60,12 @@ export type Query =
   | { readonly type: 'not'; readonly operand: Query };
 
 const EVERYTHING: Query = { type: 'and', operands: [] };
-const [AND, OR] = [/and(?![^\s()])|&&/iy, /or(?![^\s()])|\|\|/iy];
+const AND = /and(?![^\s()])|&&/iy;
+const OR = /or(?![^\s()])|\|\|/iy;
 const NOT = /not(?![^\s()])|-(?![\s-])|!(?![=~])/iy;
-const [SPACE, END_OF_GROUP, END_OF_TERM] = [/\s+/y, /\)|$/y, /[\s)]|&&|\|\||$/y];
+const SPACE = /\s+/y;
+const END_OF_GROUP = /\)|$/y;
+const END_OF_TERM = /[\s)]|&&|\|\||$/y;
 const QUOTED = /"(?:[^"\\]|\\.)*"/sy;
 const COMPARISON = /[<>]=?/y;
 const OPERATOR = /\s*(?::=|==?|:?!=|[<>]=?)|:|\s+:(?!:)/y;

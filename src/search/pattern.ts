@@ -177,7 +177,8 @@ export function locate({ parts }: Pattern, text: string, matchesMax: number): re
 /** Extends the occurrences that start or end inside an identifier to its ends. */
 export function longerIdentifiers(pattern: Pattern, text: string): readonly string[] {
   return locate(pattern, text, OCCURRENCES_MAX).flatMap(([start, end]) => {
-    let [from, to] = [start, end];
+    let from = start;
+    let to = end;
     while (start - from < CONTEXT_CHARS_MAX && splits('identifier', text, from)) from--;
     while (to - end < CONTEXT_CHARS_MAX && splits('identifier', text, to)) to++;
     // The letter before the occurrence may be an escape, as in Dear\nAnn.

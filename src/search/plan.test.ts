@@ -32,7 +32,8 @@ const QUERIES = [
   '-user=ann',
 ];
 const SINCE = Date.UTC(2026, 2, 1);
-const [MIDDLE, LAST] = [10, 20];
+const MIDDLE = 10;
+const LAST = 20;
 
 const HISTORIES: Record<string, RuleHistory> = {
   'never change': [{ version: -1, rules: [USER, DATE] }],

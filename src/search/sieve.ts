@@ -140,8 +140,11 @@ export function compileSieve(sieve: Sieve): (text: string) => boolean {
  * current character. Each state has a bit for each clause with a needle that ends there.
  */
 function compileAutomaton(sieve: Sieve): (text: string) => boolean {
-  const [columns, width, statesMax] = [COLUMNS, ALPHABET.length + 1, sieve.flat().join('').length + 1];
-  const [next, clausesAt] = [new Int32Array(statesMax * width), new Int32Array(statesMax)];
+  const columns = COLUMNS;
+  const width = ALPHABET.length + 1;
+  const statesMax = sieve.flat().join('').length + 1;
+  const next = new Int32Array(statesMax * width);
+  const clausesAt = new Int32Array(statesMax);
   const all = (1 << sieve.length) - 1;
   let states = 1;
   for (const [clause, needles] of sieve.entries())
@@ -156,10 +159,8 @@ function compileAutomaton(sieve: Sieve): (text: string) => boolean {
   for (const { state, suffix } of queue) {
     clausesAt[state]! |= clausesAt[suffix]!;
     for (let column = 1; column < width; column++) {
-      const [child, fallback] = [
-        next[state * width + column]!,
-        state === 0 ? 0 : next[suffix * width + column]!,
-      ];
+      const child = next[state * width + column]!;
+      const fallback = state === 0 ? 0 : next[suffix * width + column]!;
       if (child === 0) next[state * width + column] = fallback;
       else queue.push({ state: child, suffix: fallback });
     }

@@ -8,7 +8,8 @@ import { readTimestamp, timeOfText } from './timestamp.ts';
  * Events beyond the first `EXACT_EVENTS_MAX` are sampled, because parsing every record would slow a
  * large import. The step is prime, as input can be periodic.
  */
-const [EXACT_EVENTS_MAX, SAMPLE_STEP] = [5_000, 101];
+const EXACT_EVENTS_MAX = 5_000;
+const SAMPLE_STEP = 101;
 const SHAPES_MAX = 1_024;
 const KEPT_CHARS_MAX = 8_000_000;
 const POINTERS_MAX = 16;

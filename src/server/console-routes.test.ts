@@ -76,7 +76,8 @@ it('allows embedded images only in the API viewer, and no framing of it or of th
     await withApi({ console: readConsole(folder), embedOrigins: ['https://app.example'] }, async (app) => {
       const policyOf = async (url: string) =>
         String((await app.inject({ url })).headers['content-security-policy']);
-      const [page, docs] = [await policyOf('/'), await policyOf('/docs')];
+      const page = await policyOf('/');
+      const docs = await policyOf('/docs');
       expect(page).toContain("img-src 'self';");
       expect(page).toContain('frame-ancestors https://app.example;');
       expect(page).toContain("require-trusted-types-for 'script'; trusted-types search-worker");

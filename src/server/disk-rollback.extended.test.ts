@@ -80,7 +80,8 @@ it('stops a rolled-back cluster that received a gossip snapshot while it had no 
     const alone = await cluster.start('a', { gossip: { ...anyPort, join: [] } });
     const { forkGuard } = alone.node.checkpoints;
     const { checkCheckpoint } = forkGuard;
-    let [started, ended] = [0, 0];
+    let started = 0;
+    let ended = 0;
     Object.assign(forkGuard, {
       checkCheckpoint(...args: Parameters<typeof checkCheckpoint>) {
         started += 1;

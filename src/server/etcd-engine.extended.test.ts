@@ -67,7 +67,8 @@ itHere('joins from the state snapshot of a peer', () =>
 
 itHere(`resumes from node state on request after etcd loses all data`, () =>
   withEtcd(async (cluster, etcd, on) => {
-    const [a, b] = [await cluster.start('a', on), await cluster.start('b', on)];
+    const a = await cluster.start('a', on);
+    const b = await cluster.start('b', on);
     await untilAdded(a, 'one');
     await untilAdded(b, 'two');
     await until('both nodes have both events', () =>
@@ -129,7 +130,8 @@ itHere('changes the engine in both directions without consent', () =>
 
 itHere('keeps a stale node from appending to a restored etcd, and fences it after recovery', () =>
   withEtcd(async (cluster, etcd, on) => {
-    const [a, b] = [await cluster.start('a', on), await cluster.start('b', on)];
+    const a = await cluster.start('a', on);
+    const b = await cluster.start('b', on);
     await untilAdded(b, 'one');
     await cluster.stop(b);
     const restoreSnapshot = etcd.snapshot();
@@ -190,7 +192,8 @@ itHere('neither removes nor rebuilds the only reachable node with the records th
 
 itHere('rebuilds a node without comparing it with etcd only if its database is missing', () =>
   withEtcd(async (cluster, etcd, on) => {
-    const [a, b] = [await cluster.start('a', on), await cluster.start('b', on)];
+    const a = await cluster.start('a', on);
+    const b = await cluster.start('b', on);
     await untilAdded(b, 'one');
     await cluster.stop(b);
     const restoreSnapshot = etcd.snapshot();
@@ -215,7 +218,8 @@ itHere('rebuilds a node without comparing it with etcd only if its database is m
 
 itHere('rebuilds a node whose handshake counters are corrupt', () =>
   withEtcd(async (cluster, _etcd, on) => {
-    const [a, b] = [await cluster.start('a', on), await cluster.start('b', on)];
+    const a = await cluster.start('a', on);
+    const b = await cluster.start('b', on);
     expect(has(b, 'one')).toBe(false);
     await untilAdded(a, 'one');
     await until('b has the event', () => has(b, 'one'));
@@ -240,11 +244,9 @@ itHere('removes a member that has registered since the last poll', () =>
 
 itHere('stops serving reads on a removed node, and on one of a replaced cluster', () =>
   withEtcd(async (cluster, etcd, on) => {
-    const [a, b, c] = [
-      await cluster.start('a', on),
-      await cluster.start('b', on),
-      await cluster.start('c', on),
-    ];
+    const a = await cluster.start('a', on);
+    const b = await cluster.start('b', on);
+    const c = await cluster.start('c', on);
     await untilAdded(a, 'one');
     async function expectNoReads({ node, addresses }: Server, code: string): Promise<void> {
       await until(code, () => node.health.status().error?.code === code);

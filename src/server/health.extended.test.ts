@@ -19,7 +19,8 @@ it('a leader with a hung fsync steps down and recovers; a node without a quorum 
     };
     try {
       const a = await cluster.start('a');
-      const [b, c] = [await cluster.start('b', joining(a)), await cluster.start('c', joining(a))];
+      const b = await cluster.start('b', joining(a));
+      const c = await cluster.start('c', joining(a));
       await until(
         'three voters',
         () => a.node.cluster.members().filter(({ isVoter }) => isVoter).length === 3,

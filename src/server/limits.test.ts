@@ -178,7 +178,8 @@ describe('a tenant', () => {
 
   it('keeps a range that a bound key has claimed under an earlier rule', () =>
     withApi(options, async (api) => {
-      const [acme, secret] = [await keyFor(api, 'acme'), new Uint8Array(16)];
+      const acme = await keyFor(api, 'acme');
+      const secret = new Uint8Array(16);
       const claim = { range: 1, owner: ownerOf(nativeHash, secret), offset: 0, follows: null };
       await api.node.writer.addSystemEvent(gatewayClaimEvent, { ...claim, salt: randomSeed() }, 'acme');
       const again = await postAs(api, acme, '/gateways/1/claim', { secret: '0'.repeat(32), offset: 0 });
@@ -201,7 +202,8 @@ describe('a tenant', () => {
     ['chunked bodies', 'POST /events', 'transfer-encoding: chunked', `fffff\r\n${unfinished}`, upload],
   ])('serves other tenants while one holds its share of %s', (_, request, header, body, probe) =>
     withApi(options, async (api) => {
-      const [acme, globex] = [await keyFor(api, 'acme'), await keyFor(api, 'globex')];
+      const acme = await keyFor(api, 'acme');
+      const globex = await keyFor(api, 'globex');
       const { port } = new URL(await api.app.listen({ host: '127.0.0.1', port: 0 }));
       const status = async (key: string) =>
         (await api.app.inject({ ...probe, headers: { 'api-key': key } })).statusCode;
@@ -281,7 +283,8 @@ describe('a tenant', () => {
 
   it('serves other tenants while one holds its share of decompressed bodies', () =>
     withApi(options, async (api) => {
-      const [acme, globex] = [await keyFor(api, 'acme'), await keyFor(api, 'globex')];
+      const acme = await keyFor(api, 'acme');
+      const globex = await keyFor(api, 'globex');
       const { port } = new URL(await api.app.listen({ host: '127.0.0.1', port: 0 }));
       const gzip = { 'content-type': 'text/plain', 'content-encoding': 'gzip' };
       const send = (key: string) =>
@@ -312,7 +315,8 @@ describe('a tenant', () => {
 
   it('serves appends and other tenants while scans keep the queue full', () =>
     withApi(options, async (api) => {
-      const [acme, globex] = [await keyFor(api, 'acme'), await keyFor(api, 'globex')];
+      const acme = await keyFor(api, 'acme');
+      const globex = await keyFor(api, 'globex');
       await postAs(api, acme, '/events/bulk', {
         events: Array.from({ length: 1_000 }, (_, i) => `event ${i}`),
       });

@@ -16,7 +16,9 @@ import { Histogram } from '../search/folds.ts';
 import { TOP_MAX } from '../search/wire.ts';
 import { type Server } from './server.ts';
 
-const [SEGMENT, DAY_MS, START] = [256, 86_400_000, Date.UTC(2024, 4, 1)];
+const SEGMENT = 256;
+const DAY_MS = 86_400_000;
+const START = Date.UTC(2024, 4, 1);
 const QUESTIONS_PER_STAGE = 6;
 const WORDS = ['kiosk', 'password', 'user_12.a-b', 'straße', 'größer', '日本語', 'ab', 'denied'];
 const FIELDS = ['a', 'a', 'b', 'deep.c', 'deep', 'list', 'who', '.a', '@a', 'message', 'n', 'date'];
@@ -66,10 +68,13 @@ function randomPayload(random: Random): string {
 
 function randomQuery(random: Random, depth = random.below(3)): string {
   if (depth > 0) {
-    const [one, other] = [randomQuery(random, depth - 1), randomQuery(random, 0)];
+    const one = randomQuery(random, depth - 1);
+    const other = randomQuery(random, 0);
     return random.pick([`(${one}) ${other}`, `${one} OR ${other}`, `NOT (${one})`, `(${one}) NOT ${other}`]);
   }
-  const [field, word, other] = [random.pick(FIELDS), random.pick(WORDS), random.pick(WORDS)];
+  const field = random.pick(FIELDS);
+  const word = random.pick(WORDS);
+  const other = random.pick(WORDS);
   return random.pick([
     ...['', '', `${field}:`, `${field}=`, `${field}!=`, 'label:a:'].map((start) => start + word),
     `"${word} ${other}"`,
@@ -165,7 +170,8 @@ async function compareOne(random: Random, { url, reader, client }: Log, stage: s
     sort: random.pick(['version', 'time'] as const),
     order: random.pick(['asc', 'desc'] as const),
   };
-  const [field, buckets] = [random.pick(FIELDS), 2 + random.below(60)];
+  const field = random.pick(FIELDS);
+  const buckets = 2 + random.below(60);
   const { q, tenant, ...bounds } = question;
   const scope = tenant === undefined ? { allTenants: true } : { tenant: tenant === '' ? null : tenant };
   const options = { ...bounds, ...scope, notes: false };
@@ -230,7 +236,8 @@ it.each(seedList(1))(
   (seed) =>
     withTestCluster(async (cluster) => {
       const random = seededRandom(seed);
-      let [behindMs, matches] = [3 * DAY_MS, 0];
+      let behindMs = 3 * DAY_MS;
+      let matches = 0;
       const now = () => Date.now() - behindMs;
       const directory = join(cluster.path, 'a', 'segments');
       const columns = () =>

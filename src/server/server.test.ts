@@ -191,7 +191,9 @@ describe('TLS', () => {
     withTempDir(async (path) => {
       const { ca, pem } = await certificate(10);
       const onFreePort = async () => ({ ...anyPort, address: { host: '127.0.0.1', port: await freePort() } });
-      const [http, management, metrics] = [await onFreePort(), await onFreePort(), await onFreePort()];
+      const http = await onFreePort();
+      const management = await onFreePort();
+      const metrics = await onFreePort();
       const join = { addresses: [`127.0.0.1:${await freePort()}`], isTls: true };
       const stop = new AbortController();
       const starting = startServer(
@@ -220,7 +222,8 @@ describe('TLS', () => {
     }));
 
   it('renews the certificate at runtime', async () => {
-    const [first, second] = [await certificate(10), await certificate(20)];
+    const first = await certificate(10);
+    const second = await certificate(20);
     await withServer({ tls: first.pem }, async ({ addresses, renewTls }) => {
       const port = portOf(addresses.httpAddr);
       const before = await shown(port, first.ca);

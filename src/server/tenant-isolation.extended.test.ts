@@ -25,7 +25,9 @@ const textsOf = (id: string) => ({
   writer: `writerOf${id}`,
 });
 type Texts = ReturnType<typeof textsOf>;
-const [A, B, ABSENT] = [textsOf('Alpha'), textsOf('Bravo'), textsOf('Delta')];
+const A = textsOf('Alpha');
+const B = textsOf('Bravo');
+const ABSENT = textsOf('Delta');
 const UNBLINDED = 'an event of the default tenant';
 const IDEMPOTENT = { 'idempotency-key': '2'.repeat(32) };
 const GATEWAY_SECRET = '1'.repeat(32);
@@ -252,7 +254,8 @@ it('finds a secret in nested encodings at any alignment', () => {
 it('reveals no text, key or guessable digest of another tenant on any listener', () =>
   withTenants(async (server, attackers) => {
     const secret = server.node.reader.view.tenantSecret!;
-    const [a, b] = [tenantFromSecret(hash, secret, A.tenant), tenantFromSecret(hash, secret, B.tenant)];
+    const a = tenantFromSecret(hash, secret, A.tenant);
+    const b = tenantFromSecret(hash, secret, B.tenant);
     const hidden = { ...B, secret, key: b.key, id: b.id };
     const seen = decodings(await collect(server, attackers));
 
@@ -272,7 +275,8 @@ it('responds alike to correct and wrong guesses about another tenant', () =>
     for (const call of attackers.map((key) => callerOf(server, key)))
       expect(await guess(call, B)).toEqual(await guess(call, ABSENT));
 
-    const [anonymous, own] = [callerOf(server), callerOf(server, attackers[1])];
+    const anonymous = callerOf(server);
+    const own = callerOf(server, attackers[1]);
     expect(await guess(anonymous, { ...ABSENT, event: UNBLINDED })).not.toEqual(
       await guess(anonymous, ABSENT),
     );

@@ -43,7 +43,8 @@ it('queues concurrent bulk appends of a tenant while another sends more than the
         ({ kind }) => kind,
         (error: unknown) => fieldOf(error, 'code'),
       );
-    const [large, short] = [payloadRequest(eventsOf(10_000)), payloadRequest(eventsOf(1_001))];
+    const large = payloadRequest(eventsOf(10_000));
+    const short = payloadRequest(eventsOf(1_001));
     const flood = Array.from({ length: 12 }, () => add('acme', large));
     expect(await Promise.all([add('globex', short), add('globex', short)])).toEqual(['logged', 'logged']);
     expect((await Promise.all(flood)).filter((outcome) => outcome === 'logged')).toHaveLength(3);

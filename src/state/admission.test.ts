@@ -125,7 +125,8 @@ describe('a system event', () => {
   const payload = secretRequest.events![0]!;
 
   it('cannot be imitated by a client event with the same payload', async () => {
-    const [forged, honest] = [await openState(), await openState()];
+    const forged = await openState();
+    const honest = await openState();
     await append(forged, payloadRequest([payload]));
     await append(honest, secretRequest);
     expect([forged.systemPayload(0), honest.systemPayload(0)]).toEqual([undefined, payload]);
@@ -146,7 +147,8 @@ describe('a system event', () => {
   });
 
   it('must accompany the imported batch that contains it', async () => {
-    const [peer, log] = [await openState(), await openState()];
+    const peer = await openState();
+    const log = await openState();
     await append(peer, secretRequest);
     const [batches] = await exportBatches(peer);
     const other = saltedRequest('tenant-secret', { secret: '08'.repeat(32) }).events![0]!;

@@ -112,10 +112,8 @@ it('survives reload and state transfer for any record count', () => {
 
 it.each([1_023, 1_024, 1_025, 1_600])('keeps its rows as the table grows to %i records', (count) => {
   const window = 1_500;
-  const [records, reopened] = [
-    new AppliedRecords(nativeHash, window),
-    new AppliedRecords(nativeHash, window),
-  ];
+  const records = new AppliedRecords(nativeHash, window);
+  const reopened = new AppliedRecords(nativeHash, window);
   const rows = Array.from({ length: count }, (_, at) => {
     const row = records.plan(String(at).padStart(32, '0'), { versionFirst: at, count: 1 }, undefined, []);
     if (at >= count - window) reopened.load(records.writes(row)[0]!.key, row);

@@ -96,7 +96,8 @@ export class AppliedRecords {
     const number = this.#numbers.get(id);
     if (number === undefined) return undefined;
     const at = this.#offsetOf(number);
-    const [versionFirst, count] = [readU64(this.#rows, at + VERSION_AT), readU64(this.#rows, at + COUNT_AT)];
+    const versionFirst = readU64(this.#rows, at + VERSION_AT);
+    const count = readU64(this.#rows, at + COUNT_AT);
     return { versionFirst: versionFirst!, count: count! };
   }
 
@@ -186,7 +187,8 @@ export function tableWrites(
   const writes: Write[] = [];
   let versionMin = 0;
   for (let at = 0, number = count - retained + 1; at < rows.length; at += RECORD_ROW_BYTES, number++) {
-    const [versionFirst, events] = [readU64(rows, at + VERSION_AT), readU64(rows, at + COUNT_AT)];
+    const versionFirst = readU64(rows, at + VERSION_AT);
+    const events = readU64(rows, at + COUNT_AT);
     if (versionFirst === undefined || events === undefined || versionFirst < versionMin) return undefined;
     versionMin = versionFirst + events;
     writes.push(put(keyOf(number), rows.slice(at, at + RECORD_ROW_BYTES)));

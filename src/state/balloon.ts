@@ -159,7 +159,8 @@ export class Balloon {
     return this.#discardOnError(() => {
       const hyperDigest = this.#hyper.stage(eventDigests, this.size);
       const { indexDigest, seeks } = this.#index.assign(run, this.size);
-      const [kind, headerDigests] = [run.kinds[0]!, hashHeaders(this.#hash, run)];
+      const kind = run.kinds[0]!;
+      const headerDigests = hashHeaders(this.#hash, run);
       const entries = encodeEntries({ time, hyperDigest, indexDigest, kind, eventDigests, headerDigests });
       return this.#planEntries(index, { entries, headers: run }, seeks);
     });
@@ -172,7 +173,8 @@ export class Balloon {
   planEncoded(batches: readonly EncodedBatch[], appended?: Appended): Plan {
     const entries = concatAll(batches.map((batch) => batch.entries));
     const headers = batches.flatMap((batch) => batch.headers);
-    const [run, eventDigests] = [headerRunOf(headers, entries), digestsOf(entries)];
+    const run = headerRunOf(headers, entries);
+    const eventDigests = digestsOf(entries);
     checkEncoded(batches, { eventDigests, headerDigests: hashHeaders(this.#hash, run) }, this.#last());
     const last = decodeEntry(entries.subarray(-ENTRY_BYTES))!;
     const subject = `the batch from version ${this.size}`;

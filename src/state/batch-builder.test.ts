@@ -63,8 +63,10 @@ function expectedEvents({ hash, view, tenantOf, time }: BatchContext, request: A
   const saltKey = gateway?.saltKey ?? requestSaltKey(hash, seed, key);
   const link = { position: 0, previous: 0 };
   return events.map((event, i) => {
-    const [payload, tenant] = [event ?? undefined, tenantOf(request.tenants?.[i])];
-    const [tenantId, names] = [tenantIdOf(tenant), request.labels?.[i] ?? []];
+    const payload = event ?? undefined;
+    const tenant = tenantOf(request.tenants?.[i]);
+    const tenantId = tenantIdOf(tenant);
+    const names = request.labels?.[i] ?? [];
     const digestOf = (name: string) => labelDigest(hash, name, tenant);
     const given = names.map(digestOf);
     const rules = effectiveRules(view, tenantId);

@@ -151,7 +151,8 @@ export class BatchBuilder {
       if (payload) bytes[at + HEADER_STORED_AT] = 1;
       if (payload && !kind) {
         setU64(view, at + HEADER_EXPIRES_AT, expiresAt);
-        const [version, tenant] = [versionFirst + ends.length, request.tenants?.[i]];
+        const version = versionFirst + ends.length;
+        const tenant = request.tenants?.[i];
         out.payloads.push({ version, payload, labels, tenant, time, expiresAt });
       }
       at += HEADER_WRITER_AT;

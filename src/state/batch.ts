@@ -68,15 +68,14 @@ export function checkEncoded(
   all: { readonly eventDigests: Uint8Array; readonly headerDigests: Uint8Array },
   last: LastBatch,
 ): void {
-  let [before, from] = [last, 0];
+  let before = last;
+  let from = 0;
   for (const batch of batches) {
     const { index, entries, headers } = batch;
     const entry = lastEntryOf(batch);
     const to = from + headers.length * DIGEST_BYTES;
-    const [eventDigests, headerDigests] = [
-      all.eventDigests.subarray(from, to),
-      all.headerDigests.subarray(from, to),
-    ];
+    const eventDigests = all.eventDigests.subarray(from, to);
+    const headerDigests = all.headerDigests.subarray(from, to);
     checkBatch({ index, time: entry.time, eventDigests }, before);
     if (!equalBytes(encodeEntries({ ...entry, eventDigests, headerDigests }), entries)) {
       const reason = 'its entries do not match each other or their headers';

@@ -108,7 +108,8 @@ export function draftPage(
   function fill(rows: readonly (StoredPayload | undefined)[], sign: Sign) {
     const events: ListedEntry[] = [];
     const erasures = new Map<number, ListedEntry>();
-    let [bytes, next] = [0, 0];
+    let bytes = 0;
+    let next = 0;
     for (const [i, candidate] of candidates.entries()) {
       const isWanted = candidate.version === wanted[next];
       if (isWanted && next === rows.length) break;

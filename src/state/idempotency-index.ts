@@ -96,7 +96,10 @@ function fingerprintOf(keyHash: number): number {
  * hash.
  */
 function halfSipHash(key0: number, key1: number, bytes: Uint8Array, at: number): number {
-  let [v0, v1, v2, v3] = [key0 | 0, key1 | 0, key0 ^ 0x6c796765, key1 ^ 0x74656462];
+  let v0 = key0 | 0;
+  let v1 = key1 | 0;
+  let v2 = key0 ^ 0x6c796765;
+  let v3 = key1 ^ 0x74656462;
   for (let word = 0; word < 5; word++) {
     const offset = at + 4 * word;
     const isLast = word === 4;

@@ -118,7 +118,8 @@ it.each(seedList(2))('matches the reference across restarts, seed %i', (seed) =>
     }));
     let next = log.size;
     const expected = requests.map(({ key, eventDigests }) => {
-      const [name, content] = [key && encodeHex(key), encodeHex(eventDigests)];
+      const name = key && encodeHex(key);
+      const content = encodeHex(eventDigests);
       const before = name === undefined ? undefined : reference.get(name);
       if (before) return [before.content === content ? 'repeated' : 'conflict', before.versionFirst];
       if (name !== undefined) reference.set(name, { versionFirst: next, content });

@@ -285,7 +285,8 @@ function encodeRow(clock: number, time: number, requests: readonly KeyEntry[]): 
 }
 
 function readHeader(value: Uint8Array): Pick<RowSpan, 'clock' | 'time' | 'keys'> | undefined {
-  const [clock, time] = [readU64(value, 0), readU64(value, U64_BYTES)];
+  const clock = readU64(value, 0);
+  const time = readU64(value, U64_BYTES);
   const keys = (value.length - HEAD_BYTES) / REQUEST_BYTES;
   if (clock === undefined || time === undefined || !Number.isInteger(keys)) return undefined;
   return keys > 0 && keys <= ROW_REQUESTS ? { clock, time, keys } : undefined;
@@ -312,13 +313,15 @@ export function rowKey(row: number): Uint8Array {
  * Returns a function that checks the rows from another node one by one, for a log of `size` events.
  */
 export function createRowCheck(size: number): (value: Uint8Array) => boolean {
-  let [clockMin, versionMin] = [0, 0];
+  let clockMin = 0;
+  let versionMin = 0;
   return (value) => {
     const head = readHeader(value);
     if (!head || head.clock < clockMin) return false;
     clockMin = head.clock;
     for (let at = HEAD_BYTES; at < value.length; at += REQUEST_BYTES) {
-      const [versionFirst, count] = [readU64(value, at), readU64(value, at + COUNT_AT)];
+      const versionFirst = readU64(value, at);
+      const count = readU64(value, at + COUNT_AT);
       if (versionFirst === undefined || !count || versionFirst < versionMin) return false;
       versionMin = versionFirst + count;
     }

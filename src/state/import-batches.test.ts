@@ -23,7 +23,8 @@ async function openPeer(): Promise<StateMachine> {
 }
 
 it('reproduces the state, applies erasures and records withheld payloads', async () => {
-  const [peer, log] = [await openPeer(), await openState()];
+  const peer = await openPeer();
+  const log = await openState();
   const rows = (await peer.payloads.read([3, 4])).map((row) => ({ ...row!, time: START, expiresAt: 0 }));
   log.maintenance.add(rows.slice(0, 1));
   await log.importBatches(...(await exportBatches(peer)));
@@ -50,10 +51,12 @@ it.each<[string, string, (entry: Uint8Array, header: Uint8Array) => unknown]>([
     },
   ],
 ])('keeps the batches before one with a wrong %s', async (_, code, modify) => {
-  const [peer, log] = [await openPeer(), await openState()];
+  const peer = await openPeer();
+  const log = await openState();
   const [batches, payloads] = await exportBatches(peer);
   const last = batches.pop()!;
-  const [entries, header] = [last.entries.slice(), last.headers[0]!.slice()];
+  const entries = last.entries.slice();
+  const header = last.headers[0]!.slice();
   modify(entries, header);
   await expect(
     log.importBatches([...batches, { ...last, entries, headers: [header] }], payloads),

@@ -86,7 +86,8 @@ function parseAll(
 ): readonly ParsedBatch[] {
   const { hash } = balloon.view;
   const parsed: ParsedBatch[] = [];
-  let [view, next] = [viewOf(), balloon.size];
+  let view = viewOf();
+  let next = balloon.size;
 
   function timeOf(version: number): number {
     if (version < input.earlier.size) return input.earlier.scopes.get(next)!.referencedTime;

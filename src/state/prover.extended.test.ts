@@ -79,11 +79,10 @@ it('serves random chain queries like a scan, while the log grows', async () => {
       .sort((a, b) => a - b)
       .map((one) => (random.chance(0.5) ? base + one : undefined));
   for (let i = 0; i < 35; i++) {
-    const [[from, to], [since, until]] = [pair(0, model.length + 20), pair(START - 2, time - START + 5)];
-    const [tenant, label] = [
-      random.pick([undefined, acme]),
-      random.pick([undefined, 'common', 'rare', 'absent']),
-    ];
+    const [from, to] = pair(0, model.length + 20);
+    const [since, until] = pair(START - 2, time - START + 5);
+    const tenant = random.pick([undefined, acme]);
+    const label = random.pick([undefined, 'common', 'rare', 'absent']);
     const order = random.pick(['asc', 'desc'] as const);
     const expected = model
       .filter((event) => event.tenant === tenant?.name && (!label || event.labels.includes(label)))

@@ -104,7 +104,8 @@ export function decodeRecord(bytes: Uint8Array): DecodedRecord {
   if (type !== RECORD) throw upgradeRequired(`record type ${type}`);
   const since = reader.u64();
   reader.bytes(NONCE_BYTES);
-  const [time, length] = [reader.u64(), reader.u16()];
+  const time = reader.u64();
+  const length = reader.u16();
   check(length > 0, 'invalid header');
   const partial = Array.from({ length }, () => readRequest(reader));
   const front = bytes.subarray(0, reader.offset);

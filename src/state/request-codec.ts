@@ -151,7 +151,8 @@ function writeContent(out: ByteWriter, request: AppendRequest): void {
   const { eventDigests, events, tenants = [], labels = [] } = request;
   out.u16(entryCountOf(request)).bytes(eventDigests);
   writeFlags(out, events, isSent);
-  const [hasTenants, hasLabels] = [tenants.some(Boolean), labels.some(isFilled)];
+  const hasTenants = tenants.some(Boolean);
+  const hasLabels = labels.some(isFilled);
   out.flag(hasTenants);
   if (hasTenants) writeNames(out, tenants);
   out.flag(hasLabels);
@@ -223,7 +224,8 @@ function readScope(reader: ByteReader): ErasureScope {
 }
 
 function readGateway(reader: ByteReader): GatewayDelivery {
-  const [range, offset] = [reader.u64(), reader.u64()];
+  const range = reader.u64();
+  const offset = reader.u64();
   return { range, offset, saltKey: reader.bytes(DIGEST_BYTES), owner: reader.bytes(reader.u8()) };
 }
 

@@ -158,7 +158,8 @@ describe('StateMachine', () => {
       const requests = [{ key: undefined, eventDigests: random.bytes(64) }];
       return { index, payload: recordBytes({ time: START, requests }, count) };
     };
-    const [good, bad] = [fresh(220), fresh(5)];
+    const good = fresh(220);
+    const bad = fresh(5);
     expect(await many!.applyAll([good, bad])).toBe(1);
     await one!.applyAll([good]);
     await expect(many!.applyAll([bad])).rejects.toMatchObject({ code: 'record-out-of-order' });
@@ -315,7 +316,8 @@ describe('buffered records', () => {
     }
     expect(log.balloon.size).toBeLessThan(20_000);
     await applyRecord(log, 1000, record(3));
-    const [{ size }, digests] = [log.balloon, digestsOf(log)];
+    const { size } = log.balloon;
+    const digests = digestsOf(log);
     await log.close();
     expect(await verifyDisk(disk, 100)).toMatchObject({ problems: [], size });
     const again = await openStateMachine({ tables: TABLES, store: openMemoryStore(disk), hash: nativeHash });
@@ -372,7 +374,8 @@ describe('a prepared record', () => {
       index += group.length;
       if (at > 0) {
         await log.flush();
-        const [before, writes] = [viewOf(log), disk.undo.length];
+        const before = viewOf(log);
+        const writes = disk.undo.length;
         // An abandoned record is followed by a different one.
         if (random.chance(0.2)) log.prepare(make());
         const isThis = random.chance(0.7);
@@ -404,7 +407,8 @@ describe('a prepared record', () => {
     const random = seededRandom(44);
     const record = (): LogRecord => randomRecord(random, [], 0);
     const [log, peer] = await Promise.all([1, 2].map(() => openState()));
-    const [first, second] = [record(), record()];
+    const first = record();
+    const second = record();
     for (const one of [log!, peer!]) await applyRecord(one, 1, first);
     const { size } = log!.balloon;
     await applyRecord(peer!, 2, second);

@@ -100,7 +100,8 @@ export async function loadView(
 
 export function decodeSystemRow(version: number, value: Uint8Array): SystemRow {
   const reader = new ByteReader(value, (reason) => corrupt(`system event ${version}: ${reason}`));
-  const [kind, time] = [reader.u8(), reader.u64()];
+  const kind = reader.u8();
+  const time = reader.u64();
   return { version, kind, time, tenantId: reader.bytes(TENANT_ID_BYTES), payload: reader.rest() };
 }
 

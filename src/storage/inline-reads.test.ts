@@ -3,7 +3,9 @@ import { createInlineReads } from './inline-reads.ts';
 
 /** Starts `count` reads in each of 100 turns, 10 ms apart. */
 async function simulate(count: number, readMs: (index: number) => number) {
-  let [time, index, pooled] = [0, 0, 0];
+  let time = 0;
+  let index = 0;
+  let pooled = 0;
   const callbacks: (() => void)[] = [];
   const inline = createInlineReads({ now: () => time, soon: (run) => void callbacks.push(run) });
   function read(): Uint8Array {

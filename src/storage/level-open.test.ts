@@ -5,7 +5,8 @@ import { openLevel } from './level-open.ts';
 
 it('rejects a second opening through a link to the lock file', () =>
   withTempDir(async (directory) => {
-    const [path, other] = [join(directory, 'db'), join(directory, 'other')];
+    const path = join(directory, 'db');
+    const other = join(directory, 'other');
     const db = await openLevel(path);
     mkdirSync(other);
     symlinkSync(join(path, 'LOCK'), join(other, 'LOCK'));

@@ -54,7 +54,8 @@ it.each(seedList(1))('leaves no byte of what it erases in any file, seed %i', as
 it('erases values that are still in the memtable', async () => {
   await withTempDir(async (path) => {
     const store = await openLevelStore(path);
-    const [key, value] = [Uint8Array.of(1), seededRandom(4).bytes(50)];
+    const key = Uint8Array.of(1);
+    const value = seededRandom(4).bytes(50);
     await store.write([{ type: 'put', key, value }]);
     expect(filesContaining(path, value)).not.toEqual([]);
     await store.erase([[key, Uint8Array.of(2)]]);

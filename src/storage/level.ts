@@ -94,7 +94,8 @@ const READ_AHEAD_ROWS = 1000;
 const PAUSE_FACTOR = 9;
 
 /** LevelDB maps up to this many tables, and counts `OTHER_FILES` among its open files. */
-const [MAPPED_TABLES_MAX, OTHER_FILES] = [990, 10];
+const MAPPED_TABLES_MAX = 990;
+const OTHER_FILES = 10;
 
 /** Mapped tables without compression bypass the block cache, so their number is the real cache. */
 function tableOptions(cacheBytes: number) {
@@ -150,7 +151,8 @@ function levelStore(db: Level, path: string, lastOnOpening: number, unchecked: r
     // Flush first: LevelDB retains a value that is flushed together with its tombstone.
     await db.compactRange(MAX_KEY, MAX_KEY);
     for (const [gte, lt] of inner) await db.clear({ gte, lt });
-    const [first, last] = [inner[0]!, inner.at(-1)!];
+    const first = inner[0]!;
+    const last = inner.at(-1)!;
     const parts = inner.length <= COMPACTIONS_MAX ? inner : [[first[0], last[1]] as const];
     // Twice, because a compaction that was in flight may have moved a value out of reach.
     for (const [from, to] of [...parts, ...parts]) {

@@ -16,7 +16,8 @@ it.each([
   ['lock', (path: string) => nodeDisk.lock(path)],
 ])('rejects a second opening of a %s under any path, and stays locked', (_name, open) =>
   withTempDir(async (directory) => {
-    const [path, link] = [join(directory, 'db'), join(directory, 'link')];
+    const path = join(directory, 'db');
+    const link = join(directory, 'link');
     const close = await open(path);
     try {
       await symlink(path, link);

@@ -2,7 +2,8 @@
 import { readFileSync } from 'node:fs';
 
 /** A log has about two files for every 65,536 events, so the maximum covers 64 million. */
-const [FILES_MIN, FILES_MAX] = [64, 2048];
+const FILES_MIN = 64;
+const FILES_MAX = 2048;
 /** Up to three threads keep files open. Connections and LevelDB need the other descriptors. */
 const SHARE = 1 / 16;
 

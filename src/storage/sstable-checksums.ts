@@ -60,7 +60,8 @@ export function checkTable(file: string, table: Uint8Array): void {
 
   /** Reads a handle, and returns its verified block. */
   function follow(reader: ByteReader): Uint8Array {
-    const [offset, size] = [reader.varint(), reader.varint()];
+    const offset = reader.varint();
+    const size = reader.varint();
     if (!isValidBlock(table, offset, size)) throw corrupt(`checksum mismatch in the block at byte ${offset}`);
     covered += size + TRAILER_BYTES;
     return table.subarray(offset, offset + size);

@@ -129,7 +129,8 @@ export function describeStore(name: string, location: () => Promise<StorePlace>)
     describe('copies', () => {
       it.each(['Uint8Array', 'Buffer'])('takes a copy of a %s before write returns', async (kind) => {
         const make = (word: string) => (kind === 'Buffer' ? Buffer.from(word) : bytes(word));
-        const [key, value] = [make('key'), make('value')];
+        const key = make('key');
+        const value = make('value');
         const done = store.write([{ type: 'put', key, value }]);
         key.fill(0);
         value.fill(0);

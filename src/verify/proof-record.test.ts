@@ -32,7 +32,8 @@ it('needs a scan of every version that a result calls complete', () => {
 });
 
 it('needs a scan of the whole log for rules and holds, which log time does not rule out', () => {
-  const [part, whole] = [recordOf([4, 9]), recordOf([4, 9], [0, 3])];
+  const part = recordOf([4, 9]);
+  const whole = recordOf([4, 9], [0, 3]);
   part.excludeByTime({ from: 0, to: 3 });
   for (const record of [part, whole]) record.checkHolds();
   const outcomes = (record: ProofRecord) => [

@@ -84,7 +84,8 @@ export function parseTrust(text: string): TrustRoot {
 }
 
 function parsePast([vkey = '', decimal = '', base64 = '', ...flags]: readonly string[]): PastKey {
-  const [size, root] = [decodeDecimal(decimal), decodeBase64(base64)];
+  const size = decodeDecimal(decimal);
+  const root = decodeBase64(base64);
   const isRevoked = flags.join(' ') === 'revoked';
   if (size === undefined || root?.length !== DIGEST_BYTES || (flags.length > 0 && !isRevoked))
     throw new QedError('option-malformed', 'expected a vkey, a size, a base64 root and optionally "revoked"');

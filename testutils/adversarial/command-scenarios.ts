@@ -121,7 +121,8 @@ function comparison(variant: string, isForked: boolean): Scenario {
       const trees = c.log.states.slice(1).map(({ size, root }) => ({ size, root: decodeHex(root, 32)! }));
       if (isForked) trees[0] = { size: trees[0]!.size, root: new Uint8Array(32) };
       const lines = trees.map((tree) => JSON.stringify({ 'qed.checkpoint': signer.signCheckpoint(tree) }));
-      const [feed, evidence] = [`${c.directory}.feed`, `${c.directory}.evidence`];
+      const feed = `${c.directory}.feed`;
+      const evidence = `${c.directory}.evidence`;
       writeFileSync(feed, `${lines.join('\n')}\n`);
       const run = qedClient(c, ['verify', feed, '--compare', c.log.url, '--evidence', evidence]);
       if (!isForked) {

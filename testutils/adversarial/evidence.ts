@@ -19,7 +19,8 @@ export async function sweepEvidence(environment: Environment): Promise<Violation
   const { network } = createProxy(environment.logs.older, new Map(), NOW);
   const before = await clientOf({ ...context, network }).membership('deposit');
   const after = await clientOf(context).membership('deposit');
-  const [old, last] = [before.signedSnapshot, after.signedSnapshot];
+  const old = before.signedSnapshot;
+  const last = after.signedSnapshot;
   const { proof } = await clientOf(context).incremental(old.snapshot.version, last.snapshot.version);
   const { verifier: log, signCheckpoint } = createLogSigner('example.org/open', logKeyOf('open'));
 

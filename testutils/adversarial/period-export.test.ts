@@ -17,7 +17,8 @@ import { readableText } from '../reference/compact.ts';
 
 const PERIOD = { since: '2020-02-29', until: '2020-04-01' };
 const DATES = ['date:2020-02-29', 'date:2020-03', 'date:2020-04-01'];
-const [QUERY, ACTION] = ['action=role.granted', 'action:role.granted'];
+const QUERY = 'action=role.granted';
+const ACTION = 'action:role.granted';
 const REQUEST = { tenant: 'acme', query: QUERY, ...PERIOD };
 
 let api: TestApi;

@@ -56,7 +56,9 @@ export function createProxy(upstream: Upstream, attack: Attack, startTime: numbe
   const countByRoute = new Map<string, number>();
   const retried = new Map<string, Mutation>();
   const inFlight = new Set<Promise<Response>>();
-  let [time, requests, fallback] = [startTime, 0, upstream];
+  let time = startTime;
+  let requests = 0;
+  let fallback = upstream;
 
   function idOf(request: Request): string {
     const route = routeOf(request);

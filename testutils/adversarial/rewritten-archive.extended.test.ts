@@ -26,7 +26,8 @@ const failure = (text: string) => ({ exitCode: 1, text: expect.stringContaining(
 
 /** A log that continues these events under a new key. */
 function recover(events: string) {
-  const [second, cut] = [{ origin: 'example.org/log/2', seed: 2 }, events.length];
+  const second = { origin: 'example.org/log/2', seed: 2 };
+  const cut = events.length;
   const { signer } = signedLog([], second);
   const record = {
     salt,
@@ -182,7 +183,8 @@ describe.each([AUDIT, SEARCH])('qed %s', (line) => {
   it('reports a loss once after a recovery, but rejects a rewrite of the surviving events', () =>
     withUser(async ({ publish, storeHead, run, write }) => {
       storeHead(logOf('abc'));
-      const [rewritten, honest] = [recover('aX'), recover('ab')];
+      const rewritten = recover('aX');
+      const honest = recover('ab');
       const read = async ({ log, trust }: typeof honest) => run(line, await publish(log), write(trust));
       expect(await read(rewritten)).toEqual(failure('consistency-mismatch'));
       expect(await read(honest)).toEqual({

@@ -41,7 +41,8 @@ describe('a locked bucket', () => {
 
   /** Locked objects survive as old versions, behind delete markers. */
   async function rewrite(log: SignedLog) {
-    const [before, after] = [await bucketOf(honest), await bucketOf(log)];
+    const before = await bucketOf(honest);
+    const after = await bucketOf(log);
     for (const [name, bytes] of before.content)
       if (name.startsWith('checkpoints/')) after.oldVersions.set(name, [bytes]);
     return after;
@@ -99,7 +100,8 @@ describe('a locked bucket', () => {
   });
 
   it('names a stray object, which neither blocks audits nor hides a rewrite', async () => {
-    const [intact, forged] = [await bucketOf(honest), await rewrite(rewritten)];
+    const intact = await bucketOf(honest);
+    const forged = await rewrite(rewritten);
     for (const { content } of [intact, forged]) content.set('checkpoints/0', encodeUtf8('stray'));
     const { status, caveats } = await auditOf(intact);
     expect(status).toBe('verified');

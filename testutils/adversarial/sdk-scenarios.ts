@@ -143,7 +143,8 @@ const quickSearch = (query: string, isMatch: (event: TrueEvent) => boolean, scop
     const apiKey = 'tenant' in scope ? TENANTS_API_KEY : undefined;
     const found = clientOf(c, { apiKey, allowIncomplete: false }).quickSearch(query, scope);
     const truths = c.log.states.flatMap((state) => eventsOf(state, isMatch));
-    const [seen, forged] = [new Set<number>(), [] as unknown[]];
+    const seen = new Set<number>();
+    const forged: unknown[] = [];
     try {
       for await (const match of found) {
         const claim = eventClaim(match);

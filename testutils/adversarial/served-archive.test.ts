@@ -48,7 +48,8 @@ it.each<[string, Partial<MirrorOptions>, string, string]>([
     `200 ${PAGE}`,
   ],
 ])('answers a foreign page and a rebound host name %s', async (_name, settings, foreign, rebound) => {
-  const [store, log] = [memoryObjectStore(), signedLog([payloadRequest(['secret'])])];
+  const store = memoryObjectStore();
+  const log = signedLog([payloadRequest(['secret'])]);
   await publishLog(store, log);
   const { defer, close } = new Cleanup();
   const options = {

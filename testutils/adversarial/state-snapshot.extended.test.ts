@@ -76,7 +76,8 @@ it('does not revive a revoked key in a recovery that leaves the segments in the 
   withTestCluster(async (cluster) => {
     const { a, forged, options, statusOfKey } = await forgedArchive(cluster);
     await cluster.stop(a);
-    const [logKeyPath, cacheBytes] = [join(cluster.path, 'next.pem'), 2 ** 30];
+    const logKeyPath = join(cluster.path, 'next.pem');
+    const cacheBytes = 2 ** 30;
     createKeyFiles(logKeyPath, { name: 'next', type: LOG_KEY });
     const keys = { signer: readLogKey(logKeyPath, {}), trust: `${formatVkey(options.log)}\n` };
     const source = { path: options.path, from: options.files, archive: forged, cacheBytes };
@@ -111,7 +112,8 @@ it('rejects a snapshot whose declared size is not its own, or exceeds the archiv
       forged.content.set('manifest', encodeManifest({ ...manifest, snapshots }, a.node.identity.signer));
       return { ...options, files: archiveFiles(forged) };
     }
-    const [smaller, larger] = [declaring(snapshot.size - 1), declaring(manifest.size + 1)];
+    const smaller = declaring(snapshot.size - 1);
+    const larger = declaring(manifest.size + 1);
     await expect(auditArchive(smaller)).rejects.toThrow('the manifest declares');
     await expect(auditArchive(larger)).rejects.toThrow('the archive has only');
     expect(await restore({ ...smaller, tables: TABLES, hash })).toMatchObject({

@@ -136,7 +136,8 @@ function partOf(first: number, end: number, ref: ObjectRef): Part {
 
 /** Returns the violated invariant, if any. Odd seeds include rollbacks. */
 export function simulate(seed: number, mutation: Mutation = {}): string | undefined {
-  const [world, random] = [new World(), seededRandom(seed)];
+  const world = new World();
+  const random = seededRandom(seed);
   try {
     runFaults(world, random, seed % 2 === 1, mutation);
     settle(world, random);
@@ -155,7 +156,8 @@ function runFaults(world: World, random: Random, hasRollbacks: boolean, { Writer
   }
   const processes = [start(), start()];
   const delayed: Effect[] = [];
-  let [turn, floorRead] = [0, 0];
+  let turn = 0;
+  let floorRead = 0;
   for (let step = 0; step < STEPS; step++) {
     if (random.chance(0.05)) world.size += 1;
     const target = random.below(world.size);

@@ -6,7 +6,8 @@
 // call and session, and serializes no object for a record.
 import { seededRandom, type Random } from '../fixtures/random.ts';
 
-export const [START, END] = [Date.UTC(2025, 5, 1), Date.UTC(2025, 6, 1)];
+export const START = Date.UTC(2025, 5, 1);
+export const END = Date.UTC(2025, 6, 1);
 export const HOUR_MS = 3_600_000;
 
 const USERS = 5_000;

@@ -23,7 +23,8 @@ const { values } = parseArgs({
     view: { type: 'string', multiple: true, default: [''] },
   },
 });
-const [events, runs] = [Number(values.events), Number(values.runs)];
+const events = Number(values.events);
+const runs = Number(values.runs);
 const rows = Math.min(Number(values.rows), events);
 const SMALL = 1_000;
 const TENANT = 'acme';
@@ -99,10 +100,8 @@ async function timeFirstScreen(browser: Browser, url: string, apiKey: string, vi
         polling: 100,
       })
       .catch(async () => {
-        const [shown, text] = [
-          await page.evaluate<string>('JSON.stringify(shownAt)'),
-          await page.innerText('body'),
-        ];
+        const shown = await page.evaluate<string>('JSON.stringify(shownAt)');
+        const text = await page.innerText('body');
         throw new Error(`the first screen has only ${shown}: ${text.slice(0, 1_000)}`);
       });
     visits.push(await page.evaluate('shownAt'));
@@ -162,7 +161,8 @@ async function measureOwnLogs(browser: Browser): Promise<void> {
       const client = createClient({ endpoints: [qed.url], trust: qed.vkey, apiKey: API_KEY, tenant: TENANT });
       return { url: qed.url, client };
     }
-    const [small, large] = [await startLog('small', SMALL), await startLog('large', events)];
+    const small = await startLog('small', SMALL);
+    const large = await startLog('large', events);
     await measure(browser, small.client, large.client);
     for (const view of values.view) await timeFirstScreen(browser, large.url, API_KEY, view);
   });

@@ -73,7 +73,8 @@ function eventAt(at: number) {
   const below = (limit: number) => (isRare ? 0 : random.below(limit));
   const actor = isRare ? 'rare' : `user-${below(1_000)}`;
   const service = below(2) === 0 ? 's3' : 'iam';
-  const [action, resource] = [`Action${below(50)}`, `arn:aws:s3:::bucket-${below(10_000)}`];
+  const action = `Action${below(50)}`;
+  const resource = `arn:aws:s3:::bucket-${below(10_000)}`;
   const event = JSON.stringify({
     eventID: at,
     eventTime: new Date(1_770_000_000_000 + at).toISOString(),

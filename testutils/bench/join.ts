@@ -22,7 +22,8 @@ const events = z.coerce.number().int().min(SEGMENT_LENGTH).parse(values.events);
 
 await withProcesses(async (processes, directory) => {
   console.log(`${describeMachine()}, ${events} events`);
-  const [archive, flags] = [join(directory, 'archive'), ['--memory', '1G']];
+  const archive = join(directory, 'archive');
+  const flags = ['--memory', '1G'];
   const qed = await startQed(processes, join(directory, 'log'), flags);
   await fillTo(qed, events);
   // The archive is added last, so that its only snapshot covers the whole log.

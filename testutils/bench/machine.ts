@@ -97,7 +97,8 @@ function statusBytes(pid: number, field: string): number | undefined {
 /** The least-squares slope. */
 export function slope(points: readonly (readonly [x: number, y: number])[]): number {
   const mean = (at: 0 | 1): number => points.reduce((sum, point) => sum + point[at], 0) / points.length;
-  const [meanX, meanY] = [mean(0), mean(1)];
+  const meanX = mean(0);
+  const meanY = mean(1);
   const above = points.reduce((sum, [x, y]) => sum + (x - meanX) * (y - meanY), 0);
   const below = points.reduce((sum, [x]) => sum + (x - meanX) ** 2, 0);
   return above / below;
@@ -121,7 +122,8 @@ function perEvent(seconds: number, count: number): string {
 
 /** Includes the start of the process. Its counters disappear with it, so they are sampled. */
 export async function measure(child: RunningProcess, count: number, exitCode = 0) {
-  let [peak, cpu] = [NaN, NaN];
+  let peak = NaN;
+  let cpu = NaN;
   const timer = setInterval(() => {
     peak = peakBytesOf(child.pid) ?? peak;
     cpu = cpuSecondsOf(child.pid) ?? cpu;
@@ -135,7 +137,9 @@ export async function measure(child: RunningProcess, count: number, exitCode = 0
 
 /** The median, with the minimum and maximum. */
 export function spread(samples: readonly number[], digits: number): string {
-  const [middle, low, high] = [median(samples), Math.min(...samples), Math.max(...samples)];
+  const middle = median(samples);
+  const low = Math.min(...samples);
+  const high = Math.max(...samples);
   return `${middle.toFixed(digits)} (${low.toFixed(digits)} to ${high.toFixed(digits)})`;
 }
 

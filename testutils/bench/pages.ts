@@ -19,7 +19,9 @@ import {
 } from './servers.ts';
 import { rareLabels } from './workload.ts';
 
-const [CONNECTIONS, TURNS, TURN_PAGES_MAX] = [4, 8, 300];
+const CONNECTIONS = 4;
+const TURNS = 8;
+const TURN_PAGES_MAX = 300;
 
 const { values } = parseArgs({
   options: {

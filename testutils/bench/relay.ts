@@ -126,7 +126,8 @@ async function reportDelay(client: Client, db: pg.Client): Promise<void> {
 }
 
 async function run(qed: Qed, url: string, connections: readonly pg.Client[]): Promise<void> {
-  const [client, db] = [await clientOf(qed), connections[0]!];
+  const client = await clientOf(qed);
+  const db = connections[0]!;
   await db.query(SCHEMA + TABLES);
   await compare('transactions', 0.75, {
     'with qed.audit': () => transactionRate(connections, AUDIT),

@@ -58,9 +58,11 @@ const inodesIn = (trees: string) =>
 /** Leaves the earlier images in `saved`. Returns the size of the log and the rate of appends. */
 async function crash(qed: Qed, trees: string, saved: string) {
   const before = await qed.size();
-  let [sent, isDone] = [0, false];
+  let sent = 0;
+  let isDone = false;
   function poll(): void {
-    const [now, then] = [inodesIn(trees), inodesIn(saved)];
+    const now = inodesIn(trees);
+    const then = inodesIn(saved);
     isDone ||= now[0] !== then[0] && sent >= events;
     if (isDone || now.join() === then.join() || existsSync(join(trees, 'image.next'))) return;
     // The image may have been completed just now. The next poll will tell.
@@ -96,7 +98,8 @@ await withProcesses(async (processes, directory) => {
     const path = join(directory, `copy-${sides.length}`);
     for (const suffix of ['', '-raft']) cpSync(join(dir, `log${suffix}`), path + suffix, { recursive: true });
     const qed = await startQed(processes, path, flags, options);
-    const [trees, saved] = [join(path, 'hyper'), `${path}-saved`];
+    const trees = join(path, 'hyper');
+    const saved = `${path}-saved`;
     const { size, rate } = await crash(qed, trees, saved);
     const [hyper, index] = IMAGES.map(
       (image) => size - (readImage(join(saved, image), ({ version }) => version) ?? 0),

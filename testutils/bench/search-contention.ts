@@ -24,7 +24,8 @@ const HEAVY_QUERIES = 4;
 
 export async function measureFairness(processes: Processes, directory: string): Promise<void> {
   await withCopy(processes, directory, await trailLog(processes, directory), async (qed) => {
-    const [client, { large, medium }] = [await clientOf(qed), trailTenants()];
+    const client = await clientOf(qed);
+    const { large, medium } = trailTenants();
     const heavy = await client.createViewerToken({ tenant: large });
     const light = await client.createViewerToken({ tenant: medium });
     async function timePages(): Promise<number[]> {
@@ -57,7 +58,8 @@ export async function measureFairness(processes: Processes, directory: string): 
 
 export async function measureSteady(processes: Processes, directory: string): Promise<void> {
   await withCopy(processes, directory, await trailLog(processes, directory), async (qed) => {
-    const [lines, questions] = [trailLines(), Object.values(trailQuestions())];
+    const lines = trailLines();
+    const questions = Object.values(trailQuestions());
     const bulkRate =
       BULK_EVENTS * (await sendFor(qed, BULK_CONNECTIONS, settings.seconds / 3, () => bulkRequest(lines)));
     const rate = bulkRate / 10;
@@ -91,7 +93,8 @@ export async function measureSteady(processes: Processes, directory: string): Pr
       }
       return beside([append], search);
     });
-    const [calm, busy] = [geometricMean(idle.map(({ ms }) => ms)), geometricMean(runs.map(median))];
+    const calm = geometricMean(idle.map(({ ms }) => ms));
+    const busy = geometricMean(runs.map(median));
     console.log(
       `  appends: ${Math.round(appended / seconds())}/s for ${seconds().toFixed(0)} s; in bulk ${Math.round(bulkRate)}/s`,
     );

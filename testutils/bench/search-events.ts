@@ -19,7 +19,8 @@ export const trailLines = (): Lines =>
   settings.file ? linesOf(settings.file) : generateCloudTrail(settings.events);
 
 function* linesOf(path: string): Lines {
-  const [buffer, decoder] = [Buffer.alloc(2 ** 20), new StringDecoder()];
+  const buffer = Buffer.alloc(2 ** 20);
+  const decoder = new StringDecoder();
   for (let at = 0, rest = ''; ;) {
     const file = openSync(path, 'r');
     const length = readSync(file, buffer, 0, buffer.length, at);
@@ -37,7 +38,8 @@ export function* textLines(): Lines {
   const random = seededRandom(1);
   for (let index = 0; ; index++) {
     const number = random.below(1 + random.below(5_000));
-    const [user, ip] = [`person${number}`, `10.${number % 251}.${number % 241}.${random.below(4)}`];
+    const user = `person${number}`;
+    const ip = `10.${number % 251}.${number % 241}.${random.below(4)}`;
     const isFailure = random.chance(0.05);
     const outcome = random.chance(0.002) ? 'quarantined' : 'processed';
     const messages = [
@@ -81,7 +83,8 @@ export const TOP_TEN: Question = { by: 'sourceIPAddress' };
 
 export function trailQuestions(): Readonly<Record<string, Question>> {
   const { eventID } = JSON.parse(trailLines().next().value) as { eventID: string };
-  const [since, until] = [new Date(END - HOUR_MS).toISOString(), new Date(END).toISOString()];
+  const since = new Date(END - HOUR_MS).toISOString();
+  const until = new Date(END).toISOString();
   return {
     'rare word': { q: 'quarantined' },
     'absent word': { q: 'mimikatz', limit: '50' },

@@ -82,7 +82,8 @@ export async function comparePresets(processes: Processes, directory: string): P
   for (const [i, { name }] of rows.entries()) {
     const { answer, ms } = without[i]!;
     assert.deepEqual([before[i]!.answer, after[i]!.answer], [answer, answer], `the matches of "${name}"`);
-    const [early, late] = [before[i]!.ms / ms, after[i]!.ms / ms];
+    const early = before[i]!.ms / ms;
+    const late = after[i]!.ms / ms;
     report(
       `  ${name.padEnd(26)}${ms.toFixed(0).padStart(5)} ms without, ${early.toFixed(2)} × if set before, ${late.toFixed(2)} × if set after`,
       'at most 2',
@@ -93,7 +94,8 @@ export async function comparePresets(processes: Processes, directory: string): P
 
 export async function measureText(processes: Processes, directory: string): Promise<void> {
   const log = await loadedLog(processes, directory, { name: 'text', lines: textLines });
-  const [lines, counts] = [textLines(), TEXT_QUESTIONS.map(() => 0)];
+  const lines = textLines();
+  const counts = TEXT_QUESTIONS.map(() => 0);
   let chars = 0;
   for (let left = settings.events; left > 0; left--) {
     const line = lines.next().value;

@@ -4,7 +4,8 @@ import { join, resolve } from 'node:path';
 import { BULK_EVENTS, qedPost } from './servers.ts';
 import { appendJsonOf, nextEvents, textOf, type AuditEvent } from './workload.ts';
 
-export const [FAILED_EVERY, DENIED_EVERY] = [2_000, 200];
+export const FAILED_EVERY = 2_000;
+export const DENIED_EVERY = 200;
 
 /** An unfinished log is removed. */
 export function searchLog(directory: string, events: number) {

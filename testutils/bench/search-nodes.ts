@@ -15,7 +15,8 @@ import { API_KEY, BULK_CONNECTIONS, BULK_EVENTS, startQed, type Qed, type QedOpt
 export const SEGMENT_EVENTS = 65_536;
 const WAIT_MS = 3_600_000;
 /** A question is repeated until it has this many runs, or has taken this long. */
-const [RUNS_MAX, REPEAT_MS] = [5, 1_500];
+const RUNS_MAX = 5;
+const REPEAT_MS = 1_500;
 
 export const startNode = (processes: Processes, path: string, options?: QedOptions): Promise<Qed> =>
   startQed(processes, path, ['--memory', settings.memory], options);
@@ -62,7 +63,8 @@ interface LogRecipe {
 export async function loadedLog(processes: Processes, directory: string, recipe: LogRecipe): Promise<string> {
   const source = settings.file === undefined ? 'generated' : basename(settings.file);
   const root = resolve(settings.dir ?? directory, `${recipe.name}-${source}-${settings.events}`);
-  const [path, done] = [join(root, 'log'), join(root, 'log.done')];
+  const path = join(root, 'log');
+  const done = join(root, 'log.done');
   if (existsSync(done)) return path;
   rmSync(root, { recursive: true, force: true });
   mkdirSync(root, { recursive: true });
@@ -98,7 +100,8 @@ export async function withCopy<Result>(
 }
 
 export async function reportPeak(qed: Qed): Promise<void> {
-  const [peak, limit] = [peakBytesOf(qed.pid()) ?? NaN, await qed.metric('qed_memory_limit_bytes')];
+  const peak = peakBytesOf(qed.pid()) ?? NaN;
+  const limit = await qed.metric('qed_memory_limit_bytes');
   report(`  peak resident memory: ${megabytes(peak)}`, `at most ${megabytes(limit)}`, peak <= limit);
 }
 

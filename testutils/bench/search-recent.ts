@@ -37,7 +37,8 @@ export async function compareRecent(processes: Processes, directory: string): Pr
   });
   await withCopy(processes, directory, shortLog, (short) =>
     withCopy(processes, directory, longLog, async (long) => {
-      const [askLong, askShort] = [lastHourOf(long, events + added), lastHourOf(short, events)];
+      const askLong = lastHourOf(long, events + added);
+      const askShort = lastHourOf(short, events);
       // A warm-up, with equally many searches for both.
       await repeatFor(settings.seconds / 3, [() => askLong().then(askShort)]);
       const { ratio, text } = await compareReads(askLong, askShort, `of ${events}:`);

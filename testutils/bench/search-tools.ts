@@ -25,7 +25,8 @@ import { loadedVictoriaLogs } from './victoria-logs.ts';
 const { events } = settings;
 const JQ_EVENTS = Math.min(events, 1_000_000);
 /** A measurement is repeated until it has this many runs, or has taken this long. */
-const [RUNS_MAX, SECONDS_MAX] = [5, 5];
+const RUNS_MAX = 5;
+const SECONDS_MAX = 5;
 
 interface Question {
   readonly name: string;
@@ -166,7 +167,8 @@ export async function compareTools(processes: Processes, directory: string): Pro
       print('complete, command', await timeCommand(qed, question, []));
     if (isSmall) print('complete, warm SDK', await timeSdk(qed, client, question, false));
   }
-  const [peak, limit] = [peakBytesOf(qed.pid()) ?? NaN, await qed.metric('qed_memory_limit_bytes')];
+  const peak = peakBytesOf(qed.pid()) ?? NaN;
+  const limit = await qed.metric('qed_memory_limit_bytes');
   report(
     `peak resident memory of the node: ${megabytes(peak)}`,
     `at most ${megabytes(limit)}`,

@@ -129,7 +129,8 @@ interface Writes {
 
 /** Asks for the top ten while the writes go on. The time of a failed search counts too. */
 async function searchBeside({ qed, lines }: Side, writes: Writes, seconds: number) {
-  const [times, failures]: [number[], string[]] = [[], []];
+  const times: number[] = [];
+  const failures: string[] = [];
   async function search(): Promise<void> {
     await sleep(PAUSE_MS);
     times.push(

@@ -53,7 +53,8 @@ export async function startQed(
   flags: string[] = [],
   { build = ROOT, env, onStart }: QedOptions = {},
 ) {
-  const [port, mgmtPort] = [await freePort(), await freePort()];
+  const port = await freePort();
+  const mgmtPort = await freePort();
   const ports = { http: port, mgmt: mgmtPort, metrics: await freePort(), raft: await freePort() };
   const addresses = Object.entries(ports).flatMap(([name, one]) => [`--${name}-addr`, `127.0.0.1:${one}`]);
   const paths = ['--path', path, '--raftpath', `${path}-raft`];

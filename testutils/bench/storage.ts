@@ -45,7 +45,8 @@ const amount = z.coerce
   .number()
   .int()
   .min(2 * SCAN_EVENTS);
-const [events, sample] = [amount.parse(values.events), amount.parse(values.sample)];
+const events = amount.parse(values.events);
+const sample = amount.parse(values.sample);
 const MEMORY = ['--memory', '1G'];
 const TIERED = [...MEMORY, '--archive', ARCHIVE, '--cache-size', values['cache-size']];
 
@@ -76,7 +77,8 @@ await withProcesses(async (processes, directory) => {
   console.log(`${describeMachine()}, ${TIERED.join(' ')}`);
   const plain = await startQed(processes, join(directory, 'plain'), MEMORY);
   console.log(`without a bucket: ${perSecond(sample, await elapsed(() => fillTo(plain, sample)))}`);
-  const [plainCpu, localScanMs] = [cpuOf(plain), await scan(plain)];
+  const plainCpu = cpuOf(plain);
+  const localScanMs = await scan(plain);
   await plain.stop('SIGTERM');
 
   const qed = await startQed(processes, join(directory, 'log'), TIERED);
@@ -112,7 +114,8 @@ await withProcesses(async (processes, directory) => {
   ];
   const joinedAt = performance.now();
   const joined = await startQed(processes, join(directory, 'joined'), flags);
-  const [follower, leader] = [await clientOf(joined), await clientOf(qed)];
+  const follower = await clientOf(joined);
+  const leader = await clientOf(qed);
   assert.deepEqual((await follower.snapshot()).snapshot, (await leader.snapshot()).snapshot);
   console.log(`join: ${((performance.now() - joinedAt) / 1000).toFixed(1)} s, identical roots`);
   atMost('CPU of a join against replay', cpuOf(joined) / events / replayCpu, 0.2);
@@ -124,7 +127,8 @@ await withProcesses(async (processes, directory) => {
 
 /** Returns the time from the last append to its publication. */
 async function fill(qed: Qed, size: number): Promise<number> {
-  const [added, before] = [size - (await qed.size()), traffic.requests];
+  const added = size - (await qed.size());
+  const before = traffic.requests;
   const rate = perSecond(added, await elapsed(() => fillTo(qed, size)));
   const lagMs = await elapsed(async () => {
     while (parseManifest((await store.get('manifest'))!.bytes).size < size) await sleep(200);
@@ -138,7 +142,7 @@ async function fill(qed: Qed, size: number): Promise<number> {
 
 /** Waits for eviction and state snapshots to finish. */
 async function settle(): Promise<void> {
-  for (let [seen, rounds] = [-1, 0]; seen !== traffic.requests && rounds < 12; rounds++) {
+  for (let seen = -1, rounds = 0; seen !== traffic.requests && rounds < 12; rounds++) {
     seen = traffic.requests;
     await sleep(10_000);
   }

@@ -43,7 +43,8 @@ await withProcesses(async (processes, directory) => {
 
 function eventAt(at: number) {
   const tenant = (at * PAGE) % events < PAGE ? SMALL : `org-${1 + random.below(tenants - 1)}`;
-  const [actor, action] = [`${tenant}/user-${random.below(10)}`, `${tenant}/action-${random.below(5)}`];
+  const actor = `${tenant}/user-${random.below(10)}`;
+  const action = `${tenant}/action-${random.below(5)}`;
   const event = JSON.stringify({ id: at, actor, action, target: `document-${random.below(1e9)}` });
   return { event, tenant, labels: [`actor:${actor}`, `action:${action}`] };
 }

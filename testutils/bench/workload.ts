@@ -46,7 +46,9 @@ const ACTORS = Array.from({ length: 20_000 }, (_, at) => ({
 let time = Date.UTC(2026, 0);
 
 export function nextEvent(): AuditEvent {
-  const [actorRank, kind, targetRank] = [rank(ACTORS.length), rank(40) - 1, rank(200_000)];
+  const actorRank = rank(ACTORS.length);
+  const kind = rank(40) - 1;
+  const targetRank = rank(200_000);
   const { id, ip, browser, session } = ACTORS[actorRank - 1]!;
   const type = TYPES[Math.floor(kind / VERBS.length)]!;
   const tenant = `org_${rank(TENANTS)}`;

@@ -26,7 +26,8 @@ export interface FileKind {
   readonly isIn?: (layout: Layout) => boolean;
 }
 
-const [SEALED, OPEN] = [{ first: SEGMENT_LENGTH }, { first: 2 * SEGMENT_LENGTH }];
+const SEALED = { first: SEGMENT_LENGTH };
+const OPEN = { first: 2 * SEGMENT_LENGTH };
 const LOCAL = { ...SEALED, isIn: ({ evicts }: Layout) => !evicts };
 /** A log of this size gets tree images only for a state snapshot. */
 const IMAGE = { pattern: /^image$/, holds: 'derived', isIn: ({ hasArchive }: Layout) => hasArchive } as const;

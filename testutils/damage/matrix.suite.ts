@@ -37,7 +37,8 @@ const PARTS = {
 /** Runs every case of a part, and ends with a summary of those that ran. */
 export function partSuite(part: (typeof PARTS)[Place]): void {
   const cases = CASES.filter(({ place }) => PARTS[place] === part);
-  let [ran, failed] = [0, 0];
+  let ran = 0;
+  let failed = 0;
   const losses: string[] = [];
 
   matrixSuite(cases, ({ name }, { violation, lost = 0, followed }) => {

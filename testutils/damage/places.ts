@@ -65,7 +65,8 @@ const tenantAt = (version: number): string => TENANTS[version % TENANTS.length]!
 
 /** Keys are fixed, so that a flipped bit in one has the same effect in every run. */
 export function writeLogKey(path: string, generation: number) {
-  const [origin, logKeyPath] = [`log/${generation}`, join(path, `log_key_${generation}.pem`)];
+  const origin = `log/${generation}`;
+  const logKeyPath = join(path, `log_key_${generation}.pem`);
   writeFileSync(logKeyPath, formatPrivateKey(keyOfSeed(generation)), { mode: 0o600 });
   return createLogSigner(origin, keyOfSeed(generation));
 }

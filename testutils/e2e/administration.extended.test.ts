@@ -408,7 +408,8 @@ describeInBrowser((browserPath) => {
           await addEvents(log);
           const key = await createKey(log, 'app', ['append', 'read']);
           const { token } = await client.createViewerToken({ tenant: 'acme' });
-          const [isToken, isPerson] = [who.includes('token'), who.includes('person')];
+          const isToken = who.includes('token');
+          const isPerson = who.includes('person');
           if (isPerson) await page.setExtraHTTPHeaders({ authorization: `Bearer ${await sign()}` });
           await log.visit('', isPerson ? '' : isToken ? token : key);
           for (const name of [...(isToken ? [] : ['API keys']), 'Retention', 'Label rules', 'Erasure']) {

@@ -56,7 +56,8 @@ function makeCases(): { vkey: string; cases: Case[] } {
   const event = encodeHex(digestOf('b'));
   const present = log.membership(digestOf('b'));
   const absent = log.membership(digestOf('z'));
-  const [start, end] = [log.signedSnapshot(1), log.signedSnapshot(4)];
+  const start = log.signedSnapshot(1);
+  const end = log.signedSnapshot(4);
   const proof = log.incremental(1, 4);
   const z = encodeHex(digestOf('z'));
   return {

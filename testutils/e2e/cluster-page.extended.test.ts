@@ -27,7 +27,8 @@ async function startCluster(processes: Processes, directory: string) {
   await waitForResponse(`http://${store}/alert`);
 
   async function startNode(id: string, flags: string) {
-    const [http, mgmt] = [await address(), await address()];
+    const http = await address();
+    const mgmt = await address();
     const process = processes.start(`start -k ${KEY} -p ${join(directory, id)} --node-id ${id} ${flags}
       --origin ${ORIGIN} --private-key ${keyPath} --mirror-url http://${store} --archive ${join(directory, 'archive')}
       --http-addr ${http} --mgmt-addr ${mgmt} --metrics-addr 127.0.0.1:0 --raft-addr ${await address()}`);

@@ -8,7 +8,8 @@ import { freePort } from '../fixtures/temp.ts';
 import { until } from '../fixtures/wait-until.ts';
 import { waitForResponse, withProcesses } from './harness/processes.ts';
 
-const [SEGMENTS, SEGMENT_LENGTH] = [24, 256];
+const SEGMENTS = 24;
+const SEGMENT_LENGTH = 256;
 const EVENTS = SEGMENTS * SEGMENT_LENGTH + 200;
 /** One event in each segment is a secret. */
 const isSecret = (n: number) => n % SEGMENT_LENGTH === 7;
@@ -22,7 +23,8 @@ const headers = {
 it('leaves no erased name or value after kill -9 during a build, and rebuilds a damaged file', () =>
   withProcesses(async (processes, directory) => {
     const http = `127.0.0.1:${await freePort()}`;
-    const [data, segments] = [join(directory, 'data'), join(directory, 'data', 'segments')];
+    const data = join(directory, 'data');
+    const segments = join(directory, 'data', 'segments');
     async function start() {
       const line = `start -p ${data} --origin ${ORIGIN} --http-addr ${http} --mgmt-addr 127.0.0.1:0 --metrics-addr 127.0.0.1:0 --gossip-addr off`;
       const env = { TEST_SEGMENT_LENGTH: String(SEGMENT_LENGTH), QED_API_KEY: headers['api-key'] };

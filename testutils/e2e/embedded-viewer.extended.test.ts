@@ -33,7 +33,8 @@ describeInBrowser((browserPath) => {
   let stopped: Promise<void>;
   let page: Page;
   /** Two origins of the same server. Only the first may embed the viewer. */
-  let [hostUrl, foreignUrl] = ['', ''];
+  let hostUrl = '';
+  let foreignUrl = '';
 
   async function post(path: string, body: object): Promise<string> {
     const headers = {
@@ -267,7 +268,8 @@ describeInBrowser((browserPath) => {
     ['begins', '2023-03-12', '-03:30', '-02:30', /11 Mar 2023.* 20:30.* to 13 Mar 2023.* 21:29/],
     ['ends', '2022-11-06', '-02:30', '-03:30', /5 Nov 2022.* 21:30.* to 7 Nov 2022.* 20:29/],
   ])('exports the day on which daylight saving time %s', async (tenant, day, before, after, widened) => {
-    const [first, last] = [Date.parse(`${day}T00:00${before}`), Date.parse(`${day}T23:59:59.999${after}`)];
+    const first = Date.parse(`${day}T00:00${before}`);
+    const last = Date.parse(`${day}T23:59:59.999${after}`);
     for (const time of [first - 86_400_000, first - 1, first, last, last + 1])
       await post('/audit-events', {
         tenant,
@@ -435,7 +437,8 @@ describeInBrowser((browserPath) => {
   });
 
   it('finds a target by its name, and shows its history after a click or with a label', async () => {
-    const [tenant, id] = ['invoices', 'inv "2*'];
+    const tenant = 'invoices';
+    const id = 'inv "2*';
     const event = { tenant, action: 'invoice.updated', actor: { id: 'u1' }, targets: [{ id }] };
     const metadata = { changes: { amount: { from: 950, to: '1,150' } } };
     for (const change of [{ metadata }, { actor: { id: 'u2' } }, { targets: [{ id: 'other' }] }])

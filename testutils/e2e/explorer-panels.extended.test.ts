@@ -14,7 +14,8 @@ import {
   builtConsole,
 } from './pages.ts';
 
-const [START, HOUR] = [Date.UTC(2026, 2, 1), 3_600_000];
+const START = Date.UTC(2026, 2, 1);
+const HOUR = 3_600_000;
 
 describeInBrowser((browserPath) => {
   it('does not show an event whose label names are missing as unlabelled', async () => {

@@ -127,7 +127,8 @@ describeInBrowser((browserPath) => {
 
   it('finds, opens, exports and verifies events offline in ten interactions', async () => {
     const count = countOf('actor:benjamin', 'service:iam');
-    const [file, verifier] = [join(log.directory, 'export'), join(log.directory, 'verifier.html')];
+    const file = join(log.directory, 'export');
+    const verifier = join(log.directory, 'verifier.html');
     await writeFile(verifier, builtConsole().get('/verifier.html')!.bytes);
     await openSignedIn('tenant=&column=actor&column=service');
     let key = '';
@@ -538,10 +539,8 @@ describeInBrowser((browserPath) => {
   it('renews the token of an embedded viewer, but only for the same scope', async () => {
     await fill('embedded', 2);
     const expired = await client.createViewerToken({ tenant: 'embedded', ttlSeconds: 1 });
-    const [wider, valid] = [
-      await client.createViewerToken(),
-      await client.createViewerToken({ tenant: 'embedded' }),
-    ];
+    const wider = await client.createViewerToken();
+    const valid = await client.createViewerToken({ tenant: 'embedded' });
     await sleep(Math.max(0, expired.expiresAt - Date.now()));
     await page.goto(parentUrl);
     await page.evaluate(`

@@ -24,7 +24,8 @@ afterEach(() => Promise.all(cleanups.splice(0).map((close) => close())));
 async function startTinyproxy(processes: Processes, directory: string) {
   const resolver = await startForwardProxy();
   cleanups.push(resolver.close);
-  const [port, path] = [await freePort(), join(directory, 'tinyproxy.conf')];
+  const port = await freePort();
+  const path = join(directory, 'tinyproxy.conf');
   const upstream = `Upstream http ${new URL(resolver.url).host} ".test"`;
   writeFileSync(
     path,
@@ -37,7 +38,8 @@ async function startTinyproxy(processes: Processes, directory: string) {
 
 async function startReceiver(directory: string) {
   const { privateKey } = generateKeyPairSync('ed25519');
-  const [cert, ca] = [createCertificate(privateKey, 'siem.test'), join(directory, 'ca.pem')];
+  const cert = createCertificate(privateKey, 'siem.test');
+  const ca = join(directory, 'ca.pem');
   writeFileSync(ca, cert);
   let received = '';
   const server = createServer(
@@ -58,7 +60,8 @@ itUnless(noObjectStore ?? (tinyproxy === undefined && 'there is no tinyproxy: in
       cleanups.push(store.close);
       const proxy = await startTinyproxy(processes, directory);
       const receiver = await startReceiver(directory);
-      const [address, data] = [`127.0.0.1:${await freePort()}`, join(directory, 'data')];
+      const address = `127.0.0.1:${await freePort()}`;
+      const data = join(directory, 'data');
       const env = {
         ...store.env,
         AWS_ENDPOINT_URL: store.env['AWS_ENDPOINT_URL']!.replace('127.0.0.1', 's3.test'),

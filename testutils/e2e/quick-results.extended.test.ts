@@ -245,10 +245,8 @@ describeInBrowser((browserPath) => {
 
   // This test comes last, because it doubles the log.
   it('opens a large trail on its latest events, and the history of an object whole', async () => {
-    const [texts, labels] = [
-      Array.from({ length: 3_000 }, (_, i) => `read ${i}`),
-      Array.from({ length: 3_000 }, () => ['doc:1']),
-    ];
+    const texts = Array.from({ length: 3_000 }, (_, i) => `read ${i}`);
+    const labels = Array.from({ length: 3_000 }, () => ['doc:1']);
     for (let i = 0; i < 34; i++) await client.addBulk(texts, { tenant: 'big', labels });
     await page.goto((await client.createViewerToken({ tenant: 'big' })).link);
     await waitForVerdict(page, 'partial', /^Latest \d\d,\d+ events/);

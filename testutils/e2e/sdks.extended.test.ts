@@ -174,7 +174,8 @@ describe('the Go and Python SDKs', () => {
   }
 
   async function logWithGateway(): Promise<string> {
-    const [log, address] = [await logWithoutTenants(), `127.0.0.1:${await freePort()}`];
+    const log = await logWithoutTenants();
+    const address = `127.0.0.1:${await freePort()}`;
     start(
       `gateway --listen ${address} --range 7 --spool ${join(folder, 'spool')} -k admin --to ${log.split(' ')[0]!}`,
     );

@@ -49,7 +49,8 @@ testShipper(
     onEnd(() => dispatcher.destroy());
     const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
     const key = write('accounts.pem', privateKey.export({ type: 'sec1', format: 'pem' }));
-    const [port, auditFile] = [await freePort(), write('audit.log', '')];
+    const port = await freePort();
+    const auditFile = write('audit.log', '');
     processes.start(
       `${flags!.replaceAll('/etc/kubernetes', directory)} --audit-log-path=${auditFile}
     --etcd-servers=${etcd.url} --cert-dir=${directory} --secure-port=${port} --bind-address=127.0.0.1

@@ -55,7 +55,8 @@ export function logTransport({ origin = 'example.org/log', seed = 1 } = {}, tree
   const sign = (version: number) => signSnapshot(balloon, version, signer);
 
   function append(fields: TestRequest): AppendedRange {
-    const [versionFirst, request] = [balloon.size, requestOf(fields)];
+    const versionFirst = balloon.size;
+    const request = requestOf(fields);
     batchEnds.push(apply(batchOf(batchEnds.length + 1, request)).version);
     return { versionFirst, count: balloon.size - versionFirst, seed: request.seed };
   }

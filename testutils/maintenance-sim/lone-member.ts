@@ -23,7 +23,8 @@ export async function withLoneMember<Result>(
   const random = seededRandom(0);
   const time = virtualProcess(random);
   const onChange = (): void => undefined;
-  const [log, bucket] = [new ReplicatedLog(1, random), new Bucket(random, onChange)];
+  const log = new ReplicatedLog(1, random);
+  const bucket = new Bucket(random, onChange);
   const member = new Member({ id: 0, random, log, bucket, evicts, onChange, trace: undefined });
 
   async function archiveSegments(count: number): Promise<void> {

@@ -54,7 +54,8 @@ const SEGMENT_LENGTH = 256;
 /** As in a real node, bulk appends then wait at a lag of one and a half segments. */
 const SCAN_RATE = SEGMENT_LENGTH / 2;
 const PUBLISH_MS = 1_000;
-const [LATENCY_MS_MAX, SLOW_MS_MAX] = [10, 3_000];
+const LATENCY_MS_MAX = 10;
+const SLOW_MS_MAX = 3_000;
 /** PKCS #8, with a seed of zeros. */
 const LOG_KEY: KeyObject = createPrivateKey({
   key: Buffer.from(`302e020100300506032b657004220420${'00'.repeat(32)}`, 'hex'),

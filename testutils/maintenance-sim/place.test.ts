@@ -2,7 +2,8 @@ import { encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { payloadOf, Place } from './place.ts';
 
 it('counts a corrupt block as present but unreadable, until it is cut off', () => {
-  const [place, name] = [new Place('node', () => undefined), '0.payloads'];
+  const place = new Place('node', () => undefined);
+  const name = '0.payloads';
   const write = (text: string) => place.update(name, encodeUtf8(text));
   write(payloadOf(0) + payloadOf(1));
   place.markDamaged(name, payloadOf(0).length, new Set([1]));

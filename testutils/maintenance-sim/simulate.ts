@@ -46,7 +46,8 @@ export interface SimulationOptions {
 }
 
 const ACTIONS = 30;
-const [MINUTE_MS, DAY_MS] = [60_000, 86_400_000];
+const MINUTE_MS = 60_000;
+const DAY_MS = 86_400_000;
 const TENANTS = [undefined, 'acme'] as const;
 const BUCKET_FAULTS: readonly BucketFault[] = [
   'outage',
@@ -114,7 +115,8 @@ class Simulation implements World {
     const { scenario } = options;
     const nodes = scenario ? (scenario === 'slow-purge' ? 3 : 1) : random.pick([1, 1, 3]);
     const evicts = (): boolean => random.chance(0.5) || scenario?.startsWith('evicted') === true;
-    const [log, bucket] = [new ReplicatedLog(nodes, random), new Bucket(random, onChange)];
+    const log = new ReplicatedLog(nodes, random);
+    const bucket = new Bucket(random, onChange);
     const trace = options.trace && this.#trace;
     [this.#log, this.bucket] = [log, bucket];
     this.members = Array.from(

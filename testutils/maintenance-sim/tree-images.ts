@@ -17,7 +17,8 @@ export interface ImagePart {
 /** Appends to `image`. */
 export function treesWithImage(image: ImagePart[]): OpenHyper {
   return (view, { readHeaders, entries, persist }) => {
-    const [hyper, index] = [new HyperTree(view.hash), new LabelIndex(view.hash)];
+    const hyper = new HyperTree(view.hash);
+    const index = new LabelIndex(view.hash);
     for (const { first, digests, headers } of image) {
       hyper.stage(digests, first);
       hyper.commit();
@@ -32,7 +33,8 @@ export function treesWithImage(image: ImagePart[]): OpenHyper {
       index,
       imagedSize,
       async imageTrees() {
-        const [first, end] = [imagedSize(), hyper.version];
+        const first = imagedSize();
+        const end = hyper.version;
         if (first === end) return;
         const digests = digestsOf((entries as Entries).entries(first, end));
         const headers = readHeaders!(first, end);

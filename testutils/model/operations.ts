@@ -138,7 +138,8 @@ async function eraseByQuery(context: Context): Promise<void> {
   const { random, model, deployment } = context;
   const stored = model.events.filter((one) => one.kind === 'client' && one.isStored && !one.erasure);
   if (stored.length === 0) return;
-  const [{ text, tenant }, quick] = [random.pick(stored), random.chance(0.5)];
+  const { text, tenant } = random.pick(stored);
+  const quick = random.chance(0.5);
   const query = `order=${String(fieldOf(JSON.parse(text), 'order'))}`;
   context.trace(`  erase ${query} in ${tenant}${quick ? ', quickly' : ''}`);
   const client = deployment.client(anyNode(context));
@@ -160,11 +161,9 @@ async function eraseByQuery(context: Context): Promise<void> {
 async function setRetention(context: Context): Promise<void> {
   const { random, model } = context;
   const tenant = random.pick([undefined, ...TENANTS]);
-  const [lifetime, minimumAge, hold] = [
-    random.pick([0, 1, 1, 3]),
-    random.pick([0, 0, 0, 0, 1, 3]),
-    random.chance(0.3),
-  ];
+  const lifetime = random.pick([0, 1, 1, 3]);
+  const minimumAge = random.pick([0, 0, 0, 0, 1, 3]);
+  const hold = random.chance(0.3);
   const settings: [Partial<Policy>, string][] = [
     [{ lifetime }, `--lifetime ${lifetime ? `${lifetime}d` : 'forever'} --yes`],
     [{ hold }, hold ? '--hold' : '--no-hold'],

@@ -131,7 +131,8 @@ async function findLabels(context: Context, _operator: Client, node: NodeName): 
     Array.from({ length: 1 + random.below(2) }, label),
   );
   const { bounds, inside } = randomBounds(context);
-  const [tenant, order] = [random.pick(TENANTS), random.pick(['asc', 'desc'] as const)];
+  const tenant = random.pick(TENANTS);
+  const order = random.pick(['asc', 'desc'] as const);
   const limit = random.pick([undefined, undefined, 1, 7]);
   const matches = inside
     .filter((one) => one.kind === 'client' && one.tenant === tenant)
@@ -147,7 +148,9 @@ async function findLabels(context: Context, _operator: Client, node: NodeName): 
 
 async function search(context: Context, client: Client): Promise<void> {
   const { random, model } = context;
-  const [wanted, excluded, tenant] = [random.pick(LABELS), random.pick(LABELS), random.pick(TENANTS)];
+  const wanted = random.pick(LABELS);
+  const excluded = random.pick(LABELS);
+  const tenant = random.pick(TENANTS);
   const [from, to] = randomInterval(context, model.events.length);
   const query = random.pick([
     { text: `label:"${wanted}" -label:"${excluded}"`, test: (has: boolean, lacks: boolean) => has && lacks },
@@ -170,7 +173,9 @@ async function search(context: Context, client: Client): Promise<void> {
 /** Asks for a field without a label, which only the columns or the payloads can decide. */
 async function searchOnNode(context: Context, _operator: Client, node: NodeName): Promise<void> {
   const { random, model, deployment } = context;
-  const [tenant, label, least] = [random.pick(TENANTS), random.pick(LABELS), random.below(200)];
+  const tenant = random.pick(TENANTS);
+  const label = random.pick(LABELS);
+  const least = random.below(200);
   const [from, to] = randomInterval(context, model.events.length);
   const key = readerOf(context, tenant) ?? OPERATOR_KEY;
   const [first, other] = [node, anyNode(context)].map((name) => nodeSearch(deployment.url(name), key));

@@ -9,7 +9,9 @@ it('finds no violation in the repository', () => {
 });
 
 const from = (path: string): string => `import { x } from '${path}';\n`;
-const [HASH, LEVEL, RAFT] = ['src/crypto/hash.ts', 'src/storage/level.ts', 'src/consensus/raft/core.ts'];
+const HASH = 'src/crypto/hash.ts';
+const LEVEL = 'src/storage/level.ts';
+const RAFT = 'src/consensus/raft/core.ts';
 const UPWARD = 'not a lower layer';
 
 const valid = {

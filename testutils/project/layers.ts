@@ -175,7 +175,8 @@ function importsOf(file: string, source: string): Import[] {
 }
 
 function importError(file: string, target: string, sources: ReadonlyMap<string, string>): string | undefined {
-  const [from, to] = [folderOf(file), folderOf(target)];
+  const from = folderOf(file);
+  const to = folderOf(target);
   if (target.startsWith('dist/')) return 'build output';
   if (to === undefined) return undefined;
   if (!sources.has(target)) return 'no such file';

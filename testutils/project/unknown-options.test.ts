@@ -5,7 +5,8 @@ import { createGateway, openLog } from '../../src/index.ts';
 import { logTransport } from '../fakes/log-transport.ts';
 
 const { trust, transport } = logTransport();
-const [vkey, endpoints] = [qed.formatVkey(trust.log), ['http://log.example']];
+const vkey = qed.formatVkey(trust.log);
+const endpoints = ['http://log.example'];
 // The fake log has a fixed clock, so its receipts are incomplete.
 const options = { endpoints, trust: vkey, transport, allowIncomplete: true };
 const client = qed.createClient(options);
@@ -96,7 +97,8 @@ it('logs the bytes of any buffer view', async () => {
   expect(logged).toEqual(qed.portableHash.digest(bytes.subarray(2)));
 });
 
-const [noTenant, noLabel] = [{ tenant: undefined } as object, { tenant: 'acme', label: undefined } as object];
+const noTenant = { tenant: undefined } as object;
+const noLabel = { tenant: 'acme', label: undefined } as object;
 
 it.each<[string, () => unknown]>([
   ['createClient', () => qed.createClient({ ...options, ...noTenant })],

@@ -94,12 +94,10 @@ it('names each file of the client that drives the verifier, and the primitives o
 
 it('lists no folder without need, and gives the size of each', () => {
   const wrong = rowsOf(SIZED_ROW).filter((row) => {
-    const [actual, listed] = [
-      linesOf(row),
-      cellsOf(row)
-        .slice(2)
-        .map((cell) => Number(cell.replace(',', ''))),
-    ];
+    const actual = linesOf(row);
+    const listed = cellsOf(row)
+      .slice(2)
+      .map((cell) => Number(cell.replace(',', '')));
     const isOff = (lines: number, i: number) =>
       (lines === 0) !== (listed[i] === 0) ||
       Math.abs(lines - listed[i]!) > Math.max(ROUNDED_LINES, lines * TOLERANCE);

@@ -91,7 +91,9 @@ export function referenceCheckInclusion(
   root: Uint8Array,
 ): boolean {
   if (index >= size) return false;
-  let [fn, sn, r] = [index, size - 1n, leaf];
+  let fn = index;
+  let sn = size - 1n;
+  let r = leaf;
   for (const p of proof) {
     if (sn === 0n) return false;
     if (fn % 2n === 1n || fn === sn) {
@@ -117,9 +119,11 @@ export function referenceCheckConsistency(
   if (first === second) return proof.length === 0 && same(firstRoot, secondRoot);
   if (proof.length === 0) return false;
   const steps = (first & (first - 1n)) === 0n ? [firstRoot, ...proof] : [...proof];
-  let [fn, sn] = [first - 1n, second - 1n];
+  let fn = first - 1n;
+  let sn = second - 1n;
   while (fn % 2n === 1n) [fn, sn] = [fn / 2n, sn / 2n];
-  let [fr, sr] = [steps[0]!, steps[0]!];
+  let fr = steps[0]!;
+  let sr = steps[0]!;
   for (const c of steps.slice(1)) {
     if (sn === 0n) return false;
     if (fn % 2n === 1n || fn === sn) {

@@ -222,7 +222,8 @@ async function checkPayloads(
 ): Promise<void> {
   const rows = await payloads.read([...entries.keys()]);
   for (const [version, entry] of entries.entries()) {
-    const [header, row] = [headers[version]!, rows[version]];
+    const header = headers[version]!;
+    const row = rows[version];
     const payload = entry[136] === 0 ? row?.payload : take('y', version)?.subarray(25);
     const isRequired = header[62] === 1 && payloads.erasedBy(version) === undefined;
     if (payload ? !isRequired : isRequired && header.readBigUInt64BE(63) === 0n)

@@ -102,7 +102,8 @@ export class Member {
   }
 
   static recordOf(id: number): MemberRecord {
-    const [nodeId, address] = [`n${id}`, `n${id}:1`];
+    const nodeId = `n${id}`;
+    const address = `n${id}:1`;
     const nodeKey = new Uint8Array(32).fill(id);
     return { id, nodeId, nodeKey, raftAddr: address, httpAddr: address, mgmtAddr: address };
   }
@@ -285,7 +286,8 @@ export class Member {
   /** A clock that stops when the process ends. */
   #clock(isAlive: () => boolean): Clock {
     const { clock } = this.cluster.env;
-    let [at, now] = [clock.now(), clock.now()];
+    let at = clock.now();
+    let now = clock.now();
     // Rounded up to a tenth. Otherwise a callback that is early by a rounding error would ask for a
     // wait of zero again and again.
     const after: Clock['after'] = (ms, run) =>

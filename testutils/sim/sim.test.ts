@@ -8,7 +8,8 @@ describe('a simulated cluster', () => {
   });
 
   it('is deterministic for a given seed', async () => {
-    const [a, b] = [await simulate(7, {}, true), await simulate(7, {}, true)];
+    const a = await simulate(7, {}, true);
+    const b = await simulate(7, {}, true);
     expect(a).toEqual(b);
     expect(a.trace.length).toBeGreaterThan(100);
   });

@@ -48,11 +48,10 @@ function impossibleLinks() {
 /** Version 12 is linked correctly, but the signed index hides it. */
 function staleHeads() {
   const labels = ['a', 'new'];
-  const [honest, stale] = [logWith({ labels }), logWith({ labels, isUnindexed: true })];
-  const [known, absent] = [
-    { ...A, from: 8, to: 11 },
-    { label: 'new', to: 11 },
-  ];
+  const honest = logWith({ labels });
+  const stale = logWith({ labels, isUnindexed: true });
+  const known = { ...A, from: 8, to: 11 };
+  const absent = { label: 'new', to: 11 };
   return [
     make('the head as a neighbour', null, known, [honest.chain(known)], { versions: [8], count: 1 }),
     make('an event that follows the head', BROKEN, known, [stale.chain(known, { after: 12 })]),
@@ -75,17 +74,16 @@ export function makeChainVectors() {
   const whole = log.chain(A);
   const edited = (why: string, code: Outcome, change: Partial<ChainJson>) =>
     make(why, code, A, [{ ...whole, ...change }]);
-  const [middle, paged, both] = [
-    { ...A, from: 3, to: 6 },
-    { ...A, limit: 2 },
-    { chains: [A, { label: 'b' }] },
-  ];
+  const middle = { ...A, from: 3, to: 6 };
+  const paged = { ...A, limit: 2 };
+  const both = { chains: [A, { label: 'b' }] };
   const ascending = { ...middle, limit: 2, order: 'asc' as const };
   const page = (position: number, request: ChainRequest = paged) =>
     log.chain({ at: 11, head: 8, position, ...request });
   const further = (why: string, change: Partial<ChainJson>) =>
     make(why, 'query-mismatch', paged, [log.chain(paged), { ...page(2), ...change }, page(0)]);
-  const [newer, older] = [log.event(4, 'headers'), log.event(3, 'headers')];
+  const newer = log.event(4, 'headers');
+  const older = log.event(3, 'headers');
   const nothing = { first: null, last: null, events: [] };
   const chains = [
     honest('a label', A, [8, 6, 4, 3, 1]),

@@ -8,7 +8,8 @@ import { type MembershipsJson } from '../fixtures/responses.ts';
 /** The log has signed the root of each tree, so no hash can reveal the forgery. */
 function signedTrees(log: SignedLog, first: Uint8Array) {
   const key = (prefix: string) => prefix.padEnd(64, '0');
-  const [ghost, sibling] = [key('0001'), key('ab')];
+  const ghost = key('0001');
+  const sibling = key('ab');
   const make = (
     why: string,
     holds: boolean,

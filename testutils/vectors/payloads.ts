@@ -29,7 +29,8 @@ function signed(why: string, code: Outcome, from: number, change: (log: Referenc
 
 function withoutNames(why: string, code: Outcome, length: number) {
   const log = sampleLog();
-  const [from, derived] = [log.rows.length, Array.from({ length: 16 }, (_, i) => `rule:${i}`)];
+  const from = log.rows.length;
+  const derived = Array.from({ length: 16 }, (_, i) => `rule:${i}`);
   log.append([{ payload: 'x'.repeat(length), derived }]);
   const entries = [{ ...log.event(from), labels: undefined }];
   return make(why, code, { from }, { ...log.list(from, 1), entries });
@@ -106,7 +107,8 @@ export function makePayloadVectors() {
   const early = log.list(6, 1, 'payloads', 8);
   const withErasures = (why: string, code: Outcome, change: object) =>
     make(why, code, { from: 6 }, { ...early, erasures: { ...early.erasures, ...change } });
-  const [expired, expiresAt] = [log.list(7, 1), START + 8000];
+  const expired = log.list(7, 1);
+  const expiresAt = START + 8000;
   const lists = [
     make('every status', null, { from: 0, limit: 11 }, log.list(0, 11), [
       null,

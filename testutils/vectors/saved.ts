@@ -27,7 +27,8 @@ function receiptCases(): Case[] {
   }
   const logged = (...forgery: Parameters<typeof logWith>) => savedReceipt(logWith(...forgery), 0, sent);
   const honest = logWith({});
-  const [a, b] = [honest.event(0, 'headers'), honest.event(1, 'headers')];
+  const a = honest.event(0, 'headers');
+  const b = honest.event(1, 'headers');
   const listing = (...entries: (typeof a)[]) => savedReceipt(honest, 0, sent, entries);
   return [
     ['a receipt', VKEY, logged({})],
@@ -43,14 +44,18 @@ function receiptCases(): Case[] {
 }
 
 export function makeSavedVectors() {
-  const [early, old, stolen, current] = [logOf('ab', 1), logOf('abcd', 1), logOf('xb', 1), logOf('abcef', 2)];
+  const early = logOf('ab', 1);
+  const old = logOf('abcd', 1);
+  const stolen = logOf('xb', 1);
+  const current = logOf('abcef', 2);
   const cosigner = witness(3);
   const treeAt = (version: number) => ({
     size: version + 1,
     root: current.snapshots[version]!.historyDigest,
   });
   const keys = `log ${current.signer.vkey}\npast ${old.signer.vkey} 3 ${encodeBase64(treeAt(2).root)}`;
-  const [past, revoked] = [`${keys}\nquorum none\n`, `${keys} revoked\nquorum none\n`];
+  const past = `${keys}\nquorum none\n`;
+  const revoked = `${keys} revoked\nquorum none\n`;
   const witnessed = `${keys}\nwitness w ${cosigner.vkey}\nquorum w\n`;
   function anchor(log: typeof old, version: number, isCosigned = false): string {
     const signed = log.signedSnapshot(version);

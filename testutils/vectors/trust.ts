@@ -7,8 +7,12 @@ import { caseOf, type Outcome } from './cases.ts';
 
 const keyOf = (seed: number) => privateKeyFromSeed(new Uint8Array(32).fill(seed));
 const signerOf = (n: number, seed = n) => createLogSigner(`example.org/log/${n}`, keyOf(seed));
-const [FIRST, SECOND, LOG, NEXT] = [signerOf(1), signerOf(2), signerOf(3), signerOf(4)];
-const [UNLISTED, IMPOSTOR] = [signerOf(5), signerOf(3, 6)];
+const FIRST = signerOf(1);
+const SECOND = signerOf(2);
+const LOG = signerOf(3);
+const NEXT = signerOf(4);
+const UNLISTED = signerOf(5);
+const IMPOSTOR = signerOf(3, 6);
 const WITNESS = createCosigner('witness', keyOf(7)).vkey;
 
 /** Nine events, of which the first `shared` are those of the main history. */
@@ -18,7 +22,9 @@ function history(shared: number): ReferenceLog {
   return log;
 }
 
-const [MAIN, EARLY_FORK, LATE_FORK] = [history(9), history(1), history(5)];
+const MAIN = history(9);
+const EARLY_FORK = history(1);
+const LATE_FORK = history(5);
 const rootAt = (size: number, log = MAIN) => log.signedSnapshot(size - 1).snapshot.historyDigest;
 const past = ({ vkey }: LogSigner, size: number) => `past ${vkey} ${size} ${base64(rootAt(size))}`;
 const lines = (...all: string[]) => `${all.join('\n')}\n`;
@@ -46,7 +52,9 @@ function parseCases() {
     trust,
     vkeys: [],
   });
-  const [log, witness, root] = [`log ${LOG.vkey}`, `witness w ${WITNESS}`, base64(rootAt(3))];
+  const log = `log ${LOG.vkey}`;
+  const witness = `witness w ${WITNESS}`;
+  const root = base64(rootAt(3));
   return [
     valid('a bare vkey', LOG.vkey, LOG),
     valid('a bare vkey and a newline', lines(LOG.vkey), LOG),
@@ -115,7 +123,9 @@ function liveCase(why: string, code: Outcome, stored: Tree | null, live: Tree, t
 }
 
 function liveCases() {
-  const [OUTDATED, MISMATCH, LOST] = ['trust-outdated', 'consistency-mismatch', 'history-lost'];
+  const OUTDATED = 'trust-outdated';
+  const MISMATCH = 'consistency-mismatch';
+  const LOST = 'history-lost';
   return [
     liveCase('rule 1: the log key', null, null, [LOG, 7]),
     liveCase('rule 1: a past key', OUTDATED, null, [FIRST, 3]),

@@ -66,14 +66,16 @@ export function drawHistory(random: Random): History {
   const drawTenant = () => random.pick([null, ...tenants, ...tenants.slice(0, 1)]);
   const drawPolicyTenant = () => (random.chance(0.5) ? null : drawTenant());
   // In some logs the rules come first and stay, and in some every event is JSON.
-  const [isRuled, isAllJson] = [random.chance(0.4), random.chance(0.4)];
+  const isRuled = random.chance(0.4);
+  const isAllJson = random.chance(0.4);
 
   if (tenants.length > 0) push(null, { type: 'tenant-secret' });
   if (isRuled || random.chance(0.5)) push(null, { type: 'rules', rules: drawRules(random, true) });
   if (random.chance(0.7)) push(null, { type: 'retention', lifetimeMs: 3 * DAY_MS, hold: false });
   while (entries.length < LENGTH) {
     time += random.below(12) * HOUR_MS + 1;
-    const [roll, tenant] = [random.below(100), drawTenant()];
+    const roll = random.below(100);
+    const tenant = drawTenant();
     const erasable = eventsOf({ entries }).filter((event) => event.tenant === tenant);
     if (roll < 8) push(drawPolicyTenant(), { type: 'rules', rules: drawRules(random, isRuled) });
     else if (roll < 17) {

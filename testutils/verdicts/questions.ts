@@ -146,12 +146,14 @@ function drawQuestion(
     query,
   };
   if (method === 'event') return { ...common, from: subject.version, to: subject.version };
-  const [from, to] = [Math.max(0, subject.version - random.below(12)), subject.version + random.below(12)];
+  const from = Math.max(0, subject.version - random.below(12));
+  const to = subject.version + random.below(12);
   const range = random.chance(0.3) ? random.pick([{ from }, { to }, { from, to }]) : {};
   if (method === 'list') return { ...common, ...range, order: 'asc' };
   const time = isSearch({ method }) && random.chance(0.7) ? 'event' : 'log';
   const day = Math.floor((time === 'log' ? subject.time : eventTimeOf(history, subject)) / DAY_MS);
-  const [since, end] = [(day - random.below(2)) * DAY_MS, (day + 1 + random.below(2)) * DAY_MS];
+  const since = (day - random.below(2)) * DAY_MS;
+  const end = (day + 1 + random.below(2)) * DAY_MS;
   const canStop = method === 'search' || method === 'quick search' || method === 'find';
   return {
     ...common,
@@ -169,7 +171,8 @@ function drawQuery(random: Random, history: History, event: Entry<'event'>): Que
     const label = random.pick(labelsOrCases(history, event));
     return random.pick([{ field, value }, { field, value }, { word: event.word }, { label }]);
   }
-  const [a, b] = [drawTerm(), drawTerm()];
+  const a = drawTerm();
+  const b = drawTerm();
   const negated = { not: { field: 'who', value: event.approver } } as const;
   return random.pick([
     EVERYTHING,
@@ -184,7 +187,8 @@ function drawQuery(random: Random, history: History, event: Entry<'event'>): Que
 
 function drawLabels(random: Random, history: History, event: Entry<'event'>): Query {
   const draw = () => ({ label: random.pick(labelsOrCases(history, event)) });
-  const [a, b] = [draw(), draw()];
+  const a = draw();
+  const b = draw();
   return random.pick([EVERYTHING, a, a, { and: [a, b] }, { or: [a, b] }]);
 }
 

@@ -83,7 +83,8 @@ describe('an audit', () => {
   it('remembers the checkpoint of an audit that could not read the headers', () =>
     withTempDir(async (statePath) => {
       const [first, second, other] = batches(2, 3, 4);
-      const [before, seen] = [signedLog([first!]), signedLog([first!, second!])];
+      const before = signedLog([first!]);
+      const seen = signedLog([first!, second!]);
       expect((await auditLog(before, { statePath })).status).toBe('verified');
       const files = filesOfLog(seen);
       const get: Files['get'] = (path, ...rest) =>
@@ -106,7 +107,8 @@ describe('an audit', () => {
     { isArchive: false, status: 'incomplete' },
   ])('is $status if an erased payload is served (archive: $isArchive)', async ({ isArchive, status }) => {
     const all = [payloadRequest(['private']), erasureOf(0)];
-    const [early, late] = [filesOfLog(signedLog(all.slice(0, 1))), filesOfLog(signedLog(all))];
+    const early = filesOfLog(signedLog(all.slice(0, 1)));
+    const late = filesOfLog(signedLog(all));
     expect(await auditFiles(late, { isArchive })).toMatchObject({ status: 'verified' });
     const get = (path: string) => (path === 'private/payloads/000/0' ? early : late).get(path);
     expect(await auditFiles({ ...late, get }, { isArchive })).toMatchObject({ status });
@@ -121,7 +123,8 @@ describe('an audit', () => {
       const next = () => ({ bytes: encodeUtf8(notes.length > 1 ? notes.shift()! : notes[0]!) });
       return { ...files, get: (path) => (path === 'checkpoint' ? Promise.resolve(next()) : files.get(path)) };
     }
-    const [before, after] = [later.signedSnapshot(1).checkpoint, later.signedSnapshot(3).checkpoint];
+    const before = later.signedSnapshot(1).checkpoint;
+    const after = later.signedSnapshot(3).checkpoint;
 
     it('saves the later checkpoint, so that the log cannot discard the erasure', () =>
       withTempDir(async (statePath) => {

@@ -422,7 +422,8 @@ async function resume(
     };
   }
   found.before = before;
-  const [date, entries] = [dateOf(before.time), count(known.size, 'entry')];
+  const date = dateOf(before.time);
+  const entries = count(known.size, 'entry');
   const verb = known.size > before.size ? 'seen' : 'audited';
   const message = `The checkpoint extends the ${entries} ${verb} on ${date}.`;
   return (

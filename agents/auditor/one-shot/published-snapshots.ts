@@ -33,7 +33,8 @@ export async function comparePublished(
   async function compare(signed: SignedSnapshot): Promise<void> {
     checkSignedSnapshot(signed, { log }, { hash, verify: nativeVerify });
     const { version, historyDigest: root } = signed.snapshot;
-    const [size, note] = [version + 1, signed.checkpoint];
+    const size = version + 1;
+    const note = signed.checkpoint;
     if (size <= tree.size) {
       found.compared += 1;
       if (!equalBytes(rootAt(size), root) || isInsideBatch(size))

@@ -23,7 +23,8 @@ const events = (name: string, length: number) =>
 const start = [events('a', 600), erasureOf(0), events('b', 423)];
 const requests = [...start, events('c', 100), retention({ hold: true })];
 /** The log when the audit is interrupted, with four bundles, and when it is repeated. */
-const [early, late] = [filesOfLog(signedLog(start)), filesOfLog(signedLog(requests))];
+const early = filesOfLog(signedLog(start));
+const late = filesOfLog(signedLog(requests));
 const trust = trustKey(signedLog([events('a', 1)]).trust.log);
 
 const auditFiles = (files: Files, options: Partial<AuditOptions> = {}): Promise<Audit> =>

@@ -62,7 +62,8 @@ const append = (queue: Queue, list: readonly string[]): Promise<void> => queue.a
 it('delivers existing and new items in order to each receiver independently', async () => {
   const at = await world();
   await append(at.queue, words(0, 10));
-  const [first, second] = [ear(), ear()];
+  const first = ear();
+  const second = ear();
   deliver(at, 'first', first.send);
   await Promise.all([append(at.queue, words(10, 12)), append(at.queue, words(12, 15))]);
   deliver(at, 'second', second.send);
@@ -94,7 +95,8 @@ it('resumes after a restart, repeating at most the batch in flight', async () =>
 
 it('retries a failed batch without blocking other receivers', async () => {
   const at = await world();
-  const [good, late] = [ear(), ear()];
+  const good = ear();
+  const late = ear();
   let attempts = 0;
   deliver(at, 'good', good.send);
   const broken = deliver(at, 'broken', (items, signal) =>

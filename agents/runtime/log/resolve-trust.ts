@@ -86,7 +86,8 @@ export async function openTrustResolver({
 
 /** Reports an advertised vkey that is not the log's. Another origin may be a recovered log. */
 export function watchVkey(conditions: Conditions, who: string, vkey: string, log: Verifier): boolean {
-  const [subject, isOwn] = [`vkey of ${who}`, vkey === formatVkey(log)];
+  const subject = `vkey of ${who}`;
+  const isOwn = vkey === formatVkey(log);
   const isSameOrigin = vkey.startsWith(`${log.name}+`);
   const message = `${who} reports the vkey ${vkey}, expected ${formatVkey(log)}`;
   conditions.set('inconsistent', subject, isSameOrigin && !isOwn ? { message } : undefined);

@@ -148,7 +148,8 @@ export class HeadTracker {
   /** Must be called after each poll: a recovered log has no `head` until this succeeds. */
   async link(): Promise<void> {
     const { trust, primitives, provers, conditions, state } = this.options;
-    const [earlier, verified] = [this.unlinked, this.saved.verified];
+    const earlier = this.unlinked;
+    const verified = this.saved.verified;
     if (!earlier || !verified) return;
     const live = openSnapshot(trust, verified.signed, 'live', primitives);
     for (const { client } of provers()) {

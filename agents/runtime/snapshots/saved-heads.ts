@@ -46,7 +46,8 @@ export async function readHeads(
 
 /** The writes that turn one saved state into the other. They must be atomic. */
 export function headWrites(before: Heads, after: Heads): readonly Write[] {
-  const [had, has] = [new Set(before.pending), new Set(after.pending)];
+  const had = new Set(before.pending);
+  const has = new Set(after.pending);
   const writes: Write[] = [];
   const put = (key: Uint8Array, { signed }: SnapshotHead) =>
     writes.push({ type: 'put', key, value: encodeUtf8(formatLine(signed)) });

@@ -20,7 +20,10 @@ interface Head extends Checkpoint {
   readonly branch: number;
 }
 
-const [COMMON, SIZE_MAX, CAPACITY, MAX_AGE] = [6, 24, 4, 12];
+const COMMON = 6;
+const SIZE_MAX = 24;
+const CAPACITY = 4;
+const MAX_AGE = 12;
 const branches = [0n, 100n].map((shift) =>
   referenceHistory((version) => testEntry(version < COMMON ? version : version + shift)),
 );
@@ -82,7 +85,8 @@ class Simulation {
 
   run(): void {
     const { random } = this;
-    const [forkRate, proofRate] = [random.pick([0, 0.04, 0.4]), random.pick([0.1, 0.7])];
+    const forkRate = random.pick([0, 0.04, 0.4]);
+    const proofRate = random.pick([0.1, 0.7]);
     const pollRate = random.pick([0.1, 0.9]);
     for (; this.now < 4 * SIZE_MAX; this.now++) {
       const size = Math.max(1, (this.now >> 2) - random.pick([0, 0, 1, 7]));

@@ -32,7 +32,8 @@ function peerUrl({ etcd, proxy }: Cluster, member: EtcdMember): string {
 /** Resolves once the member has joined and etcd has a leader. */
 export async function startEtcd(cluster: Cluster, member: EtcdMember): Promise<void> {
   const { etcd, etcdLauncher } = cluster;
-  const [client, peer] = [clientUrl(member), peerUrl(cluster, member)];
+  const client = clientUrl(member);
+  const peer = peerUrl(cluster, member);
   const program = [
     ...etcdLauncher(member),
     ...['etcd', '--name', member.nodeId, '--data-dir', dataPath(cluster, member)],

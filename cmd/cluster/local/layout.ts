@@ -203,7 +203,11 @@ function proxyAt(firstPort: number, members: number): EtcdProxy {
 
 function nodeAt(at: number, firstPort: number, host: string): ClusterNode {
   const first = firstPort + at * STRIDE;
-  const [http, mgmt, metrics, raft, gossip] = [first, first + 1, first + 2, first + 3, first + 4];
+  const http = first;
+  const mgmt = first + 1;
+  const metrics = first + 2;
+  const raft = first + 3;
+  const gossip = first + 4;
   return { nodeId: `node${at + 1}`, host, ports: { http, mgmt, metrics, raft, gossip } };
 }
 

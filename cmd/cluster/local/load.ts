@@ -52,8 +52,11 @@ export function startLoad(cluster: Cluster, workers: number) {
     timeoutMs: TIMEOUT_MS,
   } as const;
   const client = createClient({ ...options, endpoints: cluster.nodes.map((node) => urlOf(node)) });
-  let [number, timedOut, isStopped] = [0, 0, false];
-  let [last, gap] = [performance.now(), 0];
+  let number = 0;
+  let timedOut = 0;
+  let isStopped = false;
+  let last = performance.now();
+  let gap = 0;
 
   function note(eventDigest: Uint8Array, version: number, signed: SignedSnapshot): void {
     const now = performance.now();

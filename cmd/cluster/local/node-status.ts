@@ -220,7 +220,8 @@ export async function untilAgree(
     if (first === undefined || others.some((one) => one?.version !== first.version)) return undefined;
     for (const [at, one] of all.entries()) {
       if (one?.history === first.history && one.hyper === first.hyper) continue;
-      const [a, b] = [cluster.nodes[0]!.nodeId, cluster.nodes[at]!.nodeId];
+      const a = cluster.nodes[0]!.nodeId;
+      const b = cluster.nodes[at]!.nodeId;
       throw new QedError('diverged', `${a} and ${b} have different digests at version ${first.version}`);
     }
     return first;

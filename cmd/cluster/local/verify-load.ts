@@ -65,7 +65,8 @@ export async function verifyLoad(
     else if (version >= size || !equalBytes(await tree.rootAt(version + 1), signed.snapshot.historyDigest))
       problems.push(`the snapshot signed at version ${version} does not match this log`);
   }
-  let [lost, doubled] = [0, 0];
+  let lost = 0;
+  let doubled = 0;
   for (const [digest, version] of load.acknowledged) {
     const found = versionsByDigest.get(digest) ?? [];
     if (found.length === 0) lost += 1;

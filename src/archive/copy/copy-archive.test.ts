@@ -17,7 +17,8 @@ import { encodeManifest, type Manifest } from '../manifest.ts';
 import { archiveFiles } from '../open-archive.ts';
 import { copyArchive, type CopyOptions } from './copy-archive.ts';
 
-const [START, DAY] = [1_000_000, 86_400_000];
+const START = 1_000_000;
+const DAY = 86_400_000;
 const kept = payloadRequest(['kept']);
 const many = payloadRequest(Array.from({ length: 260 }, (_, at) => `event ${at}`));
 const logOf = (...batches: AppendRequest[]) => signedLog(batches, { timeOf: () => START });
@@ -66,7 +67,8 @@ function expectSameObjects(from: MemoryObjectStore, to: MemoryObjectStore): void
 }
 
 it('copies every object once, and again if the copy has lost it', async () => {
-  const [from, to] = [await archiveOf(sealed), memoryObjectStore()];
+  const from = await archiveOf(sealed);
+  const to = memoryObjectStore();
   expect(await copy(from, to)).toMatchObject({ from: 0, size: 262, payloads: { present: 261 } });
   expectSameObjects(from, to);
   expect(await copy(from, to)).toMatchObject({ from: 262, payloads: { present: 0 }, objects: { copied: 0 } });
@@ -128,7 +130,8 @@ it('rereads within its budget what it checked longest ago, also in a copy withou
 });
 
 it('follows a source that replaces its tail meanwhile', async () => {
-  const [from, to] = [await archiveOf(small), memoryObjectStore()];
+  const from = await archiveOf(small);
+  const to = memoryObjectStore();
   to.onCall = async ({ method }) => {
     if (method === 'checkWritable') await publishLog(from, grown);
     return undefined;
@@ -138,7 +141,8 @@ it('follows a source that replaces its tail meanwhile', async () => {
 });
 
 it.each(['lost', 'done'] as const)('resumes after any write that is %s but fails', async (fault) => {
-  const [from, backup] = [await archiveOf(grown), await backupOf(await archiveOf(small))];
+  const from = await archiveOf(grown);
+  const backup = await backupOf(await archiveOf(small));
   // Two uploads, the manifest, the mark and two deletions.
   for (let failing = 0; failing < 6; failing++) {
     const to = clone(backup);
@@ -153,7 +157,8 @@ it.each(['lost', 'done'] as const)('resumes after any write that is %s but fails
 });
 
 it('deletes nothing if another run has overtaken it', async () => {
-  const [newest, to] = [await archiveOf(sealed), await backupOf(await archiveOf(small))];
+  const newest = await archiveOf(sealed);
+  const to = await backupOf(await archiveOf(small));
   to.onCall = async ({ method }) => {
     if (method === 'swap') await copy(newest, memoryObjectStore(to.content));
     return undefined;
@@ -163,9 +168,11 @@ it('deletes nothing if another run has overtaken it', async () => {
 });
 
 it('does not propagate a missing or corrupt object', async () => {
-  const [honest, backup] = [await archiveOf(sealed), await backupOf(await archiveOf(small))];
+  const honest = await archiveOf(sealed);
+  const backup = await backupOf(await archiveOf(small));
   for (const [name, bytes] of honest.content) {
-    const [from, to] = [clone(honest), clone(backup)];
+    const from = clone(honest);
+    const to = clone(backup);
     from.content.set(name, bytes.with(40, bytes[40]! ^ 1));
     if (name.startsWith('checkpoints/')) {
       expect([(await copy(from, to)).skipped, to.content.has(name)]).toEqual([[name], false]);
@@ -179,7 +186,8 @@ it('does not propagate a missing or corrupt object', async () => {
 
 it('writes nothing for a rollback, a fork, or a destination that is not a copy', async () => {
   const from = await archiveOf(grown);
-  const [to, live] = [await backupOf(from), clone(from)];
+  const to = await backupOf(from);
+  const live = clone(from);
   const { size } = to.content;
   expect(await refusal(await archiveOf(small), to)).toBe('head-rollback');
   expect(await refusal(resigned(from, { purged: 0 }), to)).toBe('head-rollback');
@@ -198,7 +206,8 @@ it('continues after a repair has restarted the sequence of the source', async ()
 it('follows a key change under the trust file, and never back', async () => {
   const signer = createLogSigner('example.org/2', keyOfSeed(7));
   const old = await archiveOf(small);
-  const [from, to] = [resigned(old, { sequence: 0 }, signer), await backupOf(old)];
+  const from = resigned(old, { sequence: 0 }, signer);
+  const to = await backupOf(old);
   expect(await refusal(from, to)).toBe('trust-outdated');
   const impostor = createLogSigner(trust.log.name, keyOfSeed(7));
   expect(await refusal(resigned(old, {}, impostor), to)).toBe('archive-foreign');
@@ -228,10 +237,8 @@ it('reports a payload that it never had until the source has it', async () => {
 });
 
 it('deletes an erased payload once Object Lock allows it', async () => {
-  const [from, to] = [
-    await archiveOf(logOf(secret, kept, erasureOf(1))),
-    await backupOf(await archiveOf(small)),
-  ];
+  const from = await archiveOf(logOf(secret, kept, erasureOf(1)));
+  const to = await backupOf(await archiveOf(small));
   to.locked.add(manifestIn(to)!.tail[0]!.objects[1]!.name);
   expect(await copy(from, to)).toMatchObject({ payloads: { erased: 1 }, objects: { locked: 1 } });
   expect(storeContains(to, 'kept')).toBe(true);
@@ -249,10 +256,8 @@ it.each([
     timeOf: (index) => START + (index === 3 ? age : 0),
   });
   const log = forgedEvents(honest, { 0: { systemPayload: retention(policy).events![0]! } });
-  const [from, to] = [
-    await archiveOf(log),
-    await backupOf(await archiveOf(log, { item: itemOf('kept') }, 2)),
-  ];
+  const from = await archiveOf(log);
+  const to = await backupOf(await archiveOf(log, { item: itemOf('kept') }, 2));
   expect(await refusal(from, to)).toBe(code);
   to.content.set('copy', Uint8Array.of(0));
   expect(await refusal(from, to)).toBe(code);

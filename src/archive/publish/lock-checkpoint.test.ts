@@ -90,7 +90,8 @@ it('accepts other cosignatures under its name, but no other content', async () =
 });
 
 it('copies the checkpoints, and locks the newest in a locked backup', async () => {
-  const [from, to] = [setUp(), setUp()];
+  const from = setUp();
+  const to = setUp();
   const round = from.start();
   await round(0, 1);
   await round(1, 2);

@@ -52,7 +52,8 @@ export async function readPayloadItems(
     bytes += block.plainBytes;
     const rowOf = await view.objects.read(object, block);
     for (const version of block.versions.filter((one) => one >= from && one < end)) {
-      const [row, other] = [rowOf(version), items[version - from]];
+      const row = rowOf(version);
+      const other = items[version - from];
       // Neither a tombstone nor a duplicate may hide stored bytes from an audit.
       if (other && 'payload' in other && !equalBytes(other.payload, row.payload))
         throw new DamageError(block, `version ${version} has two different payloads`);

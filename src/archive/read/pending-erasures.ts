@@ -54,7 +54,8 @@ async function erasuresFrom(view: View, from: number): Promise<Erasure[]> {
   return [...systemPayloads].flatMap(([version, payload]) => {
     if (version < from || entries[(version - first) * ENTRY_BYTES + ENTRY_KIND_AT] !== KIND.erasure)
       return [];
-    const [erasure, header] = [erasureEvent.decode(payload), decodeHeader(headers[version - first]!)];
+    const erasure = erasureEvent.decode(payload);
+    const header = decodeHeader(headers[version - first]!);
     return erasure && header
       ? { version, ranges: erasure.ranges, tenantId: Uint8Array.from(header.tenantId) }
       : [];

@@ -159,7 +159,8 @@ export class Salvage {
     const { state, retention } = this.#options;
     const wanted = new Map<number, Wanted>();
     for (const [i, bytes] of headers.entries()) {
-      const [entry, header] = [entryIn(entries, i)!, decodeHeader(bytes)!];
+      const entry = entryIn(entries, i)!;
+      const header = decodeHeader(bytes)!;
       if (entry.kind !== KIND.client || !header.stored) continue;
       const { expiresAt, tenantId } = header;
       const isErased = state.payloads.erasedBy(first + i) !== undefined;
@@ -243,7 +244,8 @@ export function hashBundle(
 ): (Bundle & { readonly leaves: Uint8Array }) | undefined {
   const width = end - first;
   const { systemPayloads } = found;
-  const [entries, headers] = [found.entries.subarray(0, width * ENTRY_BYTES), found.headers.slice(0, width)];
+  const entries = found.entries.subarray(0, width * ENTRY_BYTES);
+  const headers = found.headers.slice(0, width);
   if (headers.length < width || entries.length < width * ENTRY_BYTES) return undefined;
   function matchesEntry(header: Uint8Array, i: number): boolean {
     const entry = entryIn(entries, i);

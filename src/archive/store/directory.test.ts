@@ -130,7 +130,8 @@ describe('a symbolic link in a directory', () => {
     ['.lock', 'missing', write],
   ])('is not followed at %s (%#)', (link, target, operation) =>
     withTempDir(async (path) => {
-      const [archive, outside] = [join(path, 'archive'), join(path, 'outside')];
+      const archive = join(path, 'archive');
+      const outside = join(path, 'outside');
       await fs.mkdir(outside);
       await fs.writeFile(join(outside, 'key'), 'secret');
       await fs.mkdir(join(archive, link, '..'), { recursive: true });

@@ -6,7 +6,8 @@ type Work = (one: ObjectStore, other: ObjectStore) => Promise<void>;
 
 /** `withLocation` runs a test with two handles to one empty location. */
 export function describeObjectStore(name: string, withLocation: (work: Work) => Promise<void>): void {
-  const [first, second] = [encodeUtf8('first'), encodeUtf8('second')];
+  const first = encodeUtf8('first');
+  const second = encodeUtf8('second');
   const texts = Array.from({ length: 6 }, (_, at) => encodeUtf8(`writer ${at}`));
   const check = (title: string, work: Work): void => it(title, () => withLocation(work));
 

@@ -9,7 +9,8 @@ itUnless(process.platform === 'linux' ? undefined : 'needs Linux')(
   'does not follow a link that appears during the operation',
   () =>
     withTempDir(async (path) => {
-      const [root, outside] = [join(path, 'archive'), join(path, 'outside')];
+      const root = join(path, 'archive');
+      const outside = join(path, 'outside');
       for (const directory of [join(root, 'a'), outside])
         await fs.mkdir(join(directory, 'b'), { recursive: true });
       await withSafePath(root, join(root, 'a/b/file'), async (safe) => {

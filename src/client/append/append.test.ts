@@ -240,7 +240,9 @@ describe('coalescing', () => {
     expect([size(), paths.filter((path) => path === MULTI).length]).toEqual([4, status === 404 ? 1 : 2]);
   });
 
-  const [OK, MISMATCH, MALFORMED] = ['verified', 'receipt-mismatch', 'proof-malformed'];
+  const OK = 'verified';
+  const MISMATCH = 'receipt-mismatch';
+  const MALFORMED = 'proof-malformed';
   const all = (outcome: string) => [outcome, outcome, outcome, outcome];
   it.each<[string, (json: MultiJson) => unknown, string[]]>([
     ['swaps two receipts', (json) => (json.results = json.results.toReversed()), all(MISMATCH)],
@@ -474,7 +476,8 @@ describe('record', () => {
 
   it('serialises results with digests in hex', async () => {
     const client = restart();
-    const [added, bulk] = [await client.record(EVENT), await client.addBulk(['a'])];
+    const added = await client.record(EVENT);
+    const bulk = await client.addBulk(['a']);
     const json = decodeJson(JSON.stringify(added));
     expect(json).toMatchObject({
       version: 0,

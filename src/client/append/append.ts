@@ -107,7 +107,8 @@ function sendOne(
 
 function addedOf(result: AddedBulk): Added {
   const { included, writer, time, signedSnapshot, save, verified, verdict } = result;
-  const [eventDigest, version] = [result.eventDigests[0]!, result.versionFirst];
+  const eventDigest = result.eventDigests[0]!;
+  const version = result.versionFirst;
   const toJSON = addedJson;
   return { version, time, eventDigest, writer, included, verified, verdict, signedSnapshot, save, toJSON };
 }
@@ -203,7 +204,8 @@ function callOf(session: Session, items: readonly Item[], options: CallOptions):
   const createdAt = options.idempotencyKey === undefined ? session.now() : options.keyCreatedAt;
   let json: string | undefined;
   const itemsJson = (): string => (json ??= JSON.stringify(items.map(formatItem)));
-  const [request, until] = [requestOf(items, key, itemsJson), deadline(session)];
+  const request = requestOf(items, key, itemsJson);
+  const until = deadline(session);
   const idempotencyKey =
     typeof key === 'string' ? idempotencyKeyFromText(session.primitives.hash, encodeUtf8(key)) : key;
   // Encode the item now, because the caller may reuse the event's buffer.

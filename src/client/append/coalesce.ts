@@ -140,7 +140,8 @@ function split(response: unknown, group: Group, url: string): readonly Result[] 
   const rest = [...group];
   return results.map((json, i) => {
     const part = rest.splice(0, counts[i]);
-    const [status, seconds] = [fieldOf(json, 'status'), fieldOf(json, 'retryAfter')];
+    const status = fieldOf(json, 'status');
+    const seconds = fieldOf(json, 'retryAfter');
     if (typeof status !== 'number') return { part, json };
     const headers = typeof seconds === 'number' ? { 'retry-after': String(seconds) } : {};
     const bytes = encodeUtf8(JSON.stringify(fieldOf(json, 'error') ?? null));

@@ -6,7 +6,8 @@ import { createClient } from '../index-node.ts';
 it('records an event once across a change of leader and a restart of a node', () =>
   withTestCluster(async (cluster) => {
     const a = await cluster.start('a');
-    const [b, c] = [await cluster.start('b', joining(a)), await cluster.start('c', joining(a))];
+    const b = await cluster.start('b', joining(a));
+    const c = await cluster.start('c', joining(a));
     await until(
       'all are voters',
       () => a.node.cluster.members().filter(({ isVoter }) => isVoter).length === 3,

@@ -123,7 +123,8 @@ export function resultOf(session: Session, accepted: AcceptedReceipt, call: Call
   const { response, sent, events, pinned } = accepted;
   const { writer, time } = response.receipt;
   const own = events.slice(start, start + call.items.length);
-  const [from, to] = [own[0]!.version, own.at(-1)!.version];
+  const from = own[0]!.version;
+  const to = own.at(-1)!.version;
   const { included, verified, verdict } = concludeAppend(session, accepted, call, start);
   return {
     // Copy the digests, because those of all calls share a buffer.

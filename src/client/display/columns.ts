@@ -12,7 +12,8 @@ import { fieldsOf } from '../../search/display.ts';
 export const SAMPLE_ROWS = 500;
 export const TOP_VALUES = 10;
 const DEFAULT_COLUMNS = 3;
-const [WIDTH_MIN, WIDTH_MAX] = [8, 24];
+const WIDTH_MIN = 8;
+const WIDTH_MAX = 24;
 /** Titles of the columns that the log fills, in the table and in exports. */
 const BUILT_IN = /^\s*(version|(event|log)?time|writer|message|payload|digest)(\s|$)/i;
 /** The names that common audit formats give the actor, the action and the outcome. */

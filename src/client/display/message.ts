@@ -85,7 +85,8 @@ export function pairOf(
   const [from, to] = windowOf(value, ranges, chars);
   const lines = [...value.slice(from, to).matchAll(PRINTABLE)];
   const line = lines.find((one) => from + one.index + one[0].length > (ranges[0]?.[0] ?? 0)) ?? lines[0];
-  const [part, start] = [line?.[0] ?? '', from + (line?.index ?? 0)];
+  const part = line?.[0] ?? '';
+  const start = from + (line?.index ?? 0);
   const end = start + part.length;
   const literals = [...(start > 0 ? [''] : []), part, ...(end < value.length ? [''] : [])];
   const term =

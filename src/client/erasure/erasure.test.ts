@@ -74,7 +74,8 @@ it.each(['searching', 'erasing'])('reports no success if it is cancelled while %
 
 it('does not repeat a request whose response is lost', () =>
   withLog(async (_, api) => {
-    const [inject, before] = [injectTransport(api.app), api.node.reader.version];
+    const inject = injectTransport(api.app);
+    const before = api.node.reader.version;
     const transport: typeof inject = async (...request) => {
       const response = await inject(...request);
       if (request[1].includes('/erasures?')) throw new Error('connection reset');

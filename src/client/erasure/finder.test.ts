@@ -59,7 +59,8 @@ async function provenBy({ save }: { readonly save: () => AsyncIterable<string> }
 }
 
 describe('in a log that is sieved', () => {
-  const [EVENTS, MEMBERS] = [6_000, 3_000];
+  const EVENTS = 6_000;
+  const MEMBERS = 3_000;
   const tenantOf = (n: number) => (n % 2 === 0 ? 'acme' : 'globex');
 
   beforeAll(async () => {

@@ -69,7 +69,8 @@ export interface LoggedReason {
 
 /** `erasures` must be in ascending order. */
 export function earlierAmong(erasures: readonly LoggedReason[], reason: string): Earlier {
-  const [first, last] = [erasures[0], erasures.at(-1)];
+  const first = erasures[0];
+  const last = erasures.at(-1);
   return {
     range: first && last && { from: first.version, to: last.version },
     withReason: erasures.filter((one) => one.reason === reason).map(({ version }) => version),

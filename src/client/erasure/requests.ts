@@ -99,11 +99,14 @@ export async function followPurge(
 ): Promise<ArchiveStatus> {
   let latest = status;
   // These count seconds. Progress resets `stalled` and `failed`, and an outage resets `stalled`.
-  let [waited, stalled, failed] = [POLL_SECONDS, POLL_SECONDS, 0];
+  let waited = POLL_SECONDS;
+  let stalled = POLL_SECONDS;
+  let failed = 0;
   const hasTime = () =>
     waitSeconds === undefined ? stalled < STALL_SECONDS && failed < OUTAGE_SECONDS : waited < waitSeconds;
   while (latest.archived === false && hasTime() && !signal?.aborted) {
-    const [before, start] = [latest, now()];
+    const before = latest;
+    const start = now();
     onProgress?.({ phase: 'purging', done: 0, total: 0, ...before.purge, outage: before.outage });
     const seconds = Math.min(POLL_SECONDS, (waitSeconds ?? Infinity) - waited);
     try {

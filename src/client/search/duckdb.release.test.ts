@@ -53,11 +53,9 @@ function randomQuery(random: ReturnType<typeof seededRandom>, lines: readonly st
   }
   // Most queries cover a part of the log, to keep the test short.
   const reach = random.below(20) === 0 ? lines.length : 50;
-  const [since, until, order] = [
-    Math.max(0, near - reach),
-    near + reach,
-    random.pick(['asc', 'desc'] as const),
-  ];
+  const since = Math.max(0, near - reach);
+  const until = near + reach;
+  const order = random.pick(['asc', 'desc'] as const);
   const sql = `select n from trail where n between ${since} and ${until} and ${conditions.join(' and ')} order by n ${order}`;
   return { query, options: { from: since, to: until, order, ...days }, sql };
 }

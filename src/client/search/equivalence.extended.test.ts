@@ -89,7 +89,8 @@ function randomQuery(random: Random, depth = 2): string {
       random.pick(['a:', 'a:', 'a=', 'b:', 'b=', 'label:a:', '.a:', '@a:', 'c:>', '']) +
       String(random.below(4))
     );
-  const [left, right] = [randomQuery(random, depth - 1), randomQuery(random, depth - 1)];
+  const left = randomQuery(random, depth - 1);
+  const right = randomQuery(random, depth - 1);
   return random.pick([
     `(${left} ${right})`,
     `(${left} OR ${right})`,
@@ -100,7 +101,8 @@ function randomQuery(random: Random, depth = 2): string {
 
 function randomSearch(random: Random): [string, SearchOptions] {
   const maybe = <Value>(value: Value, chance: number) => (random.chance(chance) ? value : undefined);
-  const [from, since] = [random.below(60), randomTime(random)];
+  const from = random.below(60);
+  const since = randomTime(random);
   const until = new Date(since.getTime() + random.below(3) * DAY_MS);
   const options = {
     from: maybe(from, 0.2),

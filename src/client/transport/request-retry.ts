@@ -100,7 +100,8 @@ export function createCaller(options: CallerOptions): Caller {
     for (let round = 0; ;) {
       if (queue.length === 0) queue = nodes.round(isForLeader(request) ? 'write' : 'read');
       const [node, ...others] = queue;
-      const [timeoutMs, remainingMs] = [timeoutOf(request, round), until - now()];
+      const timeoutMs = timeoutOf(request, round);
+      const remainingMs = until - now();
       const result = shared ?? (await attempt(node!, request, Math.min(timeoutMs, remainingMs), isJson));
       shared = undefined;
       updateHealth(node!, request, result);

@@ -110,7 +110,8 @@ const OPTIONS: OptionNames<ViewerOptions> = {
 };
 
 /** The wait after a failure to get the first link grows by this step, up to the maximum. */
-const [RETRY_STEP_MS, RETRY_MAX_MS] = [1_000, 30_000];
+const RETRY_STEP_MS = 1_000;
+const RETRY_MAX_MS = 30_000;
 
 /**
  * Adds the viewer to an element, which it fills. The node needs the page's `--embed-origin`.
@@ -126,7 +127,8 @@ export function mountViewer(container: ViewerContainer, options: ViewerOptions):
     throw new QedError('bad-request', 'mountViewer: expected an element, and a function as "link"');
   const filter = firstFilter(options);
   const page = container.ownerDocument as Page;
-  const [frame, notice] = [page.createElement('iframe'), page.createElement('p')];
+  const frame = page.createElement('iframe');
+  const notice = page.createElement('p');
   Object.assign(frame, { title: options.title ?? 'Audit trail', allow: 'clipboard-write' });
   frame.style.cssText = 'display: block; width: 100%; height: 100%; min-height: 32rem; border: 0';
   Object.assign(notice, { role: 'status', textContent: 'The audit trail is unavailable. Retrying…' });

@@ -33,7 +33,8 @@ describe('single-node cluster', () => {
   });
 
   it('rejects a database ahead of the WAL and the WAL of another node', async () => {
-    const [a, b] = [await createTestNode('a'), await createTestNode('b')];
+    const a = await createTestNode('a');
+    const b = await createTestNode('b');
     await startNode(a);
     await append(a, 'x');
     await stopNode(a);

@@ -95,7 +95,8 @@ describe('members', () => {
 
   it.each(['voter', 'new learner'])('follow a leader that joined while they were down: %s', async (role) => {
     const nodes = await startCluster(['a', 'b', ...(role === 'voter' ? ['c'] : [])]);
-    const [a, late] = [nodes[0]!, nodes[2] ?? (await createTestNode('c'))];
+    const a = nodes[0]!;
+    const late = nodes[2] ?? (await createTestNode('c'));
     if (role === 'voter') await stopNode(late);
     const joined = role === 'voter' ? undefined : await join(a, late);
     const d = await createTestNode('d');
@@ -110,7 +111,10 @@ describe('members', () => {
 
   it('elect a leader with a member whose join they have missed', async () => {
     const nodes = await startCluster(['a', 'b', 'c']);
-    const [a, b, c, d] = [nodes[0]!, nodes[1]!, nodes[2]!, await createTestNode('d')];
+    const a = nodes[0]!;
+    const b = nodes[1]!;
+    const c = nodes[2]!;
+    const d = await createTestNode('d');
     await stopNode(c);
     const log = await startNode(d, await join(a, d));
     await until(() => log.members().some(({ nodeId, isVoter }) => nodeId === 'd' && isVoter), 'd votes');
@@ -124,7 +128,9 @@ describe('members', () => {
   });
 
   it('follow a leader that joined while they were a lagging learner', async () => {
-    const [a, b, c] = [await createTestNode('a'), await createTestNode('b'), await createTestNode('c')];
+    const a = await createTestNode('a');
+    const b = await createTestNode('b');
+    const c = await createTestNode('c');
     const first = await startNode(a);
     const joined = await join(a, b);
     // b receives heartbeats, but no entries, because its responses are lost.

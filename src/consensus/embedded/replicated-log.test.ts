@@ -26,7 +26,8 @@ async function formCluster(seed: number, onSend: (m: Message) => void = () => un
   const trace: string[] = [];
   const link = { loss: 0, fetchMs: 0, fetches: 0, jitterMs: 10 };
   const members = IDS.map((id): Member => {
-    const [nodeId, address] = [`n${id}`, `n${id}:1`];
+    const nodeId = `n${id}`;
+    const address = `n${id}:1`;
     const nodeKey = new Uint8Array(32).fill(id);
     const record = { id, nodeId, nodeKey, raftAddr: address, httpAddr: address, mgmtAddr: address };
     return { record, disk: createFakeDisk(), log: undefined, records: [], position: 0 };

@@ -61,7 +61,7 @@ describe('single-node cluster', () => {
     const log = await open(createFakeDisk(), { segmentBytes: 2000 });
     const { committed } = log.status();
     const shown: (number | undefined)[] = [];
-    for (let [at, sent] = [committed, 0]; shown.length < 200;) {
+    for (let at = committed, sent = 0; shown.length < 200;) {
       for (let count = random.below(5); count >= 0 && sent < 200; count--)
         log.submit(payload(++sent, 1 + random.below(60)));
       const next = await log.committed(at);
@@ -147,7 +147,8 @@ describe('single-node cluster', () => {
     const disk = createFakeDisk();
     const more = { segmentBytes: 600, tail: { records: 0, bytes: 0 } };
     let log = await open(disk, more);
-    let [sent, applied] = [0, 0];
+    let sent = 0;
+    let applied = 0;
     const taken: (number | undefined)[] = [];
     for (let round = 0; round < 40; round++) {
       for (let count = random.below(6); count > 0; count--) await appendSingleNode(log, payload(++sent));

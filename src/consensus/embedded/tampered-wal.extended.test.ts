@@ -94,7 +94,8 @@ describe.each(['stopped', 'killed'] as const)('a node that was %s', (end) => {
   let nodes: TestNode[];
   let node: TestNode;
   let disk: FakeDisk;
-  let [records, position]: [string[], number] = [[], 0];
+  let records: string[] = [];
+  let position: number = 0;
   const outcomes: string[] = [];
 
   /** The files at this point are the input to each edit. */

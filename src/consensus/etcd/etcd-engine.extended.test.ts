@@ -191,7 +191,8 @@ describeHere(`a log on etcd${etcdMissing === undefined ? '' : `: skipped, ${etcd
 
   it('stops when etcd is restored from a backup, even after newer writes', async () => {
     const a = await openOne('a');
-    const [b, c] = [await openOne('b'), await openOne('c')];
+    const b = await openOne('b');
+    const c = await openOne('c');
     const first = await addSome(a, 'kept');
     await until('all nodes apply the record', () =>
       [b, c].every(({ records }) => records.length === first.length),
@@ -218,7 +219,8 @@ describeHere(`a log on etcd${etcdMissing === undefined ? '' : `: skipped, ${etcd
     await addSome(a, 'lost', 1);
     await a.engine.close();
     await restoreSnapshot();
-    const [b, c] = [await openOne('b'), await openOne('c')];
+    const b = await openOne('b');
+    const c = await openOne('c');
     await until('b and c are connected', () => [b, c].every(({ engine }) => engine.quorumPeers() === 1));
     c.events.length = 0;
     await until(
@@ -233,7 +235,8 @@ describeHere(`a log on etcd${etcdMissing === undefined ? '' : `: skipped, ${etcd
   });
 
   it('neither compacts nor removes on the basis of a stale view', async () => {
-    const [a, b] = [await openOne('a'), await openOne('b')];
+    const a = await openOne('a');
+    const b = await openOne('b');
     await addSome(a, 'record', 3);
     await untilVoters(2);
     const withDurable = async (at: number) => ({
@@ -245,7 +248,8 @@ describeHere(`a log on etcd${etcdMissing === undefined ? '' : `: skipped, ${etcd
     const run = (view: Awaited<ReturnType<typeof readView>>) =>
       compact(client, keysOfLog(), view, () => false);
     try {
-      const [older, newer] = [await withDurable(0), await withDurable(1)];
+      const older = await withDurable(0);
+      const newer = await withDurable(1);
       expect([await run(newer), await run(older)]).toEqual([true, false]);
       const beforeRemoval = await withDurable(2);
       await removeMember(client, keysOfLog(), beforeRemoval, 'b');
@@ -343,7 +347,8 @@ describeHere(`a log on etcd${etcdMissing === undefined ? '' : `: skipped, ${etcd
   });
 
   it('deletes only records stored by a majority, including their chunks', async () => {
-    const [a, b] = [await openOne('a'), await openOne('b')];
+    const a = await openOne('a');
+    const b = await openOne('b');
     const keys = new LogKeys('qed', 'example.org/log').of(nodes.entered('a').life);
     const count = async (prefix: string): Promise<number> => {
       const { count: found = '0' } = (await etcd.call('kv/range', {
@@ -373,7 +378,9 @@ describeHere(`a log on etcd${etcdMissing === undefined ? '' : `: skipped, ${etcd
   });
 
   it('removes a node only if a majority of the others has the compacted records', async () => {
-    const [a, b, c] = [await openOne('a'), await openOne('b'), await openOne('c')];
+    const a = await openOne('a');
+    const b = await openOne('b');
+    const c = await openOne('c');
     await untilVoters(3);
     await c.engine.close();
     await addSome(a, 'compacted', 3);

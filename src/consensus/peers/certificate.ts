@@ -3,8 +3,15 @@
 import { createPublicKey, sign, type KeyObject } from 'node:crypto';
 
 /** ASN.1 DER tags. */
-const [INTEGER, BIT_STRING, OBJECT_ID, UTF8_STRING] = [0x02, 0x03, 0x06, 0x0c];
-const [SEQUENCE, SET, UTC_TIME, GENERALIZED_TIME, VERSION] = [0x30, 0x31, 0x17, 0x18, 0xa0];
+const INTEGER = 0x02;
+const BIT_STRING = 0x03;
+const OBJECT_ID = 0x06;
+const UTF8_STRING = 0x0c;
+const SEQUENCE = 0x30;
+const SET = 0x31;
+const UTC_TIME = 0x17;
+const GENERALIZED_TIME = 0x18;
+const VERSION = 0xa0;
 
 const ED25519 = der(SEQUENCE, der(OBJECT_ID, [0x2b, 0x65, 0x70]));
 const COMMON_NAME = der(OBJECT_ID, [0x55, 0x04, 0x03]);

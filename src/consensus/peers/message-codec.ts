@@ -74,8 +74,14 @@ function readMessage(reader: ByteReader): Message {
   const type = reader.oneOf(SENT_TYPES);
   const flags = reader.u8();
   if (flags > (REJECT | SNAPSHOT)) reader.fail('unknown flags');
-  const [from, to, term, logTerm] = [reader.u64(), reader.u64(), reader.u64(), reader.u64()];
-  const [index, commit, vote, rejectHint] = [reader.u64(), reader.u64(), reader.u64(), reader.u64()];
+  const from = reader.u64();
+  const to = reader.u64();
+  const term = reader.u64();
+  const logTerm = reader.u64();
+  const index = reader.u64();
+  const commit = reader.u64();
+  const vote = reader.u64();
+  const rejectHint = reader.u64();
   const context = readData(reader);
   if (context.length > CONTEXT_BYTES_MAX) reader.fail('context too long');
   const entries = readEntries(reader);
@@ -140,7 +146,9 @@ function writeSnapshot(out: ByteWriter, { index, term, membership, data }: RaftS
 }
 
 function readSnapshot(reader: ByteReader): RaftSnapshot {
-  const [index, term, autoLeave] = [reader.u64(), reader.u64(), reader.u8()];
+  const index = reader.u64();
+  const term = reader.u64();
+  const autoLeave = reader.u8();
   const lists = [0, 1, 2, 3].map(() => {
     const count = reader.u16();
     if (count > 2 * MEMBERS_MAX) reader.fail('too many members');

@@ -40,7 +40,8 @@ const roleOf = (directory: PeerDirectory, id: number) => directory.callersOf(mem
 const idsOf = (records: readonly MemberRecord[]) => records.map(({ id }) => id);
 
 it('accepts only a certificate that the log key has signed for the same node key', () => {
-  const [logKey, record] = [keyOf(99), member(5, `${'h'.repeat(253)}:1`)];
+  const logKey = keyOf(99);
+  const record = member(5, `${'h'.repeat(253)}:1`);
   const read = (...args: Parameters<typeof createCredentials>) =>
     certifiedMember(new X509Certificate(createCredentials(...args).cert), logKey);
   expect(read(keyOf(5), { member: record, logKey })).toEqual(record);

@@ -43,7 +43,8 @@ async function openMember(id: number) {
 }
 
 async function openPair() {
-  const [own, other] = [await openMember(1), await openMember(2)];
+  const own = await openMember(1);
+  const other = await openMember(2);
   own.transport.setPeers([other.record]);
   const failures: unknown[] = [];
   const peer = own.transport.peer(other.record);

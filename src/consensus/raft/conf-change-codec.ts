@@ -24,7 +24,8 @@ export function encodeChange(change: ConfChange): Uint8Array {
 export function decodeChange(bytes: Uint8Array): ConfChange | undefined {
   if (bytes.length === 0) return { transition: 'auto', changes: [], context: noBytes };
   return tryDecode(bytes, (reader) => {
-    const [transition, length] = [reader.oneOf(transitions), reader.u16()];
+    const transition = reader.oneOf(transitions);
+    const length = reader.u16();
     if (length > MAX_CHANGES) reader.fail('too many changes');
     const changes = Array.from({ length }, () => ({ type: reader.oneOf(types), id: reader.u64() }));
     return { transition, changes, context: reader.rest().slice() };

@@ -131,7 +131,8 @@ describe('trace file', () => {
         parseTrace(await readFile(name, 'utf8')).events.flatMap((event) =>
           event.kind === 'note' ? [event.at] : [],
         );
-      const [before, now] = [await notes(`${path}.1`), await notes(path)];
+      const before = await notes(`${path}.1`);
+      const now = await notes(path);
       expect([...before, ...now]).toEqual([0, 1, 2, 3, 4].slice(-before.length - now.length));
       expect((await stat(path)).size).toBeLessThanOrEqual(600);
     }));

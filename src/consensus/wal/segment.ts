@@ -79,7 +79,9 @@ export function parseHeader(bytes: Uint8Array): SegmentHeader | undefined {
   if (crc32(bytes.subarray(0, HEADER_CHECKSUM_AT)) !== readU32(bytes, HEADER_CHECKSUM_AT)) return;
   return tryDecode(bytes.subarray(HEADER_MAGIC.length, HEADER_BYTES), (reader) => {
     const logId = reader.bytes(LOG_ID_BYTES).slice();
-    const [number, sequence, chain] = [reader.u64(), reader.u64(), reader.u32()];
+    const number = reader.u64();
+    const sequence = reader.u64();
+    const chain = reader.u32();
     reader.skip(4);
     const base = { index: reader.u64(), term: reader.u64() };
     const last = { index: reader.u64(), term: reader.u64() };

@@ -290,7 +290,8 @@ describe('WAL', () => {
     const before = (await segmentPaths(disk)).length;
     const commit = wal.hardState.commit;
     await wal.compact(commit);
-    const [first, last] = [wal.firstIndex, wal.last.index];
+    const first = wal.firstIndex;
+    const last = wal.last.index;
     expect((await segmentPaths(disk)).length).toBeLessThan(before);
     expect(first).toBe(commit + 1);
     await wal.close();

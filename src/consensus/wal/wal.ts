@@ -388,7 +388,8 @@ export class Wal {
   }
 
   #readSlots(slots: readonly Slot[]): WalRecord[] {
-    const [from, to] = [slots[0]!, slots.at(-1)!];
+    const from = slots[0]!;
+    const to = slots.at(-1)!;
     const { file, path } = this.#open.segments.find(({ number }) => number === from.segment)!;
     const bytes = readBytes(file, path, from.at, to.at + to.bytes - from.at);
     return slots.map((slot) => {

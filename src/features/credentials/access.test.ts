@@ -24,10 +24,8 @@ async function status(api: TestApi, key: string, url = '/whoami', body?: object)
 
 it('proves no absence for a bound credential that is unusable', () =>
   withApi({ api: { access: () => ({ ...access(), publicProofs: true }) } }, async (api) => {
-    const [bound, unbound] = [
-      await createKey(api, 'app', ['read'], 'acme'),
-      await createKey(api, 'all', ['read']),
-    ];
+    const bound = await createKey(api, 'app', ['read'], 'acme');
+    const unbound = await createKey(api, 'all', ['read']);
     const { token } = (await postAs(api, bound, '/tokens', {})).json<{ token: string }>();
     const quoted = `"${bound}"`;
     await expect(clientOf(api, { apiKey: quoted }).membership('a')).rejects.toThrow('invalid API key');
@@ -121,7 +119,8 @@ it('needs no leader to reject what is neither a key nor a token', () =>
 
 it('suspends keys until a local administrator confirms them', () =>
   withApi(guarded, async (api) => {
-    const [a, b] = [await createKey(api, 'a', ['admin']), await createKey(api, 'b', ['read'])];
+    const a = await createKey(api, 'a', ['admin']);
+    const b = await createKey(api, 'b', ['read']);
     await logChange(api.node, { action: 'suspend-all', name: null }, '');
     expect(await status(api, a, '/keys/confirm', {})).toBe(503);
     expect(await status(api, 'root', '/keys/confirm', { name: 'a' })).toBe(200);
@@ -163,7 +162,8 @@ it('replicates keys, ends long polls on revocation, and accepts only local keys 
       });
       return ((await response.json()) as { key: string }).key;
     }
-    const [kept, revoked] = [await create('kept'), await create('revoked')];
+    const kept = await create('kept');
+    const revoked = await create('revoked');
     const poll = (key: string, query: string) =>
       startLongPoll(b.node, () => send(b, key, `/events?wait=30&${query}`));
     const live = await poll(revoked, `from=${a.node.reader.version! + 1}`);

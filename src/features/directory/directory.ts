@@ -129,7 +129,7 @@ export class Directory {
     // Merging two gaps only causes events to be scanned again.
     if (gaps.length > GAPS_MAX) gaps.splice(0, 2, { next: gaps[1]!.next, after: gaps[0]!.after });
     const deadline = performance.now() + SCAN_MS_MAX;
-    for (let [events, bytes] = [0, 0]; events < SCAN_EVENTS_MAX; events += STEP_EVENTS) {
+    for (let events = 0, bytes = 0; events < SCAN_EVENTS_MAX; events += STEP_EVENTS) {
       const gap = gaps.at(-1);
       if (!gap || bytes >= SCAN_BYTES_MAX || performance.now() > deadline) return;
       bytes += await this.#step(gap, SCAN_BYTES_MAX - bytes, deadline);

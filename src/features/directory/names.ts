@@ -59,7 +59,9 @@ export class Names {
 /** Ignores case. Exact values come first, then prefixes; otherwise the order is kept. */
 export function matching<Item extends Pick<Name, 'text'>>(items: readonly Item[], text: string): Item[] {
   const wanted = text.toLowerCase();
-  const [exact, prefixed, others]: [Item[], Item[], Item[]] = [[], [], []];
+  const exact: Item[] = [];
+  const prefixed: Item[] = [];
+  const others: Item[] = [];
   for (const item of items) {
     const whole = item.text.toLowerCase();
     if (!whole.includes(wanted)) continue;

@@ -153,7 +153,8 @@ it('lets the next request join a lookup of locks that outlasts one', async () =>
     const ask = async (): Promise<unknown> => (await app.inject('/erasures/archive?version=0')).json();
     const first = ask();
     await until('the lookup has begun', () => lookups.length > 0);
-    const [second, pollsOfOne] = [ask(), polls];
+    const second = ask();
+    const pollsOfOne = polls;
     await until('the second request waits', () => polls === 2 * pollsOfOne);
     expect(lookups).toHaveLength(1);
     lookups[0]!(undefined);
@@ -162,7 +163,8 @@ it('lets the next request join a lookup of locks that outlasts one', async () =>
 });
 
 it('applies the minimum age to the youngest version, however many older ones are named', () => {
-  const [oldEvents, minimumAgeMs] = [1_100, 60_000];
+  const oldEvents = 1_100;
+  const minimumAgeMs = 60_000;
   let now = Date.now();
   return withApi({ api: { access }, now: () => now }, async (api) => {
     await postAs(api, 'wendy', '/events/bulk', { events: Array<string>(oldEvents).fill('old') });

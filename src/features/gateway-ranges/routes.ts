@@ -98,7 +98,8 @@ const receiptBody = z
 const config = { scope: 'offsets' } as const;
 
 export function gatewayRoutes(app: App, node: Node, { archivedSize }: ArchiveProgress): void {
-  const [freeForUnbound, freeForBound] = [freeRangeFrom(node, 1), freeRangeFrom(node, BOUND_RANGE_MIN)];
+  const freeForUnbound = freeRangeFrom(node, 1);
+  const freeForBound = freeRangeFrom(node, BOUND_RANGE_MIN);
   app.get(
     '/gateways',
     {

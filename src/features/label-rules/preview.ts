@@ -20,7 +20,8 @@ export async function previewRules(
   const alone = rules.map((rule) => [rule]);
   const counts = rules.map((rule) => ({ ...rule, matched: 0, unindexed: 0 }));
   const samples: string[][] = [];
-  let [records, unparsed] = [0, 0];
+  let records = 0;
+  let unparsed = 0;
   for await (const payload of payloads) {
     if (records++ < SAMPLES) samples.push(labelsOf(hash, rules, payload));
     for (const [i, count] of counts.entries()) {

@@ -33,7 +33,8 @@ itUnless(etcdMissing)('keeps payloads whose hold a restored etcd has lost', () =
         now: () => Date.now() - behindMs,
       };
       const a = await cluster.start('a', options);
-      const [b, c] = [await cluster.start('b', options), await cluster.start('c', options)];
+      const b = await cluster.start('b', options);
+      const c = await cluster.start('c', options);
       await until('all are ready', () => [a, b, c].every(isReady));
       await setRetention(a.node, { lifetimeMs: 1_000 });
       const held = await addRandom(c);
@@ -70,7 +71,8 @@ it('erases a payload from all files on all nodes, including one that was down', 
     );
     // A node that is still catching up could receive the payloads outside its Raft log.
     await until('all are ready', () => [a, b, c].every(isReady));
-    const [secret, other] = [await addRandom(b), await addRandom(c)];
+    const secret = await addRandom(b);
+    const other = await addRandom(c);
     for (const folder of ['raft', 'segments'])
       await until(`it is in ${folder}`, () => nodesWith(cluster, secret, folder) === 'abc');
     await cluster.stop(c);

@@ -164,7 +164,8 @@ describe('a clock jump', () => {
     withTestCluster(async ({ start, stop }) => {
       let ahead = 0;
       const now = () => Date.now() + ahead;
-      const [store, copy] = [memoryObjectStore(), memoryObjectStore()];
+      const store = memoryObjectStore();
+      const copy = memoryObjectStore();
       const options = { now, archive: { store, everyMs: 50 } };
       const first = await start('a', options);
       await until('a is ready', () => isReady(first));

@@ -129,7 +129,8 @@ describe('keys', () => {
 
   it('learns a new key, and forgets a withdrawn one', async () => {
     const { state, sign } = issuer;
-    const [old, next] = [state.keys[0]!, newIssuerKey()];
+    const old = state.keys[0]!;
+    const next = newIssuerKey();
     expect(await check(sign())).toBe(NAME);
     state.keys = [old, next];
     state.time += PAUSE_MS;

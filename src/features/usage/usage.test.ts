@@ -110,10 +110,8 @@ it('retries failed appends, and writes to the process log if they fail at shutdo
 it('limits each tenant on every append route', () =>
   withTestCluster(async ({ start }) => {
     const { httpAddr, metricsAddr } = (await start('a', { tenantRateMax: 1 })).addresses;
-    const [noisy, quiet] = [
-      { event: 'a', tenant: 'noisy' },
-      { event: 'a', tenant: 'quiet' },
-    ];
+    const noisy = { event: 'a', tenant: 'noisy' };
+    const quiet = { event: 'a', tenant: 'quiet' };
     const events = Array.from({ length: 200 }, (_, at) => (at % 2 ? noisy : { event: 'a' }));
     expect((await post(httpAddr, '/events/bulk', { events })).status).toBe(201);
     const secret = 'ab'.repeat(16);

@@ -60,7 +60,9 @@ it('reads one tenant or one label, and nothing else', () =>
   }));
 
 describe('a token for one label, and the chains of events that its rule could not index', () => {
-  const [own, unindexed, unparsed] = ['id:0', 'qed:unindexed:id', 'qed:unparsed'];
+  const own = 'id:0';
+  const unindexed = 'qed:unindexed:id';
+  const unparsed = 'qed:unparsed';
   const bulk = JSON.stringify({ id: Array.from({ length: 17 }, (_, i) => i) });
   const refusal = { code: 'forbidden', message: 'the token is bound to another label' };
   const withToken = (work: (api: TestApi, token: string) => Promise<void>) =>
@@ -217,7 +219,8 @@ it("rejects a tenant's token in a copy of the log that has another tenant secret
   withLog((api) =>
     withLog(async (restored) => {
       const { createViewerToken } = clientOf(api, { apiKey: 'root' });
-      const [named, unnamed] = [await createViewerToken({ tenant: 'acme' }), await createViewerToken()];
+      const named = await createViewerToken({ tenant: 'acme' });
+      const unnamed = await createViewerToken();
       // A copy does not know the token key either.
       expect(await statusOf(restored, unnamed.token, {})).toBe(401);
       jest.spyOn(restored.node.tokenKeys, 'accepts').mockResolvedValue(true);

@@ -38,7 +38,8 @@ it.each<[string | undefined, string, string[]]>([
   ['application/x-ndjson', '{"Records":[1]}\n', ['{"Records":[1]}']],
   ['text/plain', '{a\n', ['{a']],
 ])('logs %s %j, plain and gzipped', async (type, text, records) => {
-  const [body, headers] = [Buffer.from(text, 'latin1'), type ? { 'content-type': type } : {}];
+  const body = Buffer.from(text, 'latin1');
+  const headers = type ? { 'content-type': type } : {};
   for (const response of [await post(body, headers), await post(gzipSync(body), { ...headers, ...GZIP })])
     expect([response.statusCode, response.json()]).toEqual([200, { accepted: records.length }]);
   const rows = await api.node.reader.payloads(Array.from({ length: size() }, (_, at) => at));

@@ -161,7 +161,8 @@ function eventOf(group: Group, record: unknown): LogEvent {
 
 /** Keeps as much of each string as truncation will. Undefined if the text is short enough. */
 function cutStrings(json: Json): Json | undefined {
-  let [kept, removed] = [0, 0];
+  let kept = 0;
+  let removed = 0;
   function cut(value: unknown): unknown {
     if (Array.isArray(value)) return value.map(cut);
     if (isObject(value)) {

@@ -22,7 +22,9 @@ export class JsonText {
 
 /** The names of the nested lists that lead from a request to its records. */
 const LISTS = [/^resource(?:L|_l)ogs$/, /^scope(?:L|_l)ogs$/, /^log(?:R|_r)ecords$/];
-const [COLON, MINUS, ZERO] = [0x3a, 0x2d, 0x30];
+const COLON = 0x3a;
+const MINUS = 0x2d;
+const ZERO = 0x30;
 
 /** Reads the result of `parseEnvelope`, or a message in it. */
 export function readJsonText<Name extends MessageName>(
@@ -83,7 +85,9 @@ export function* parseEnvelope(bytes: Uint8Array, count: ValueCount): Steps<unkn
 /** Parses valid JSON. An integer that a number cannot hold becomes a string, which OTLP allows. */
 function parseExactly(bytes: Uint8Array, count: ValueCount): unknown {
   const textOf = (from: number, to?: number) => decodeUtf8(bytes.subarray(from, to))!;
-  let [text, copied, keys] = ['', 0, 0];
+  let text = '';
+  let copied = 0;
+  let keys = 0;
   for (let at = 0; at < bytes.length;) {
     const byte = bytes[at]!;
     if (byte === QUOTE) at = stringEnd(bytes, at + 1) + 1;
@@ -110,7 +114,8 @@ function largeInteger(number: string): string | undefined {
   if (size <= Number.MAX_SAFE_INTEGER || size >= 1e20 || number.length > 64) return undefined;
   const [, whole = '', fraction = '', exponent = '0'] = /^(-?\d+)(?:\.(\d+))?(?:e(.+))?$/i.exec(number)!;
   const shift = Number(exponent) - fraction.length;
-  const [digits, scale] = [BigInt(whole + fraction), 10n ** BigInt(Math.abs(shift))];
+  const digits = BigInt(whole + fraction);
+  const scale = 10n ** BigInt(Math.abs(shift));
   if (shift >= 0) return String(digits * scale);
   return digits % scale === 0n ? String(digits / scale) : undefined;
 }

@@ -7,7 +7,8 @@ import { setRetention } from '../../features/retention/service.ts';
 it('expires no archived payload while the clock of the leader is ahead of the cluster', () =>
   withTestCluster(async ({ start }) => {
     const store = memoryObjectStore();
-    let [leaderAhead, allAhead] = [0, 0];
+    let leaderAhead = 0;
+    let allAhead = 0;
     const now = () => Date.now() + allAhead;
     const options = { storePayloads: true, archive: { store, everyMs: 50 } };
     const leader = await start('a', { ...options, now: () => now() + leaderAhead });

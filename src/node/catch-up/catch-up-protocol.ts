@@ -103,7 +103,8 @@ export function decodePayloadPage(bytes: Uint8Array): PayloadPage | undefined {
 }
 
 function readPayload(reader: ByteReader): StoredPayload {
-  const [version, item] = [reader.u64(), PAYLOADS.read(reader)];
+  const version = reader.u64();
+  const item = PAYLOADS.read(reader);
   return item && 'payload' in item ? { ...item, version } : reader.fail('not a payload');
 }
 

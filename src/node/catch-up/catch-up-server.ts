@@ -97,7 +97,8 @@ async function serveHeaders(
   await entries.loadHeaders(versions, () => {
     let bytes = 0;
     for (const version of versions) {
-      const [header, payload] = [entries.header(version), systemPayload(version)];
+      const header = entries.header(version);
+      const payload = systemPayload(version);
       items.push({ header, payload });
       bytes += header.length + (payload?.length ?? 0);
       if (bytes >= PAGE_BYTES) break;

@@ -190,7 +190,8 @@ describe('catching up', () => {
     async (seed, known, count, eventsMax) => {
       const random = seededRandom(seed);
       const records = randomRecords(random, count, eventsMax);
-      const [whole, disk] = [await open(), memoryDisk()];
+      const whole = await open();
+      const disk = memoryDisk();
       await apply(whole, records);
       let behind = await open(disk);
       await apply(behind, records.slice(0, known));
@@ -221,7 +222,8 @@ describe('catching up', () => {
   it('imports nothing from a malicious peer, and continues with an honest one', async () => {
     const random = seededRandom(7);
     const records = randomRecords(random, 20, 10);
-    const [whole, other] = [await open(), await open()];
+    const whole = await open();
+    const other = await open();
     await apply(whole, records);
     await apply(other, randomRecords(seededRandom(8), 8, 10));
     const flip = (at: number) => (bytes: Uint8Array) =>
@@ -281,7 +283,8 @@ describe('catching up', () => {
 
   it('fetches a large idempotency table in pages and deduplicates with it', async () => {
     const random = seededRandom(4);
-    const [whole, disk] = [await open(), memoryDisk()];
+    const whole = await open();
+    const disk = memoryDisk();
     const requests = Array.from({ length: 2001 }, () => ({
       key: random.bytes(16),
       eventDigests: random.bytes(32),
@@ -308,7 +311,8 @@ describe('catching up', () => {
 
   it('resumes after an interruption, and applies no record until complete', async () => {
     const records = randomRecords(seededRandom(9), 60, 150);
-    const [whole, disk] = [await open(), memoryDisk()];
+    const whole = await open();
+    const disk = memoryDisk();
     await apply(whole, records);
     const stop = new AbortController();
     let pieces = 0;
@@ -339,7 +343,8 @@ describe('catching up', () => {
   });
 
   it('completes in one pass although the peer erases a payload before every response', async () => {
-    const [whole, behind] = [await open(), await open()];
+    const whole = await open();
+    const behind = await open();
     const payloads = Array.from({ length: 30 }, (_, at) => `event ${at}`);
     await applyRecord(whole, 1, { time: 1000, requests: [payloadRequest(payloads)] });
     const records: { index: number; record: TestRecord }[] = [];

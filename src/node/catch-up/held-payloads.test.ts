@@ -40,7 +40,8 @@ describe.each([
     }));
 
   it(`is ${required ? 'fetched again' : 'dropped'} after an import`, async () => {
-    const [peer, state] = [await openState(), await openState()];
+    const peer = await openState();
+    const state = await openState();
     for (const [i, request] of requests.entries()) await append(peer, request, timeOf(i + 1));
     await state.importBatches(...(await exportBatches(peer)));
     const { signal } = new AbortController();

@@ -46,7 +46,8 @@ async function openPair(path: string, alter: Alter, hasColumns: boolean) {
       segmentLength: 256,
       hash,
     });
-  const [state, leader] = [await open(hyperOnDisk(path)), await open()];
+  const state = await open(hyperOnDisk(path));
+  const leader = await open();
   await append(state, payloadRequest(versionsFrom(0, 768).map(String)));
   const { rows } = await state.payloads.page(0, 768, Infinity);
   leader.maintenance.add(alter(rows.map((row) => ({ ...row, time: START, expiresAt: 0 }))));
@@ -133,7 +134,8 @@ it('waits for columns, evicts them last, and their time bounds after them', () =
       }
       expect(await evict(bytesFrom(0) - 1)).toBe(0);
       await builder.buildSealed();
-      const [last, columns] = [bytesFrom(2), files.bytes];
+      const last = bytesFrom(2);
+      const columns = files.bytes;
       expect(await evict(bytesFrom(0) + columns - 1)).toBe(256);
       expect([await evict(last + columns), files.bytes]).toEqual([512, columns]);
       store.calls.length = 0;

@@ -6,7 +6,8 @@ import { setRetention } from '../../features/retention/service.ts';
 const YEAR_MS = 365 * 86_400_000;
 /** Every loop runs within this time. */
 const IDLE_MS = 30_000;
-const [FEW, MANY] = [2, 12];
+const FEW = 2;
+const MANY = 12;
 
 /** V8 counts the calls of each function, so a loop over the segments shows in any module. */
 const profiler = new Session();

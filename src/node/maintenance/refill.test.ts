@@ -7,7 +7,8 @@ const ALL = { first: 0, end: 300 };
 
 /** A node that lacks every payload of two bundles, and a source that has them. */
 async function withoutPayloads() {
-  const [peer, state] = [await openState(), await openState()];
+  const peer = await openState();
+  const state = await openState();
   await append(peer, payloadRequest(versionsFrom(0, ALL.end).map(String)));
   await state.importBatches(...(await exportBatches(peer)));
   const intact: PayloadSource = {

@@ -41,7 +41,8 @@ export async function refill(
   openSources: OpenSources,
   signal?: AbortSignal,
 ): Promise<Refilled> {
-  let [refilled, missing] = [0, 0];
+  let refilled = 0;
+  let missing = 0;
   let outage: Refilled['outage'];
   let sources: readonly PayloadSource[] | undefined;
   const onOutage = (error: unknown): void => void (outage ??= { error });

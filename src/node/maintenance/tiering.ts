@@ -27,7 +27,8 @@ export interface TieringOptions {
 }
 
 /** In publishing intervals: a minute and an hour by default. */
-const [RETRY_INTERVALS_MAX, FILL_INTERVALS_MAX] = [12, 720];
+const RETRY_INTERVALS_MAX = 12;
+const FILL_INTERVALS_MAX = 720;
 /** A client may be waiting for its erasure. The check needs no I/O. */
 const ERASURE_POLL_MS = 250;
 const GRACE_MS = 10_000;

@@ -60,7 +60,8 @@ it('publishes and serves three cosignatures despite latency, or two while a node
     const latestCheckpoint = async (server: Server): Promise<string> =>
       parseSignedSnapshot(JSON.parse(await fetchText(server, '/snapshots/latest'))).checkpoint;
 
-    let [newest, size] = ['', 0];
+    let newest = '';
+    let size = 0;
     async function publishNext(): Promise<string[]> {
       await add(a, `event ${(size += 1)}`);
       await until('the event is published', async () =>

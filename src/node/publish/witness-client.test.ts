@@ -19,7 +19,9 @@ import {
 
 const log = logOf(12);
 const { log: verifier } = log.trust;
-const [one, two, three] = [cosignerOf(31), cosignerOf(32), cosignerOf(33)];
+const one = cosignerOf(31);
+const two = cosignerOf(32);
+const three = cosignerOf(33);
 const signed = (version: number): SignedSnapshot => parseSignedSnapshot(log.signedSnapshot(version));
 
 type Result = { readonly status: number; readonly text: string };
@@ -37,7 +39,8 @@ function honest(cosigner: ReturnType<typeof cosignerOf>): FakeWitness {
     requested: [],
     size: 0,
     respond(body) {
-      const [head, note] = [body.slice(0, body.indexOf('\n\n') + 1), body.slice(body.indexOf('\n\n') + 2)];
+      const head = body.slice(0, body.indexOf('\n\n') + 1);
+      const note = body.slice(body.indexOf('\n\n') + 2);
       const [old, ...proof] = head.split('\n').slice(0, -1);
       place.requested.push(old!);
       const checkpoint = openCheckpoint(note, verifier, NATIVE.verify);

@@ -59,7 +59,8 @@ it('admits an owner while others have filled the queue', async () => {
   const { schedule, drain } = setup();
   const read = (owner: string) => schedule(owner, () => owner);
   const flood = Array.from({ length: 1 + QUEUE_MAX }, (_, i) => read(`flood ${i % 5}`));
-  const [rejected, admitted] = [read('flood 0'), read('other')];
+  const rejected = read('flood 0');
+  const admitted = read('other');
   await expect(rejected).rejects.toMatchObject({ code: 'busy' });
   await drain();
   expect(await admitted).toBe('other');

@@ -114,7 +114,8 @@ export class ReadScheduler {
   }
 
   #mayStart(owner: Owner, lane: Lane): boolean {
-    const [running, slots] = [this.#running[lane], this.#slots[lane]];
+    const running = this.#running[lane];
+    const slots = this.#slots[lane];
     if (running.length >= OWNERS_PER_LANE * slots) return false;
     const own = running.filter((other) => other === owner).length;
     if (lane !== 'threads') return own < slots;

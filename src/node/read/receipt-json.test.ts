@@ -33,7 +33,8 @@ it('writes the same JSON as the formatters of the protocol', async () => {
         receipt: formatReceipt(proof),
         signedSnapshot: formatSignedSnapshot(signed.signedSnapshot),
       };
-      const [version, eventDigest] = [added.versionFirst, eventDigests.subarray(0, 32)];
+      const version = added.versionFirst;
+      const eventDigest = eventDigests.subarray(0, 32);
       const expected = (fields: object): string =>
         JSON.stringify({ ...fields, ...rest }).replace('—', '\\u2014');
       expect(bulkReceiptJson(reader, added)).toBe(expected({ versions: [version, version + count - 1] }));

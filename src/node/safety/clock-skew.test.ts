@@ -30,7 +30,9 @@ it.each([
 });
 
 it('samples peer clocks once, and again before rejecting', async () => {
-  let [own, theirs, requested] = [NOW, NOW, 0];
+  let own = NOW;
+  let theirs = NOW;
+  let requested = 0;
   const reported: string[] = [];
   const responding = (nodeId: string): Peer => ({
     nodeId,

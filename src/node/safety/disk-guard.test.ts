@@ -12,7 +12,8 @@ const MIB = 1024 * 1024;
 
 it('measures the disk before a large record, but not before every small one', () =>
   withTempDir(async (path) => {
-    let [free, measured] = [16 * MIB, 0];
+    let free = 16 * MIB;
+    let measured = 0;
     function space() {
       measured += 1;
       return { free, total: 1024 * MIB };
@@ -32,7 +33,8 @@ it('measures the disk before a large record, but not before every small one', ()
 
 it('rejects appends below the reserve, still reads, erases and expires, and resumes', () =>
   withTempDir(async (path) => {
-    let [free, ahead] = [2 * MIB, 0];
+    let free = 2 * MIB;
+    let ahead = 0;
     const reserve = await openDiskReserve(path, () => ({ free, total: 4 * MIB }));
     await withApi({ reserve, now: () => Date.now() + ahead }, async ({ node, state, app }) => {
       const request = { key: undefined, eventDigests: nativeDigest('a'), events: [encodeUtf8('a')] };

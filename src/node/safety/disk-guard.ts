@@ -84,7 +84,8 @@ export function createDiskGuard(
   }
 
   async function pollPeers(signal: AbortSignal): Promise<void> {
-    const [{ committed }, at] = [engine.status(), performance.now()];
+    const { committed } = engine.status();
+    const at = performance.now();
     if (!isFull && committed === allHadSpace?.committed && at - allHadSpace.at < IDLE_POLL_MS) return;
     const peers = engine.peers();
     const responses = await Promise.all(

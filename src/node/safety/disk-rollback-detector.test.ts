@@ -110,7 +110,8 @@ async function awaitHandshakes(one: Side, more: number): Promise<void> {
 
 /** Two nodes after a handshake. The first is stopped. */
 async function connectedPair(): Promise<[Side, Side]> {
-  const [a, b] = [side('a'), side('b')];
+  const a = side('a');
+  const b = side('b');
   await start(b, a);
   await start(a, b);
   await awaitHandshakes(a, 3);
@@ -119,7 +120,8 @@ async function connectedPair(): Promise<[Side, Side]> {
 }
 
 it('never mistakes a crash or a lost response for a rollback', async () => {
-  const [a, b] = [side('a'), side('b')];
+  const a = side('a');
+  const b = side('b');
   await start(b, a);
   for (let life = 0; life < 8; life++) {
     await start(a, b);

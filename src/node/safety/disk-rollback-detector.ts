@@ -259,11 +259,13 @@ export async function openHandshakeCounters(directory: string, disk: Disk): Prom
   const known = await readCounters(directory, disk).catch((cause: unknown) => {
     throw diskError(`read ${path}`, cause);
   });
-  const [sent, received] = [new Map(Object.entries(known.sent)), new Map(Object.entries(known.received))];
+  const sent = new Map(Object.entries(known.sent));
+  const received = new Map(Object.entries(known.received));
   const mutex = new Mutex();
 
   async function write(): Promise<void> {
-    const [sentNow, receivedNow] = [Object.fromEntries(sent), Object.fromEntries(received)];
+    const sentNow = Object.fromEntries(sent);
+    const receivedNow = Object.fromEntries(received);
     const text = JSON.stringify({ format: 'qed handshakes v1', sent: sentNow, received: receivedNow });
     const file = await replaceFile(disk, path, encodeUtf8(text));
     await file.close();

@@ -152,7 +152,8 @@ export function createForkGuard({ log, held, linearize, watch, logger }: ForkGua
 }
 
 function waitingFor(names: readonly string[]): QedError {
-  const [some, none] = [TIMEOUT_MS.someResponded / 1000, TIMEOUT_MS.noneResponded / 1000];
+  const some = TIMEOUT_MS.someResponded / 1000;
+  const none = TIMEOUT_MS.noneResponded / 1000;
   return new QedError(
     'busy',
     `cannot sign yet: waiting for the latest checkpoint from ${names.join(', ')} (rollback check, at most ${none} s)`,

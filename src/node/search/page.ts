@@ -111,7 +111,8 @@ async function selectByVersion(
     next = matches[limit - 1];
   } catch (error) {
     if (!hasCode(error, 'search-timeout') || results.length === 0) throw error;
-    const [boundary, last] = [boundaryOf(results.at(-1)!.range, order), matches.at(-1)];
+    const boundary = boundaryOf(results.at(-1)!.range, order);
+    const last = matches.at(-1);
     next = last && sign * last.version > sign * boundary ? last : { version: boundary, time: 0 };
     // A cursor that has not advanced would make a client loop for ever.
     if (isEmpty(partUpTo(run.question.scope, next, order))) throw error;

@@ -57,7 +57,8 @@ export async function readMatches(
   function collect() {
     const events: ListedEntry[] = [];
     const gone = { erased: 0, expired: 0, notStored: 0, withheld: 0 };
-    let [length, bytes] = [0, 0];
+    let length = 0;
+    let bytes = 0;
     for (const version of read) {
       // Columns are a cache. Only the header decides who may see an event.
       assert(
@@ -105,7 +106,8 @@ function causeOfAbsence(
 
 function describe({ question }: SearchRun, event: ListedEntry, payload: Uint8Array): FoundEvent {
   const history = historyOf(question.histories, encodeHex(decodeHeader(event.header!)!.tenantId));
-  const [rules, current] = [rulesAt(history, event.version), rulesAt(history, Infinity)];
+  const rules = rulesAt(history, event.version);
+  const current = rulesAt(history, Infinity);
   const searched = new SearchedEvent(event, { rules, current, digestOf: undefined });
   const { source, nodes } = searched.contents();
   const isJson =

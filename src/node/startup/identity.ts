@@ -171,7 +171,8 @@ export function readIdentity(path: string): NodeFile | undefined {
 
 /** Only for recover and rebuild. Also empties the outbox, which is valid for one key only. */
 export async function changeLogKey(path: string, log: Verifier): Promise<void> {
-  const [known, vkey] = [readIdentity(path), formatVkey(log)];
+  const known = readIdentity(path);
+  const vkey = formatVkey(log);
   if (!known || known.vkey === vkey) return;
   await rm(join(path, 'outbox'), { recursive: true, force: true });
   writeNodeFile(join(path, 'node.json'), { ...known, origin: log.name, vkey });

@@ -10,7 +10,8 @@ beforeEach(async () => {
 afterEach(() => rm(path, { recursive: true }));
 
 it('keeps a symbolic link, and renames its target', async () => {
-  const [link, target] = [join(path, 'raft'), join(path, 'fast', 'wal')];
+  const link = join(path, 'raft');
+  const target = join(path, 'fast', 'wal');
   await mkdir(target, { recursive: true });
   await writeFile(join(target, 'old.wal'), '');
   await symlink(target, link);

@@ -97,7 +97,8 @@ it('does not skip decoding if valid requests make too large a record', () => {
 
 it(`reaches the state of a follower, whatever is proposed, seed ${SEED}`, async () => {
   const random = seededRandom(SEED);
-  const [proposer, follower] = [await openState(), await openState()];
+  const proposer = await openState();
+  const follower = await openState();
   const propose = (record = randomRecord(random)) =>
     proposer.encode(record, random.bytes(NONCE_BYTES)).payload;
   let payload = propose({ time: START, requests: [secretRequest] });

@@ -108,7 +108,9 @@ export class RequestQueue<Item extends Weight> {
     this.#servedLast = size;
     const candidates = this.#queued.filter((one) => one.size === size);
     if (size.lanes.size > 1) candidates.sort((a, b) => a.round - b.round);
-    let [events, bytes, labels] = [0, 0, 0];
+    let events = 0;
+    let bytes = 0;
+    let labels = 0;
     for (const next of candidates) {
       const isFirst = next === candidates[0];
       events += next.item.events;

@@ -51,7 +51,8 @@ export function createTenantShares({
       throw new QedError('busy', 'the tenant has too many recent idempotency keys', {
         hint: 'Retry later, and send many events in each request.',
       });
-    const [events, bytes] = [entryCountOf(request), requestBytes(request)];
+    const events = entryCountOf(request);
+    const bytes = requestBytes(request);
     held.events += events;
     held.bytes += bytes;
     pending.set(tenant, held);
@@ -69,7 +70,8 @@ export function createTenantShares({
 
 /** Counters that forget each increment after one to two periods. */
 function createRecentCounts(periodMs: number, now: () => number) {
-  let [current, previous] = [new Map<string, number>(), new Map<string, number>()];
+  let current = new Map<string, number>();
+  let previous = new Map<string, number>();
   let currentPeriod = Math.floor(now() / periodMs);
 
   function advance(): void {

@@ -6,7 +6,8 @@ import { REQUEST_LABELS_MAX } from '../../protocol/limits.ts';
 import { labelCountOf } from '../../state/request-codec.ts';
 
 export function checkRequest(request: AppendRequest): void {
-  const [events, labels] = [entryCountOf(request), labelCountOf(request)];
+  const events = entryCountOf(request);
+  const labels = labelCountOf(request);
   const { eventsMax, bytesMax } = RECORD_LIMITS;
   if (events > eventsMax || labels > REQUEST_LABELS_MAX) {
     throw new QedError(

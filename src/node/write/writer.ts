@@ -20,7 +20,8 @@ export function createWriter(context: NodeContext, backpressure: Pick<Backpressu
   const { identity, state, engine, hash, health, metrics, tracing, pipeline } = context;
   const createLimit = () =>
     context.tenantRateMax ? createTenantRateLimit(context.tenantRateMax, nodeClock.now) : undefined;
-  const [charge, chargeErasure] = [createLimit(), createLimit()];
+  const charge = createLimit();
+  const chargeErasure = createLimit();
   const withinShares = createTenantShares({
     queue: proposerLimits,
     storedKeys: () => state.idempotency.table.keys,

@@ -60,7 +60,11 @@ const FIELD_AT = [
   HEADER_WRITER_AT,
 ];
 const FIELD_BYTES = [32, 8, 32, 1, 16, 9, 1];
-const [TIME, KIND, ENTRY_FIELDS, WRITER, FIELDS] = [1, 3, 4, 6, 7];
+const TIME = 1;
+const KIND = 3;
+const ENTRY_FIELDS = 4;
+const WRITER = 6;
+const FIELDS = 7;
 const VERBATIM = 1 << FIELDS;
 
 const fieldBytes = (field: number, bytes: Uint8Array, at: number): number =>
@@ -249,7 +253,8 @@ export function skipEvent(reader: ByteReader, bytes: Uint8Array): number {
  * shared fields, and the first two bytes of its time are zero until the year 10889.
  */
 export function findBlockStart(bytes: Uint8Array, from: number): number {
-  const [flags, timeAt] = [VERBATIM - 1, 1 + FIELD_BYTES[0]!];
+  const flags = VERBATIM - 1;
+  const timeAt = 1 + FIELD_BYTES[0]!;
   let at = bytes.indexOf(flags, from);
   while (at >= 0 && (bytes[at + timeAt] !== 0 || bytes[at + timeAt + 1] !== 0))
     at = bytes.indexOf(flags, at + 1);
@@ -258,7 +263,9 @@ export function findBlockStart(bytes: Uint8Array, from: number): number {
 
 // For each event, a block's table has the offsets of the shared fields, the offset of the event
 // digest, and the size of the header (0 if verbatim).
-const [DIGEST, HEADER_BYTES, COLUMNS] = [FIELDS, FIELDS + 1, FIELDS + 2];
+const DIGEST = FIELDS;
+const HEADER_BYTES = FIELDS + 1;
+const COLUMNS = FIELDS + 2;
 
 /** Like `copyWords`, for any length. Returns the offset after the copy. */
 function copyBytes(source: DataView, from: number, out: DataView, at: number, length: number): number {

@@ -66,9 +66,11 @@ export function readStoredRange(reader: ByteReader, first: number, endMax: numbe
   }
   // A block stays within one bundle, and no version is in two blocks.
   const within = { first: first - TILE_WIDTH, end: end + TILE_WIDTH };
-  let [versionsLeft, bytesLeft] = [within.end - within.first, RANGE_PLAIN_BYTES_MAX];
+  let versionsLeft = within.end - within.first;
+  let bytesLeft = RANGE_PLAIN_BYTES_MAX;
   const payloads = reader.repeat((): RawBlock => {
-    const [versions, plainBytes] = [readVersions(reader, within), reader.varint()];
+    const versions = readVersions(reader, within);
+    const plainBytes = reader.varint();
     versionsLeft -= Math.max(1, versions.length);
     bytesLeft -= plainBytes;
     if (versionsLeft < 0 || bytesLeft < 0 || plainBytes > PLAIN_BYTES_MAX) reader.fail('too many payloads');

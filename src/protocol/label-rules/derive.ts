@@ -115,7 +115,8 @@ function applyRules(
   function onValue(mask: number, text: string): void {
     for (let i = 0; i < rules.length; i++) {
       if ((mask & ~unindexed & (1 << i)) === 0) continue;
-      const [before, names] = [found[i], labelsOfValue(rules[i]!, text)];
+      const before = found[i];
+      const names = labelsOfValue(rules[i]!, text);
       found[i] = names && before ? withLabels(before, names, digestOf) : names;
       if (found[i]) continue;
       unindexed |= 1 << i;

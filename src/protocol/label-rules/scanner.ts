@@ -8,12 +8,23 @@ import { pointerTokens } from './rule.ts';
 
 export const DEPTH_MAX = 64;
 export const INVALID = -1;
-const [ANY_INDEX, NO_INDEX] = [-1, -2];
-const [QUOTE, PLUS, COMMA, MINUS, DOT, ZERO, COLON, BACKSLASH] = [
-  0x22, 0x2b, 0x2c, 0x2d, 0x2e, 0x30, 0x3a, 0x5c,
-];
-const [OPEN_ARRAY, CLOSE_ARRAY, OPEN_OBJECT, CLOSE_OBJECT] = [0x5b, 0x5d, 0x7b, 0x7d];
-const [TRUE, FALSE, NULL] = [encodeUtf8('true'), encodeUtf8('false'), encodeUtf8('null')];
+const ANY_INDEX = -1;
+const NO_INDEX = -2;
+const QUOTE = 0x22;
+const PLUS = 0x2b;
+const COMMA = 0x2c;
+const MINUS = 0x2d;
+const DOT = 0x2e;
+const ZERO = 0x30;
+const COLON = 0x3a;
+const BACKSLASH = 0x5c;
+const OPEN_ARRAY = 0x5b;
+const CLOSE_ARRAY = 0x5d;
+const OPEN_OBJECT = 0x7b;
+const CLOSE_OBJECT = 0x7d;
+const TRUE = encodeUtf8('true');
+const FALSE = encodeUtf8('false');
+const NULL = encodeUtf8('null');
 const SHORT_ESCAPES = encodeUtf8('"\\/bfnrt');
 const HEX_DIGITS = encodeUtf8('0123456789abcdefABCDEF');
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });

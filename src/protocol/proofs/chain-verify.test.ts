@@ -21,11 +21,10 @@ const verify = (json: unknown, query: ChainQuery) => verifyChain(json, query, TR
 
 it(`the prover matches the reference, and its pages list exactly the interval, seed ${seed}`, () => {
   const random = seededRandom(seed);
-  const [reference, log] = [new ReferenceLog(), signedLog([])];
-  const [secret, origin] = [
-    JSON.stringify({ salt: SEED, secret: SECRET }),
-    { seed: unhex(SEED), writer: 'app' },
-  ];
+  const reference = new ReferenceLog();
+  const log = signedLog([]);
+  const secret = JSON.stringify({ salt: SEED, secret: SECRET });
+  const origin = { seed: unhex(SEED), writer: 'app' };
   reference.append([{ payload: secret }], { kind: 7, key: '00'.repeat(16), writer: 'app' });
   log.state.apply({ index: 1, time: START, ...payloadRequest([secret], { ...origin, kind: 7 }) });
   for (let index = 2; index < 12; index++) {
@@ -52,12 +51,12 @@ it(`the prover matches the reference, and its pages list exactly the interval, s
     });
   }
   for (let round = 0; round < 30; round++) {
-    const [name, from, since] = [random.pick([undefined, 'acme']), random.below(30), START + random.below(4)];
-    const [to, until, order] = [
-      from + random.below(40),
-      since + random.below(5),
-      random.pick(['asc', 'desc'] as const),
-    ];
+    const name = random.pick([undefined, 'acme']);
+    const from = random.below(30);
+    const since = START + random.below(4);
+    const to = from + random.below(40);
+    const until = since + random.below(5);
+    const order = random.pick(['asc', 'desc'] as const);
     const found: number[] = [];
     let query: ChainQuery | undefined = {
       label: 'a',
@@ -85,7 +84,8 @@ it(`the prover matches the reference, and its pages list exactly the interval, s
 });
 
 it.each([{ from: 3, to: 3 }, { from: 4, to: 7 }, {}])('accepts only the true bounds of %j', (interval) => {
-  const [log, query] = [sampleLog(), { label: 'b', limit: 0, ...interval }];
+  const log = sampleLog();
+  const query = { label: 'b', limit: 0, ...interval };
   const choice = (n: number) => [2, 3, 8][n & 3] ?? null;
   const all = Array.from({ length: 256 }, (_, n) =>
     log.chain(query, {
@@ -99,7 +99,8 @@ it.each([{ from: 3, to: 3 }, { from: 4, to: 7 }, {}])('accepts only the true bou
 });
 
 it('reads further chains in the pinned snapshot while the log grows', () => {
-  const [log, query] = [sampleLog(), { chains: [{ label: 'none' }, { label: 'b' }] }];
+  const log = sampleLog();
+  const query = { chains: [{ label: 'none' }, { label: 'b' }] };
   const first = verify(log.chain(query), query);
   log.append([{ payload: 'later', labels: ['b'] }]);
   expect(pinnedQuery(query, first, 0)).toBeUndefined();

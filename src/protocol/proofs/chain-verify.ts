@@ -156,7 +156,8 @@ export function accountChain(
 }
 
 function nextQuery(query: ChainQuery, page: CheckedChain): ChainQuery | undefined {
-  const [pinned, reached] = [pinnedQuery(query, page, page.read), page.points.at(-1)];
+  const pinned = pinnedQuery(query, page, page.read);
+  const reached = page.points.at(-1);
   if (!pinned || !reached || page.remaining === 0) return undefined;
   return { ...pinned, pin: { ...pinned.pin, cursor: { bounds: page.bounds, reached } } };
 }
@@ -255,7 +256,8 @@ function checkBounds(
 ): number {
   if ((before && !isBefore(before, interval)) || (after && !isAfter(after, interval)))
     throw broken('a neighbour is not outside the interval');
-  const [start, end] = [lengthUpTo(before), after?.position ?? length];
+  const start = lengthUpTo(before);
+  const end = after?.position ?? length;
   if (start === end && !first && !last) return 0;
   if (start >= end || first?.position !== start || last?.position !== end - 1)
     throw broken('its bounds do not cover the interval');

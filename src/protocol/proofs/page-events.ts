@@ -24,7 +24,12 @@ import { malformed, readBase64, readList } from './proof.ts';
 export const PAGE_ENCODINGS = ['readable', 'compact'] as const;
 export type PageEncoding = (typeof PAGE_ENCODINGS)[number];
 
-const [HEADER, PAYLOAD, LABELS, TENANT, ERASED, ALL_FLAGS] = [1, 2, 4, 8, 16, 31];
+const HEADER = 1;
+const PAYLOAD = 2;
+const LABELS = 4;
+const TENANT = 8;
+const ERASED = 16;
+const ALL_FLAGS = 31;
 const SIZE_BYTES = 4;
 /**
  * The size of a compact event with every optional member, without their variable-length contents.

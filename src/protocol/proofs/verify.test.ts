@@ -127,7 +127,8 @@ describe('a valid proof', () => {
       const query = { eventDigest: new Uint8Array(bytes) };
       expect(codeOf(() => verifyMembership(membership, query, log.trust))).toBe('digest-malformed');
     }
-    const [early, late] = [snapshotAt(log, 3), snapshotAt(log, 6)];
+    const early = snapshotAt(log, 3);
+    const late = snapshotAt(log, 6);
     expect(incrementalCode(log.incremental(3, 6), late, early)).toBe('range-reversed');
     expect(incrementalCode({ ...log.incremental(3, 6), start: 6, end: 3 }, late, early)).toBe(
       'range-reversed',
@@ -334,7 +335,9 @@ it.each<unknown>([log.signer.vkey, undefined, null, {}])('rejects %p in place of
 
 describe('cosignatures', () => {
   const checkpoint: Checkpoint = { origin, size: 7, root: hex(latest.snapshot.historyDigest) };
-  const [one, two, three] = [witness(3), witness(4), witness(5)];
+  const one = witness(3);
+  const two = witness(4);
+  const three = witness(5);
   const cosigners = [one.verifier, two.verifier];
   const trust = (count: number): Trust => ({ ...log.trust, policy: thresholdPolicy(cosigners, count) });
   const cosigned = (...lines: string[]): unknown => ({
@@ -603,7 +606,8 @@ describe('a membership proof', () => {
   });
 
   it('cannot present an inner node as a leaf in either tree', () => {
-    const [left, right] = [hashLeaf(nativeHash, { key: digestOf('a'), version: 0 }), digestOf('r')];
+    const left = hashLeaf(nativeHash, { key: digestOf('a'), version: 0 });
+    const right = digestOf('r');
     expect(encodeHex(nativeHash.digest(new Uint8Array([...left, ...right])))).not.toBe(
       encodeHex(hashLeaf(nativeHash, { key: right, version: 0 })),
     );

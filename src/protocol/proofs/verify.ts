@@ -128,7 +128,8 @@ export function verifyIncremental(
     throw new QedError('range-reversed', `version ${start.version} is after version ${end.version}`);
   }
   const hashes = incrementalHashes(json, start.version, end.version);
-  const [startSize, endSize] = [start.version + 1, end.version + 1];
+  const startSize = start.version + 1;
+  const endSize = end.version + 1;
   const { hash } = primitives;
   if (!checkConsistency(hash, startSize, start.historyDigest, endSize, end.historyDigest, hashes))
     throw notExtended(start.version, end.version);

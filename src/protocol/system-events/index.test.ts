@@ -15,7 +15,8 @@ import { expiresAtOf, suspensionOf, MINIMUM_AGE_DELAY_MS as WEEK, retentionEvent
 import { effectiveRules, rulesEvent } from './label-rules.ts';
 import { tenantSecretEvent } from './tenant-secret.ts';
 
-const [salt, secret] = [new Uint8Array(16).fill(1), new Uint8Array(32).fill(2)];
+const salt = new Uint8Array(16).fill(1);
+const secret = new Uint8Array(32).fill(2);
 const idOf = (name: string | null) =>
   name === null ? DEFAULT_TENANT_ID : tenantFromSecret(nativeHash, secret, name).id;
 const POLICY = { hold: false, lifetimeMs: 0, minimumAgeMs: 0, tenant: null };

@@ -92,7 +92,8 @@ export async function importEntries(
 function createImporter(state: ImportingState) {
   const batches: Batch[] = [];
   const systemPayloads = new Map<number, Uint8Array>();
-  let [next, isEnded] = [0, false];
+  let next = 0;
+  let isEnded = false;
   return {
     pending: (): number => (isEnded ? 0 : next - state.balloon.size),
     add(run: PackedRun, version: number, systemPayload: Uint8Array | undefined): void {

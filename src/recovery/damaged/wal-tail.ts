@@ -48,7 +48,8 @@ function lastSaltOf(request: AppendRequest): string {
 export function findLastApplied({ balloon, entries }: StateReader, wal: StoppedWal): number | undefined {
   if (balloon.size === 0) return wal.start === 0 ? 0 : undefined;
   const last = balloon.size - 1;
-  const [time, salt] = [entries.time(last), encodeHex(decodeHeader(entries.header(last))!.salt)];
+  const time = entries.time(last);
+  const salt = encodeHex(decodeHeader(entries.header(last))!.salt);
   for (const record of recordsIn(wal))
     if (record.time === time && record.requests.some((one) => lastSaltOf(one) === salt)) return record.index;
   return undefined;
@@ -62,7 +63,8 @@ export async function applyTail(state: StateMachine, wal: StoppedWal, applied: n
     // The table of gateway ranges is rebuilt by the import, and finds their repetitions itself.
     const fresh = requests.filter(({ gateway, seed, key, writer }) => {
       if (gateway) return true;
-      const [id, scoped] = [encodeHex(seed), key && `${encodeHex(key)} ${writer}`];
+      const id = encodeHex(seed);
+      const scoped = key && `${encodeHex(key)} ${writer}`;
       const isRetry = scoped !== undefined && time - (earlierKeys.get(scoped) ?? -Infinity) < KEY_LIFETIME_MS;
       if (scoped !== undefined && index <= applied) earlierKeys.set(scoped, time);
       const isNew = !isRetry && !seeds.has(id);

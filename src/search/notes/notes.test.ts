@@ -213,7 +213,8 @@ const VALUES = ['ann', 'Ann', 'ANN', 'Mary Ann', 'joanna', 'a%6En', 'bob', 'Bobb
 const NAMES = ['user', 'action', 'eventName', 'userName'];
 
 function randomEvent(random: Random): SearchedEvent {
-  const [name, value] = [random.pick(NAMES), random.pick(VALUES)];
+  const name = random.pick(NAMES);
+  const value = random.pick(VALUES);
   const payload = random.pick([
     undefined,
     `${name}=${value} done`,
@@ -231,7 +232,8 @@ function randomQuery(random: Random, depth = 2): string {
     const field = random.pick([...NAMES, 'usr', 'acton', '.user', 'who.user']);
     return `${random.pick(['', `${field}:`, `${field}=`])}"${random.pick([...VALUES, 'an*'])}"`;
   }
-  const [left, right] = [randomQuery(random, depth - 1), randomQuery(random, depth - 1)];
+  const left = randomQuery(random, depth - 1);
+  const right = randomQuery(random, depth - 1);
   return random.pick([`(${left} ${right})`, `(${left} OR ${right})`, `(NOT ${left})`]);
 }
 
@@ -247,7 +249,8 @@ it(`counts what each suggested query changes, also in parts (QED_SEED=${seed})`,
     const events = Array.from({ length: 20 }, () => randomEvent(random)).filter(
       ({ data }) => data.payload ?? round % 2,
     );
-    const [text, split] = [randomQuery(random), random.pick([0, random.below(20)])];
+    const text = randomQuery(random);
+    const split = random.pick([0, random.below(20)]);
     const tally = mergeTallies(tallyOf(text, events.slice(0, split)), tallyOf(text, events.slice(split)));
     const before = matchesOf(text, events);
     for (const { kind, query = text, added, removed, isPartial } of notesOf(tally, WHOLE)) {

@@ -17,7 +17,8 @@ export function eitherValue(query: Query, limit: number): readonly Rewrite[] {
   const conflicts = partsOf(query).flatMap((group) => {
     if (group.type !== 'and') return [];
     const terms = group.operands.filter((one) => 'value' in one);
-    const [first, second] = [new Map<string, string>(), new Set<string>()];
+    const first = new Map<string, string>();
+    const second = new Set<string>();
     for (const { field, value } of terms)
       if (!first.has(field)) first.set(field, value);
       else if (first.get(field) !== value) second.add(field);

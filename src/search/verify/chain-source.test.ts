@@ -72,7 +72,8 @@ it('scans while it follows the log', async () => {
 
 it('exports a period with about the same bytes from a log four times as large', async () => {
   async function exportBytes(): Promise<number> {
-    const [before, search] = [bytes, client.search('', JANUARY)];
+    const before = bytes;
+    const search = client.search('', JANUARY);
     await readText(search.save());
     expect(search.status.matches).toBe(5);
     return bytes - before;

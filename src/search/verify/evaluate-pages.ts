@@ -89,7 +89,8 @@ export function createOpener(hash: Hash, at = Infinity) {
       digestOf = (label) => digests.peekOrLoad(label, () => labelDigest(hash, label, tenant));
       digesters.set(owner, digestOf);
     }
-    const [rules, current] = [rulesAt(history, event.version), rulesAt(history, at + 1)];
+    const rules = rulesAt(history, event.version);
+    const current = rulesAt(history, at + 1);
     return new SearchedEvent(event, { rules, current, digestOf });
   };
 }

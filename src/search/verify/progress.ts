@@ -242,7 +242,8 @@ export class Progress implements SearchResult {
 
   /** The versions of the request that the snapshot has. */
   get #requested(): InclusiveRange {
-    const [{ from }, { to = Infinity }] = [this, this.request.bounds];
+    const { from } = this;
+    const { to = Infinity } = this.request.bounds;
     return { from, to: Math.max(from - 1, Math.min(to, this.snapshotVersion)) };
   }
 }

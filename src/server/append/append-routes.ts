@@ -54,7 +54,8 @@ export function appendRoutes(app: App, node: Node, access: () => Access): void {
 
   async function add(request: FastifyRequest, events: Events, ifAbsent?: true): Promise<Added> {
     const { eventDigests, events: payloads, labels, tenants } = events;
-    const [key, writer] = [requestKey(request), request.credential.name];
+    const key = requestKey(request);
+    const writer = request.credential.name;
     const added = await node.writer.add({
       key,
       writer,

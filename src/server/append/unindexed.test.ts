@@ -16,7 +16,8 @@ const deletion = (count: number) => ({
 });
 let api: TestApi;
 /** A key of the tenant acme, and another that can only append. */
-let [tenantKey, writerKey] = ['', ''];
+let tenantKey = '';
+let writerKey = '';
 
 beforeEach(async () => {
   api = await openTestApi({ storePayloads: true, api: { access: administrators('root') } });

@@ -16,7 +16,8 @@ export type Tenants = AppendRequest['tenants'];
 export function unindexedRules(reader: Reader, added: Added, tenants: Tenants): string[] {
   const { view } = reader;
   const names = reader.headers(added.versionFirst, added.versionFirst + added.count).flatMap((bytes, i) => {
-    const [header, name] = [decodeHeader(bytes)!, tenants?.[i]];
+    const header = decodeHeader(bytes)!;
+    const name = tenants?.[i];
     const ruleNames = effectiveRules(view, header.tenantId).map((rule) => rule.name);
     if (ruleNames.length === 0) return [];
     const tenant = name === undefined ? undefined : tenantFromSecret(hash, view.tenantSecret!, name);

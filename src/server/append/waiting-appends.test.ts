@@ -63,7 +63,8 @@ it.each([
 ])('lets no more %s wait than the append queue holds', (_, length, events) =>
   withLag(async ({ node: { writer } }, catchUp) => {
     const sender = { socket: { destroyed: false }, reauthorize: () => Promise.reject(new Error('waited')) };
-    const [large, short] = [payloadRequest(events), payloadRequest(events.slice(0, 17))];
+    const large = payloadRequest(events);
+    const short = payloadRequest(events.slice(0, 17));
     const waiting = Promise.allSettled(Array.from({ length }, () => writer.add({ ...large, sender })));
     await expect(writer.add({ ...short, sender })).resolves.toMatchObject({ kind: 'logged' });
     sender.socket.destroyed = true;

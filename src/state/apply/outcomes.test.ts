@@ -98,7 +98,9 @@ async function catchUpFrom(peer: StateMachine): Promise<StateMachine> {
 }
 
 it.each(seedList(3))('matches the model, also after a catch-up, seed %i', async (seed) => {
-  const [random, model, log] = [seededRandom(seed), new Model(), await openLog()];
+  const random = seededRandom(seed);
+  const model = new Model();
+  const log = await openLog();
   const records = [];
   for (let number = 0; number < 60; number++) {
     const sent = Array.from({ length: 1 + random.below(6) }, () => randomSent(random, number, model.offset));

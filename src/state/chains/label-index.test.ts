@@ -30,11 +30,13 @@ function linkByList(chains: Map<string, number[]>, header: Header, kind: number,
 
 it(`assigns and accepts the links, roots and seek rows of the definition, seed ${seed}`, () => {
   const random = seededRandom(seed);
-  const [writer, auditor] = [new LabelIndex(nativeHash), new LabelIndex(nativeHash)];
+  const writer = new LabelIndex(nativeHash);
+  const auditor = new LabelIndex(nativeHash);
   const chains = new Map<string, number[]>();
   const seeks: string[] = [];
   for (const count of [1, 1, 2, 30, 5, 30, 100, 1, 600, 20]) {
-    const [first, kind] = [writer.tree.version, random.pick([0, 0, 0, 5])];
+    const first = writer.tree.version;
+    const kind = random.pick([0, 0, 0, 5]);
     const headers = Array.from({ length: count }, () => {
       const labels = [1, 2 + random.below(5), 10 + random.below(50), 100 + random.below(1e6)].filter(() =>
         random.chance(0.8),

@@ -6,7 +6,8 @@ export type Reads<Result> = Generator<readonly number[], Result, void>;
 
 /** Runs both in lockstep, so that their reads are concurrent. */
 export function* both<A, B>(first: Reads<A>, second: Reads<B>): Reads<[A, B]> {
-  let [a, b] = [first.next(), second.next()];
+  let a = first.next();
+  let b = second.next();
   while (!a.done || !b.done) {
     yield [...(a.done ? [] : a.value), ...(b.done ? [] : b.value)];
     if (!a.done) a = first.next();

@@ -87,7 +87,8 @@ it('ignores an image that is ahead of a rolled-back log', async () => {
 describe('with little memory', () => {
   const disk = memoryDisk();
   const last: Uint8Array[] = [];
-  let [path, root] = ['', ''];
+  let path = '';
+  let root = '';
 
   // A log with most leaves in files, compared with the same one in memory.
   beforeAll(async () => {

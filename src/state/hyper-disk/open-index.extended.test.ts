@@ -5,7 +5,8 @@ import { Log, onDisk } from './open-index.suite.ts';
 
 it('continues chains after eviction, from an older image, and after rebuilding a corrupt one', async () => {
   await withTempDir(async (dir) => {
-    const [path, older] = [join(dir, 'hyper'), join(dir, 'older')];
+    const path = join(dir, 'hyper');
+    const older = join(dir, 'older');
     const log = new Log();
     const first = await log.open(onDisk(path));
     await log.append(first, 12);

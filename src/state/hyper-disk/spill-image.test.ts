@@ -26,7 +26,8 @@ const bytesIn = (path: string) =>
 
 describe('a log', () => {
   const disk = memoryDisk();
-  let [source, root] = ['', ''];
+  let source = '';
+  let root = '';
   let digests: readonly Uint8Array[] = [];
 
   beforeAll(async () => {

@@ -36,7 +36,8 @@ export async function* exportSnapshot(
 ): AsyncGenerator<SnapshotPart, undefined> {
   await state.imageTrees();
   // Before the rows, because an image must not be ahead of the database.
-  const [imagedSize, trees] = [state.imagedSize(), state.pinTreeFiles()];
+  const imagedSize = state.imagedSize();
+  const trees = state.pinTreeFiles();
   let size = 0;
 
   async function* frames(): AsyncGenerator<Frame> {
@@ -65,7 +66,8 @@ export async function* exportSnapshot(
 
 /** One iteration sees one flush, so all rows describe the same record. Returns the log's size. */
 async function* databaseFrames(state: MaintainedState): AsyncGenerator<Frame, number> {
-  let [size, sealedEnd] = [0, 0];
+  let size = 0;
+  let sealedEnd = 0;
   for await (const [key, value] of state.rows()) {
     if (equalBytes(key, IMPORTING_KEY) || equalBytes(key, DIVERGED_KEY))
       throw new QedError('busy', 'cannot take a state snapshot: this node is catching up or has diverged');

@@ -264,7 +264,8 @@ function downloadSegment(sealed: SealedMaintenance, options: DownloadOptions): P
 async function readEntries(sealed: SealedMaintenance, segment: SealedSegment, options: DownloadOptions) {
   if (segment.isLocal) return readObject(sealed.codec, segment.entries);
   const object = await fromSources(sealed, segment, options, (entries) => entries);
-  const [found, claimed] = [object.descriptor, segment.entries.descriptor];
+  const found = object.descriptor;
+  const claimed = segment.entries.descriptor;
   const encoded = (descriptor: EntriesDescriptor) => writeDescriptor(new ByteWriter(), descriptor).finish();
   // Losing or restoring a bundle changes the object's hash. Reads go by that of its footer.
   if (equalBytes(encoded({ ...found, sha256: claimed.sha256 }), encoded(claimed))) return object;

@@ -38,7 +38,9 @@ export function checkRowVersions(key: Uint8Array, value: Uint8Array): void {
 export async function* systemEventsIn(parts: AsyncIterable<Uint8Array>): AsyncGenerator<SystemRow> {
   for await (const part of parts) {
     for (const reader = snapshotReader(part.subarray(1)); reader.remaining > 0;) {
-      const [type, key, value] = [reader.u8(), reader.sized(), reader.sized()];
+      const type = reader.u8();
+      const key = reader.sized();
+      const value = reader.sized();
       if (type === FRAME.treeFile) return;
       if (type === FRAME.row && derivedKindOf(key) === 'system event')
         yield decodeSystemRow(snapshotReader(key.subarray(1)).u64(), new Uint8Array(value));

@@ -150,10 +150,8 @@ export class EntryLoader {
 
   async #pinMissing(pinned: Pinned, versions: readonly number[], withTiles: boolean): Promise<void> {
     const { sealed } = this.#parts;
-    const [local, remote] = [
-      new BlockFetch(localReader(this.#parts.files)),
-      new BlockFetch(this.#parts.remote),
-    ];
+    const local = new BlockFetch(localReader(this.#parts.files));
+    const remote = new BlockFetch(this.#parts.remote);
     const bySegment = new Map<SealedSegment, Set<number>>();
     for (const version of versions) {
       const segment = sealed.at(version);

@@ -115,7 +115,8 @@ export class BlockFetch {
   }
 
   async #read(span: readonly Wanted[]): Promise<void> {
-    const [{ name, offset, first }, last] = [span[0]!.block, span.at(-1)!.block];
+    const { name, offset, first } = span[0]!.block;
+    const last = span.at(-1)!.block;
     const isScan = span.length > 2 && last.end - first >= SCAN_VERSIONS_MIN;
     const bytes = await this.#reader.read(name, offset, endOf(last) - offset, isScan);
     for (const { block, receive } of span) {

@@ -132,10 +132,13 @@ export class PayloadLoader {
       const fetches = [new BlockFetch(localReader(files)), new BlockFetch(remote)] as const;
       const locations = await this.#locateAll(versions, locate, fetches);
       const starts = new Map(groupByBlock(locations).map(({ block, slots }) => [slots[0]!, block]));
-      const [blocks, rows]: [RawBlock[], StoredPayload[]] = [[], []];
-      let [count, { stored, plain }] = [0, limits];
+      const blocks: RawBlock[] = [];
+      const rows: StoredPayload[] = [];
+      let count = 0;
+      let { stored, plain } = limits;
       for (; count < versions.length; count++) {
-        const [found, block] = [locations[count], starts.get(count)];
+        const found = locations[count];
+        const block = starts.get(count);
         const row = isBlock(found) ? undefined : found;
         // Names are UTF-8, and JSON can write a character in six bytes.
         const rowBytes = row ? 6 * sizeOf(row) - 5 * row.payload.length + 3 * row.labels.length : 0;

@@ -45,7 +45,8 @@ interface Hooks {
 }
 
 async function open(disk = createFakeDisk(), db = memoryDisk()) {
-  const [hooks, jobs]: [Hooks, JobName[]] = [{}, []];
+  const hooks: Hooks = {};
+  const jobs: JobName[] = [];
   const plain = diskFiles(disk, SEGMENTS);
   const files: SegmentFiles = {
     ...plain,

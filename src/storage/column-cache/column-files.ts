@@ -287,7 +287,8 @@ export class ColumnFiles {
       if (states[version - first] === STATE.present) states[version - first] = STATE.absent;
     const awaited = new Set(missing);
     for (let row = 0; expiry && row < states.length; row++) {
-      const [version, deadline] = [first + row, table.deadlines[row]!];
+      const version = first + row;
+      const deadline = table.deadlines[row]!;
       if (deadline === 0 || !mayHavePayload(states[row])) continue;
       await files.pause();
       const hasExpired =

@@ -227,7 +227,8 @@ export class ColumnSearch implements Searcher {
     const known = this.#knownExceptions(file);
     if (known) return known;
     const absences = payloads.mayLack(file) ? await payloads.absences(file) : NO_ABSENCES;
-    const [erased, absent]: [number[], number[]] = [[], []];
+    const erased: number[] = [];
+    const absent: number[] = [];
     if (absences.erased.size + absences.missing.length + file.counts[STATE.absent]! > 0) {
       const table = await this.#files.tableOf(file);
       if (!table) return undefined;

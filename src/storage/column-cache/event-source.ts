@@ -127,7 +127,8 @@ export async function* packEvents(
 export function* unpackEvents(pieces: readonly PackedEvents[]): Generator<SourceEvent> {
   for (const { versions, times, headers, headerLengths, readable, payloads } of pieces) {
     const rowOf = decodePayloads(payloads, readable);
-    let [offset, next] = [0, 0];
+    let offset = 0;
+    let next = 0;
     for (const [i, version] of versions.entries()) {
       const header = headers.subarray(offset, (offset += headerLengths[i]!));
       const stored = readable[next] === version ? rowOf(readable[next++]!) : undefined;

@@ -161,7 +161,8 @@ export function buildContent(
   limits?: Partial<BuildLimits>,
 ): Content {
   const rows = new TableBuilder(plan);
-  let [end, sourceBytes] = [plan.end, 0];
+  let end = plan.end;
+  let sourceBytes = 0;
   function* taken(): Generator<SourceEvent> {
     for (const event of events) {
       if (sourceBytes >= SOURCE_BYTES_MAX) return;

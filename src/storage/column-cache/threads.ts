@@ -22,7 +22,8 @@ export interface ThreadJob {
 
 export type ThreadResult = { readonly output: JobOutput<JobName> } | { readonly failure: string };
 
-const [SEARCHER_BYTES, BUILDER_BYTES] = [24 * MIB, 80 * MIB];
+const SEARCHER_BYTES = 24 * MIB;
+const BUILDER_BYTES = 80 * MIB;
 /** A scan cannot count on more: it shares them with other searches, and needs the main thread. */
 const SCAN_THREADS_MAX = 4;
 /** Beside busier threads, a build of two seconds can take minutes. */

@@ -113,7 +113,9 @@ function resolve(group: Group, histories: RuleHistories, field: string): FieldSo
   }
 
   const own = schema.ofLabel(`${field}:`).map((column) => labelSource(column, all, field));
-  let [uncovered, exact, unknown] = [none, none, none];
+  let uncovered = none;
+  let exact = none;
+  let unknown = none;
   for (const ruled of divideByRules(group, histories, field)) {
     if (ruled.current.length > 0) exact = exact.or(ruled.rows);
     // A covered row has all its values among its labels.

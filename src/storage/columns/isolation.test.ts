@@ -128,7 +128,8 @@ it.each(seedList(6))('charges a search nothing for what exceeds a quota, with se
   const fileOf = (count: number) =>
     buildColumns(SEED, amongOrdinary(payloads.slice(0, count), ATTACKER), undefined, { sharedBytes });
   const scope = { tenantId: VICTIM };
-  const [alone, some] = [search(fileOf(0), scope), search(fileOf(30), scope)];
+  const alone = search(fileOf(0), scope);
+  const some = search(fileOf(30), scope);
   expect(some.answers).toEqual(alone.answers);
   expect((some.cost.bytes - alone.cost.bytes) / QUESTIONS.length).toBeLessThan(sharedBytes);
 

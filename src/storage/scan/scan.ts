@@ -28,14 +28,18 @@ export interface ScannedEntries {
 
 /** No packed event is smaller, which bounds the versions that damaged bytes can have held. */
 const EVENT_BYTES_MIN = 68;
-const [OPEN_BRACE, CLOSE_BRACE, OPEN_BRACKET] = [0x7b, 0x7d, 0x5b];
+const OPEN_BRACE = 0x7b;
+const CLOSE_BRACE = 0x7d;
+const OPEN_BRACKET = 0x5b;
 const IS_COMPRESSED = 1;
 
 /** `first` is the first version of the segment. */
 export function scanEntries(bytes: Uint8Array, first: number): ScannedEntries {
-  const [runs, corrected, systemPayloads]: [PackedRun[], number[], Uint8Array[]] = [[], [], []];
+  const runs: PackedRun[] = [];
+  const corrected: number[] = [];
+  const systemPayloads: Uint8Array[] = [];
   const locate = footerOf(bytes);
-  for (let [offset, next] = [0, first]; offset < bytes.length;) {
+  for (let offset = 0, next = first; offset < bytes.length;) {
     const found = nextRun(bytes, offset, next);
     const skipped = { offset, length: (found?.offset ?? bytes.length) - offset };
     systemPayloads.push(...sizedObjects(bytes.subarray(offset, offset + skipped.length)));
@@ -84,7 +88,8 @@ function* possibleEnds(bytes: Uint8Array, offset: number): Generator<readonly [e
 
 function runAt(bytes: Uint8Array, offset: number, first: number): PackedRun | undefined {
   const view = viewOf(bytes);
-  let [checked, crc] = [offset, first >>> 0];
+  let checked = offset;
+  let crc = first >>> 0;
   for (const [end, count] of possibleEnds(bytes, offset)) {
     crc = codec.checksum(bytes.subarray(checked, end), crc);
     checked = end;

@@ -7,7 +7,8 @@ import { type Codec } from './codec.ts';
 /** Each call clears zlib's tables, so they are no larger than a block needs. */
 const COMPRESSION = { level: 3, windowBits: 15, memLevel: 7 };
 
-const [SLICE_MS_MIN, SLICE_MS_MAX] = [10, 100];
+const SLICE_MS_MIN = 10;
+const SLICE_MS_MAX = 100;
 let slice = { start: 0, end: 0 };
 
 /** Takes a third of a busy thread. With fixed slices, sealing would fall behind bulk appends. */

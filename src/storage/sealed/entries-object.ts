@@ -261,7 +261,8 @@ function bundleBlock(
   index: EntriesIndex,
   { first, end, time, root }: BundleSummary,
 ): ReturnType<EntriesIndex['bundle']> {
-  const [{ offset }, last] = [index.run(first), index.systemPayloads(first)];
+  const { offset } = index.run(first);
+  const last = index.systemPayloads(first);
   function parse(bytes: Uint8Array) {
     // Copies, so that a cached run does not retain its bundle.
     const part = <Value>(block: Block<Value>): Value =>

@@ -97,10 +97,14 @@ function writeSummary(writer: ByteWriter, summary: Summary): ByteWriter {
 }
 
 function readSummary(reader: ByteReader): Summary {
-  const [kind, first, end] = [reader.oneOf(KINDS), reader.varint(), reader.varint()];
+  const kind = reader.oneOf(KINDS);
+  const first = reader.varint();
+  const end = reader.varint();
   if (end <= first || end - first > SEGMENT_LENGTH) reader.fail('invalid range of versions');
   if (kind === 'entries') return { kind, first, end, time: reader.u64(), root: readDigest(reader) };
-  const [deadline, count, erased] = [reader.u64(), reader.varint(), reader.varint()];
+  const deadline = reader.u64();
+  const count = reader.varint();
+  const erased = reader.varint();
   return {
     kind,
     first,
@@ -124,7 +128,9 @@ export function writeDescriptor(writer: ByteWriter, descriptor: Descriptor): Byt
 
 export function readDescriptor(reader: ByteReader): Descriptor {
   const summary = readSummary(reader);
-  const [length, sha256, footerOffset] = [reader.varint(), readDigest(reader), reader.varint()];
+  const length = reader.varint();
+  const sha256 = readDigest(reader);
+  const footerOffset = reader.varint();
   if (footerOffset >= length) reader.fail('the footer is outside the object');
   return { ...summary, length, sha256, footerOffset, footerSha256: readDigest(reader) };
 }
@@ -202,7 +208,8 @@ export async function readBlocks<Value>(
   blocks: readonly Block<Value>[],
 ): Promise<Value[]> {
   if (blocks.length === 0) return [];
-  const [{ offset }, last] = [blocks[0]!, blocks.at(-1)!];
+  const { offset } = blocks[0]!;
+  const last = blocks.at(-1)!;
   const bytes = await source.read(offset, last.offset + last.length - offset);
   return blocks.map((block) =>
     decodeBlock(block, bytes?.subarray(block.offset - offset).subarray(0, block.length)),

@@ -148,7 +148,8 @@ function readIndex(codec: Codec, { name, descriptor }: Named, reader: ByteReader
   const bundles = new Map<number, { start: number; stop: number; row: Uint8Array }>();
   let total = 0;
   for (let previous = bundleOf(descriptor.first) - 1; reader.remaining > 0;) {
-    const [bundle, length] = [reader.varint(), reader.varint()];
+    const bundle = reader.varint();
+    const length = reader.varint();
     if (bundle <= previous || bundle > bundleOf(descriptor.end - 1)) reader.fail('invalid bundle number');
     bundles.set(bundle, { start: total, stop: total + length, row: reader.sized() });
     total += length;

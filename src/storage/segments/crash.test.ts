@@ -16,7 +16,8 @@ import {
   withoutFaults,
 } from './crash.suite.ts';
 
-const [ENTRIES, PAYLOADS] = [`${SEGMENTS}/0000000000.entries`, `${SEGMENTS}/0000000000.payloads`];
+const ENTRIES = `${SEGMENTS}/0000000000.entries`;
+const PAYLOADS = `${SEGMENTS}/0000000000.payloads`;
 const CORRUPT = { code: 'store-corrupt' };
 
 it('recovers from a power failure during appends, an erasure and an expiry', async () => {

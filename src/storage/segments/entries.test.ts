@@ -28,7 +28,8 @@ function expectBatches(entries: Entries, batches: ReturnType<typeof batchAt>[], 
 }
 
 it('returns the same events before, during and after a flush, and after reopening', async () => {
-  const [random, store] = [seededRandom(1), openMemoryStore()];
+  const random = seededRandom(1);
+  const store = openMemoryStore();
   const batches: ReturnType<typeof batchAt>[] = [];
   for (let round = 0; round < 4; round++) {
     const { entries, writeBuffer } = await openSegments({ store, hash });

@@ -257,7 +257,9 @@ export class Entries {
 
   /** Fixes the content of the next flush, and returns the function that writes it. */
   cut(): () => Promise<Written> {
-    const [first, size, runs] = [this.#flushed, this.size, this.#pending.length];
+    const first = this.#flushed;
+    const size = this.size;
+    const runs = this.#pending.length;
     this.pendingBytes = 0;
     const commit = (): void => {
       this.#bundles.delete(bundleOf(first));

@@ -18,7 +18,8 @@ import { PLAIN_BYTES_MAX } from '../../protocol/blocks/stored-range.ts';
  */
 const BLOCK_BYTES = { manyRows: 8 * 1024, fewRows: 32 * 1024 };
 const FEW_ROWS = 24;
-const [SECOND_MS, DAY_MS] = [1000, 86_400_000];
+const SECOND_MS = 1000;
+const DAY_MS = 86_400_000;
 
 export interface CompressedRows extends BlockContent {
   /** The stored block, with its checksum. */
@@ -63,7 +64,8 @@ function fillBlocks<Row extends StoredPayload>(rows: readonly Row[]): Row[][] {
   const blocks: Row[][] = [];
   let bytes = 0;
   for (const row of rows) {
-    const [block, size] = [blocks.at(-1), sizeOf(row)];
+    const block = blocks.at(-1);
+    const size = sizeOf(row);
     if (block && fitsInBlock(block.length + 1, bytes + size)) {
       block.push(row);
       bytes += size;
@@ -126,7 +128,8 @@ export function payloadBlock(
   name: string,
   { offset, length, plainBytes, versions }: BlockContent & BlockLocation,
 ): PayloadBlock {
-  const [first, end] = [versions[0]!, versions.at(-1)! + 1];
+  const first = versions[0]!;
+  const end = versions.at(-1)! + 1;
   const block: PayloadBlock = {
     name,
     kind: 'payloads',
@@ -178,8 +181,11 @@ export function decodeReads(codec: BlockCodec, { names, blocks }: PayloadReads):
     return items;
   }
   return reader.repeat(() => {
-    const [name, offset, length] = [names[reader.varint()]!, reader.varint(), reader.varint()];
-    const [plainBytes, first] = [reader.varint(), reader.varint()];
+    const name = names[reader.varint()]!;
+    const offset = reader.varint();
+    const length = reader.varint();
+    const plainBytes = reader.varint();
+    const first = reader.varint();
     const block = payloadBlock(codec, name, { offset, length, plainBytes, versions: list((i) => first + i) });
     return { block, wanted: list(() => first + reader.varint()) };
   });

@@ -95,8 +95,10 @@ export class PayloadFiles {
 
   async load(): Promise<void> {
     for await (const [key, value] of this.#parts.store.range(rangeOf(ROW.payloadFile))) {
-      const [id, row] = [lastNumberOf(key), readerOf(value)];
-      const [first, end] = [row.u64(), row.u64()];
+      const id = lastNumberOf(key);
+      const row = readerOf(value);
+      const first = row.u64();
+      const end = row.u64();
       this.#register({ id, first, end, length: row.u64(), deadline: row.u64(), expiresAt: row.u64() });
       this.#nextId = id + 1;
     }
@@ -168,7 +170,8 @@ export class PayloadFiles {
 
   async #writeGroup(deadline: number, rows: NewPayload[]): Promise<Appended> {
     rows.sort((a, b) => a.version - b.version);
-    const [first, end] = [rows[0]!.version, rows.at(-1)!.version + 1];
+    const first = rows[0]!.version;
+    const end = rows.at(-1)!.version + 1;
     const active = this.#active.get(this.#groupOf({ first, deadline }));
     const file = active ?? { id: this.#nextId++, first, end, length: 0, deadline, expiresAt: 0 };
     const encoded = await this.#compress(splitIntoBlocks(rows));

@@ -9,7 +9,8 @@ import { decodeReads, encodePayloads } from './payload-block.ts';
 import { type PayloadJob } from './types.ts';
 
 /** Reads here are sequential. The caller's are concurrent, which suits a slow disk. */
-const [SLOW_READ_MS, SLOW_READS_MAX] = [0.2, 4];
+const SLOW_READ_MS = 0.2;
+const SLOW_READS_MAX = 4;
 /** A descriptor keeps a purged file on the disk, and no later job may come to close it. */
 const OPEN_MS_MAX = 1000;
 

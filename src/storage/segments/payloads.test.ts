@@ -191,12 +191,15 @@ it('closes a file that a read opens during its removal', async () => {
 it.each(seedList(2))('matches a model while flushes, purges and reads overlap, seed %d', async (seed) => {
   const random = seededRandom(seed);
   const { payloads, flush, disk } = await openOnFakeDisk();
-  const [added, erased] = [new Set<number>(), new Set<number>()];
+  const added = new Set<number>();
+  const erased = new Set<number>();
   const isPresent = (version: number) => added.has(version) && !erased.has(version);
   const some = (count: number) => sequence(0, count).map(() => 3 * random.below(500));
   const tasks: Promise<void>[] = [];
   for (let step = 0; step < 150; step++) {
-    const [adding, erasing, reading] = [some(5), some(1), some(5)];
+    const adding = some(5);
+    const erasing = some(1);
+    const reading = some(5);
     payloads.add(payloadsAt(adding, random.below(3) * HOUR));
     payloads.erase(erasing, 2000);
     for (const version of adding) added.add(version);

@@ -45,7 +45,8 @@ async function sealedLog(step?: number): Promise<Log> {
 }
 
 it('seals the same objects whenever flushes happened, and deletes the rows and files they replace', async () => {
-  const [bulk, trickle] = [await sealedLog(), await sealedLog(19)];
+  const bulk = await sealedLog();
+  const trickle = await sealedLog(19);
   const descriptors = ({ sealed }: Log) =>
     sealed
       .all()
@@ -166,7 +167,8 @@ it('renders a range without erased or later payloads, before and after sealing',
 
 it('confines damage to its sealed file, until a copy is installed', async () => {
   const before = await sealedLog();
-  const [copy, { entries, payloads }] = [await objectsOf(before, 0), before.sealed.at(0)!];
+  const copy = await objectsOf(before, 0);
+  const { entries, payloads } = before.sealed.at(0)!;
   await before.disk.remove(`${SEGMENTS}/${entries.name}`);
   flip(before, payloads[0]!.name, -9);
   const log = await reopen(before);
@@ -182,7 +184,8 @@ it('confines damage to its sealed file, until a copy is installed', async () => 
 
 it('leaves no file of a rewrite that damage stopped, although the next segment is committed', async () => {
   const before = await sealedLog();
-  const [copy, { payloads }] = [await objectsOf(before, 0), before.sealed.at(0)!];
+  const copy = await objectsOf(before, 0);
+  const { payloads } = before.sealed.at(0)!;
   flip(before, payloads[1]!.name, -9);
   const log = await reopen(before);
   log.payloads.erase([25, 50, 300], 598);
@@ -226,13 +229,16 @@ it('adopts segments, and treats a tombstone as missing until it applies the eras
 });
 
 it.each(seedList(3))('matches a model while sealing overlaps other changes, seed %d', async (seed) => {
-  const [random, log] = [seededRandom(seed), await fullLog()];
+  const random = seededRandom(seed);
+  const log = await fullLog();
   const { payloads, sealed } = log;
-  const [added, erased] = [new Set(STORED), new Set<number>()];
+  const added = new Set(STORED);
+  const erased = new Set<number>();
   const present = () => sequence(0, SIZE).filter((version) => added.has(version) && !erased.has(version));
   const tasks: Promise<void>[] = [];
   for (let step = 0; step < 40; step++) {
-    const [adding, erasing] = [random.below(SIZE), random.pick([...added])];
+    const adding = random.below(SIZE);
+    const erasing = random.pick([...added]);
     payloads.add(payloadsAt([adding]));
     payloads.erase([erasing], SIZE);
     added.add(adding);

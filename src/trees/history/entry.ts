@@ -54,7 +54,9 @@ export function encodeEntries(batch: EntryBatch): Uint8Array {
     return entries;
   }
   for (let filled = ENTRY_BYTES; filled < entries.length; filled *= 2) entries.copyWithin(filled, 0, filled);
-  const [out, events, headers] = [viewOf(entries), viewOf(eventDigests), viewOf(headerDigests)];
+  const out = viewOf(entries);
+  const events = viewOf(eventDigests);
+  const headers = viewOf(headerDigests);
   for (let i = 0; i < count; i++) {
     copyWords(events, i * DIGEST_BYTES, out, i * ENTRY_BYTES, DIGEST_BYTES);
     copyWords(headers, i * DIGEST_BYTES, out, i * ENTRY_BYTES + ENTRY_HEADER_AT, DIGEST_BYTES);

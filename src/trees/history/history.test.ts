@@ -196,7 +196,8 @@ function sparseReader(log: SparseLog, size: number): HistoryReader {
     Array.from({ length: count }, (_, i) => log.subtree(height, BigInt(first) + BigInt(i)));
   const computed: HistoryReader = {
     get(key) {
-      const [kind, number] = [key[1]!, readU64(key, 2)!];
+      const kind = key[1]!;
+      const number = readU64(key, 2)!;
       const first = number * 256;
       if (kind === 0x65) return first < size ? run(first, Math.min(256, size - first)) : undefined;
       const width = Math.floor(size / 2 ** (8 * kind)) - number * 256;

@@ -74,7 +74,8 @@ function heightWithin(count: number): number {
  */
 export function inclusionSpans(version: number, size: number): Span[] {
   const spans: Span[] = [];
-  let [from, to] = [0, size];
+  let from = 0;
+  let to = size;
   for (let half = splitPoint(size); to - from > 1; half /= 2) {
     const middle = from + half;
     // The right part of a tree that is not perfect may be several levels lower than the left one.
@@ -115,7 +116,8 @@ export function spansBeside(versions: readonly number[], size: number): Span[] {
  */
 export function consistencySpans(start: number, end: number): Span[] {
   const spans: Span[] = [];
-  let [from, to] = [0, end];
+  let from = 0;
+  let to = end;
   for (let half = splitPoint(end); start !== to; half /= 2) {
     const middle = from + half;
     if (middle >= to) continue;

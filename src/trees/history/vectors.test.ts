@@ -25,7 +25,8 @@ describe('history tree vectors', () => {
 
   it('has the consistency proofs', () => {
     for (const { start, end, startDigest, endDigest, hashes } of vectors.consistency) {
-      const [startSize, endSize] = [start + 1, end + 1];
+      const startSize = start + 1;
+      const endSize = end + 1;
       expect([hexOf(rootAt(view, startSize)), hexOf(rootAt(view, endSize))]).toEqual([
         startDigest,
         endDigest,

@@ -47,7 +47,8 @@ export function checkInclusions(
   );
   if (!isSize(size) || size === 0 || !ascends || (leaves.at(-1)?.version ?? 0) >= size) return false;
   if (!areHashes([root, ...leaves.map(({ leaf }) => leaf)]) || !areHashes(proof)) return false;
-  let [nextLeaf, nextHash] = [0, 0];
+  let nextLeaf = 0;
+  let nextHash = 0;
   const levels: Level[] = [];
   const visit = (from: number, to: number, depth: number): void => {
     const level = (levels[depth] ??= []);

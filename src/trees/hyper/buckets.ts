@@ -84,7 +84,7 @@ export class Buckets {
   }
 
   #releaseRow(first: number, count: number): void {
-    for (let [record, left] = [first, count]; left > 0; left--) {
+    for (let record = first, left = count; left > 0; left--) {
       const next = this.#next(record);
       this.#records.release(record);
       record = next;
@@ -129,7 +129,8 @@ export class Buckets {
     const end = toAt + count * this.#stride;
     let record = bucket;
     for (let next = toAt; next < end; next += this.#stride) {
-      const [words, at] = [this.#records.chunk(record), this.#records.at(record)];
+      const words = this.#records.chunk(record);
+      const at = this.#records.at(record);
       let offset = next;
       for (; offset > toAt && isLess(words, at + LEAF_AT, to, offset - this.#stride); offset -= this.#stride)
         copyWhole(this.#stride, to, offset - this.#stride, to, offset);
@@ -146,7 +147,8 @@ export class Buckets {
     this.inMemory += from[fromAt]! - this.count(bucket);
     const before = Math.max(1, this.count(bucket));
     const count = Math.max(1, from[fromAt]!);
-    const [words, at] = [records.chunk(bucket), records.at(bucket)];
+    const words = records.chunk(bucket);
+    const at = records.at(bucket);
     for (let i = 0; i < NEXT_AT; i++) words[at + i] = from[fromAt + i]!;
     const added = from[fromAt + NEW_AT]!;
     if (added > 0) {
@@ -176,14 +178,16 @@ export class Buckets {
   #add(bucket: number, from: Int32Array, leafAt: number): void {
     const records = this.#records;
     const record = records.allocate();
-    const [words, at] = [records.chunk(record), records.at(record)];
+    const words = records.chunk(record);
+    const at = records.at(record);
     copyWhole(this.#stride, from, leafAt, words, at + LEAF_AT);
     words[at + NEXT_AT] = this.#next(bucket);
     records.chunk(bucket)[records.at(bucket) + NEXT_AT] = record;
   }
 
   evicted(bucket: number): EvictedLeaves {
-    const [words, at] = [this.#records.chunk(bucket), this.#records.at(bucket)];
+    const words = this.#records.chunk(bucket);
+    const at = this.#records.at(bucket);
     return {
       file: words[at + FILE_AT]!,
       first: words[at + FIRST_AT]!,
@@ -239,7 +243,8 @@ export class Buckets {
    * not fit or are not adjacent in one file.
    */
   coalesce(kept: number, left: number, right: number, limit: number): boolean {
-    const [before, after] = [this.evicted(left), this.evicted(right)];
+    const before = this.evicted(left);
+    const after = this.evicted(right);
     const fresh = this.count(left) + this.count(right);
     const count = before.count + after.count;
     const areNeighbours = before.file === after.file && before.first + before.count === after.first;
@@ -280,7 +285,8 @@ export function packStored(
   packed: Int32Array,
 ): boolean {
   let record = readRecord(bucket);
-  const [count, evicted] = [record[0]!, record[EVICTED_AT]!];
+  const count = record[0]!;
+  const evicted = record[EVICTED_AT]!;
   if (count < 0 || count > BUCKET_LEAVES || evicted < 0 || count + evicted === 0) return false;
   for (let i = 0; i < NEW_AT; i++) packed[i] = record[i]!;
   packed[NEW_AT] = 0;

@@ -44,12 +44,16 @@ class Claims {
  */
 export function* checkTrie(hash: Hash, trie: Trie, digest: Uint8Array, size: number): Generator<void> {
   const { buckets, stride } = trie;
-  const [nodes, cells] = [new Claims(trie.slabs[0]!), new Claims(trie.slabs[1]!)];
-  const [sorted, hashing] = [new SortedLeaves(trie), new DirtyNodes(hash, trie)];
-  const [root, stored] = [new Int32Array(new Uint8Array(digest).buffer), new Int32Array(HASH_WORDS)];
+  const nodes = new Claims(trie.slabs[0]!);
+  const cells = new Claims(trie.slabs[1]!);
+  const sorted = new SortedLeaves(trie);
+  const hashing = new DirtyNodes(hash, trie);
+  const root = new Int32Array(new Uint8Array(digest).buffer);
+  const stored = new Int32Array(HASH_WORDS);
   /** For each subtree that is being hashed: the block of its parent, and its side. */
   const parents = new Int32List();
-  let [leaves, inMemory] = [0, 0];
+  let leaves = 0;
+  let inMemory = 0;
 
   function compareHashes(): void {
     hashing.takeRoots((slot, values, at) => {
@@ -81,8 +85,11 @@ export function* checkTrie(hash: Hash, trie: Trie, digest: Uint8Array, size: num
 
   /** Checks that a node branches at the right bit. Its children must have been checked. */
   function checkBranch(node: number): void {
-    const [left, right] = [trie.bucketBelow(trie.child(node, 0)), trie.bucketBelow(trie.child(node, 1))];
-    const [words, at, depth] = [buckets.sample(left), buckets.sampleAt(left), trie.depth(node)];
+    const left = trie.bucketBelow(trie.child(node, 0));
+    const right = trie.bucketBelow(trie.child(node, 1));
+    const words = buckets.sample(left);
+    const at = buckets.sampleAt(left);
+    const depth = trie.depth(node);
     if (
       firstDifferingBit(words, at, buckets.sample(right), buckets.sampleAt(right)) !== depth ||
       bitOf(words, at, depth) !== 0
@@ -107,7 +114,9 @@ export function* checkTrie(hash: Hash, trie: Trie, digest: Uint8Array, size: num
       return;
     }
     nodes.claim(reference);
-    const [depth, block, before] = [trie.depth(reference), trie.block(reference), visited];
+    const depth = trie.depth(reference);
+    const block = trie.block(reference);
+    const before = visited;
     if (depth < top || depth >= DEPTH_MAX) throw corrupt('a node has an invalid depth');
     cells.claim(block);
     yield* visit(trie.child(reference, 0), depth + 1, block, 0);

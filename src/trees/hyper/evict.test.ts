@@ -10,7 +10,8 @@ import { HyperTree } from './tree.ts';
 const seed = testSeed();
 
 it(`matches the reference during eviction and copying, seed ${seed} (QED_SEED repeats it)`, () => {
-  let [moves, copies] = [0, 0];
+  let moves = 0;
+  let copies = 0;
   for (const memory of [3000, 10_000]) {
     const random = seededRandom(seed + memory);
     const files = new MemoryLeafFiles();

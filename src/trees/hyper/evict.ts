@@ -78,7 +78,9 @@ export class Evictor {
     const extents: Extent[] = [];
     const bytes = 4 * PART_BUCKETS * BUCKET_LEAVES * (trie.stride + 2);
     const leaves = this.#bufferPool.pop() ?? new Int32Array(new SharedArrayBuffer(bytes));
-    let [inMemory, count, buckets] = [0, 0, 0];
+    let inMemory = 0;
+    let count = 0;
+    let buckets = 0;
     let start: Int32Array | undefined;
     visitBuckets(trie, from, (bucket, top) => {
       if (count >= limit || buckets === PART_BUCKETS) {

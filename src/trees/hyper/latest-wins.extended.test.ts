@@ -143,7 +143,8 @@ it.each([
 ])('shares one memory limit with unique labels %s', (_when, from) => {
   const random = seededRandom(2);
   const memory = 400_000;
-  const [hyperFiles, indexFiles] = [new MemoryLeafFiles(), new MemoryLeafFiles(COUNTED_WORDS)];
+  const hyperFiles = new MemoryLeafFiles();
+  const indexFiles = new MemoryLeafFiles(COUNTED_WORDS);
   const hyper = new HyperTree(nativeHash, { files: hyperFiles });
   const index = new HyperTree(nativeHash, { files: indexFiles, latestWins: true });
   const common = random.bytes(32 * 50);

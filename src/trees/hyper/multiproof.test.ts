@@ -30,7 +30,9 @@ function aboutKeys(keys: readonly Uint8Array[]): Query {
 
 /** A tree whose keys often share long prefixes, and its reference implementation. */
 function grow(random: Random, count: number) {
-  const [tree, reference, keys] = [new HyperTree(nativeHash), new ReferenceHyper(), [] as Uint8Array[]];
+  const tree = new HyperTree(nativeHash);
+  const reference = new ReferenceHyper();
+  const keys: Uint8Array[] = [];
   for (let version = 0; version < count; version++) {
     const near = keys.length > 0 && random.chance(0.7);
     const key = near ? digestNear(random, random.pick(keys), random.below(256)) : random.bytes(32);
@@ -140,7 +142,8 @@ it('reads the committed state while a batch is staged', () => {
   const random = seededRandom(5);
   const { tree, keys } = grow(random, 20);
   const keyQuery = keysQuery(keys.slice(0, 5));
-  const [before, root] = [tree.prune(keyQuery), tree.root];
+  const before = tree.prune(keyQuery);
+  const root = tree.root;
   tree.stage(random.bytes(32 * 50), 20);
   expect(tree.prune(keyQuery)).toEqual(before);
   expect(checkPruned(nativeHash, keyQuery, tree.prune(keyQuery), root)).toBeDefined();

@@ -178,7 +178,8 @@ class SavedRecords {
 
   keep(record: number, from: Int32Array, at: number): void {
     if (this.#numbers[record] !== 0) return;
-    const [words, to] = [this.#words, this.#count * this.#words];
+    const words = this.#words;
+    const to = this.#count * this.#words;
     if (to === this.#records.length) this.#records = grown(this.#records, 2 * to);
     for (let i = 0; i < words; i++) this.#records[to + i] = from[at + i]!;
     this.#numbers[record] = ++this.#count;

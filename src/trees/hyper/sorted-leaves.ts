@@ -197,7 +197,10 @@ export class SortedLeaves {
     const { list } = this;
     const isWhole = from === 0 && to === this.count;
     copyWhole(this.#stride, list, from * this.#stride, words, packedLeafAt(this.#stride, at, 0));
-    let [inMemory, first, evicted, sum] = [0, 0, 0, 0];
+    let inMemory = 0;
+    let first = 0;
+    let evicted = 0;
+    let sum = 0;
     for (let i = from; i < to; i++) {
       const number = this.#evicted.count === 0 ? NOT_IN_FILE : this.#numbers[i]!;
       if (number < 0)

@@ -45,7 +45,8 @@ export function* spillCopy(trie: Trie, options: SpillOptions): Generator<number>
   /** Holds each stored bucket in turn. */
   const scratch = buckets.allocate();
   let lastLeaf: Int32Array | undefined;
-  let [leaves, yieldedAt] = [0, 0];
+  let leaves = 0;
+  let yieldedAt = 0;
 
   function spillBucket(bucket: number): Run {
     if (!packStored(stride, records.cell, bucket, packed)) throw corrupt('a bucket has an invalid size');

@@ -76,7 +76,8 @@ export class Stager {
 
   /** For each staged leaf, in the caller's order: the leaf that it replaces, or zeros. */
   previous(): KeyValues {
-    const [versions, counts] = [new Float64Array(this.#order.length), new Float64Array(this.#order.length)];
+    const versions = new Float64Array(this.#order.length);
+    const counts = new Float64Array(this.#order.length);
     const { items, length } = this.#sorted.replaced;
     for (let at = 0; at < length; at += REPLACED_WORDS) {
       const leaf = this.#order[items[at]!]!;
@@ -88,7 +89,9 @@ export class Stager {
 
   /** Applies the staged changes to the trie. */
   commit(): void {
-    const [trie, buckets, nodes] = [this.#trie, this.#buckets, this.#nodes];
+    const trie = this.#trie;
+    const buckets = this.#buckets;
+    const nodes = this.#nodes;
     const newBuckets: number[] = [];
     const newNodes: number[] = [];
     const bucketOf = (bucket: number): number => (bucket < FRESH ? bucket : newBuckets[bucket - FRESH]!);

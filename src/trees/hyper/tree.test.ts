@@ -100,8 +100,10 @@ describe('hyper tree', () => {
 
   it('gives the same root for large batches with known keys and discards', () => {
     const random = seededRandom(98);
-    const [tree, alone] = [new HyperTree(nativeHash), new HyperTree(nativeHash)];
-    let [keys, version] = [random.bytes(32 * 1500), 0];
+    const tree = new HyperTree(nativeHash);
+    const alone = new HyperTree(nativeHash);
+    let keys = random.bytes(32 * 1500);
+    let version = 0;
     for (let batch = 0; batch < 12; batch++) {
       if (random.chance(0.2)) {
         tree.stage(random.bytes(32 * 1000), version);
@@ -127,7 +129,8 @@ describe('hyper tree', () => {
 
   it('keeps the first version, inside a batch and across batches', () => {
     const tree = new HyperTree(nativeHash);
-    const [a, b] = ['11'.repeat(32), '22'.repeat(32)];
+    const a = '11'.repeat(32);
+    const b = '22'.repeat(32);
     tree.stage(joined([a, b, a]), 10);
     tree.commit();
     tree.stage(joined([b, a]), 13);
@@ -148,7 +151,8 @@ describe('hyper tree', () => {
         nativeHash.blocks(blocks, out);
       },
     };
-    const [tree, other] = [new HyperTree(failing), new HyperTree(nativeHash)];
+    const tree = new HyperTree(failing);
+    const other = new HyperTree(nativeHash);
     for (let first = 0; first < 2000; first += 200) {
       const keys = random.bytes(32 * 200);
       blocksLeft = random.below(8);

@@ -125,7 +125,8 @@ export class Trie {
     const node = this.#nodes.allocate();
     const block = this.#cells.allocate();
     assert(block < FRESH, `a hyper tree with ${block} records`);
-    const [words, at] = [this.#nodes.chunk(node), this.#nodes.at(node)];
+    const words = this.#nodes.chunk(node);
+    const at = this.#nodes.at(node);
     words[at + DEPTH_AT] = depth;
     words[at + BELOW_AT] = bucketBelow;
     words[at + BLOCK_AT] = block;
@@ -170,7 +171,8 @@ export class Trie {
    * if they cannot be merged.
    */
   coalesce(node: number): number | undefined {
-    const [left, right] = [~this.child(node, 0), ~this.child(node, 1)];
+    const left = ~this.child(node, 0);
+    const right = ~this.child(node, 1);
     if (left < 0 || right < 0) return undefined;
     // Keep the bucket that ancestors may reference.
     const kept = this.bucketBelow(node);

@@ -117,7 +117,8 @@ it('is sound for crafted 64-byte events: all paths of 300 small trees', () => {
 });
 
 it('proves no absence with a leaf that is misplaced or has the key, even if the root is signed', () => {
-  const [key, sibling] = [new Uint8Array(32).fill(0x01), new Uint8Array(32).fill(0xab)];
+  const key = new Uint8Array(32).fill(0x01);
+  const sibling = new Uint8Array(32).fill(0xab);
   const provesAbsence = (byte: number) => {
     const other = { key: new Uint8Array(32).fill(byte), version: 0 };
     const root = hashPair(nativeHash, hashLeaf(nativeHash, other), sibling);

@@ -130,7 +130,8 @@ describe('two checkpoints of different sizes', () => {
     const random = seededRandom(12);
     const events = (count: number) => Array.from({ length: count }, () => random.bytes(32));
     for (const size of [1, 2, 8]) {
-      const [first, other] = [events(size), events(size)];
+      const first = events(size);
+      const other = events(size);
       for (const more of new Set([1, size - 1 || 1, size])) {
         const last = size + more - 1;
         const [fork, grown] = [other, first].map((start) => signedLog([start, events(more)]));
@@ -153,7 +154,8 @@ describe('two checkpoints of different sizes', () => {
     const { view } = honest.balloon;
     for (const [start, end] of sizes) {
       const hashes = consistencyProof(view, start + 1, end + 1);
-      const [older, newer] = [note(honest, start), note(honest, end)];
+      const older = note(honest, start);
+      const newer = note(honest, end);
       const startRoot = rootAt(view, start + 1);
       expect(verdict(inconsistent(log, older, newer, { startRoot, hashes }))).toBe('evidence-void');
       expect(verdict(inconsistent(log, older, newer, { startRoot: null, hashes }))).toBe('evidence-void');
@@ -176,7 +178,9 @@ describe('a hyper tree that is not derived from the log', () => {
    * at the end of the batch, or a later one together with the next entry.
    */
   function batchAgainst(of: SignedLog, at: number, signedAt = at): Evidence {
-    const [before, batch, signed] = [of.snapshots[at - 1], of.snapshots[at]!, of.snapshots[signedAt]!];
+    const before = of.snapshots[at - 1];
+    const batch = of.snapshots[at]!;
+    const signed = of.snapshots[signedAt]!;
     const end = batch.version + (signedAt === at ? 1 : 2);
     return claimFalseBatch(of, (before?.version ?? -1) + 1, end, signed.version);
   }

@@ -80,7 +80,8 @@ it('rejects a signed entry that cannot be decoded', () => {
 it('rejects a signed header that cannot be decoded', () => {
   const header = Uint8Array.of(1, 2, 3);
   const forged = forgedEvents(honest, { 4: { entry: { headerDigest: hash.digest(header) } } });
-  const [note, event] = [forged.signedSnapshot(5).checkpoint, { ...eventOf(forged, 4), header }];
+  const note = forged.signedSnapshot(5).checkpoint;
+  const event = { ...eventOf(forged, 4), header };
   expect(outcome(falseLink(log, { key, note, event, other: null }))).toBe(
     'proof-malformed: the proof is malformed: the header of version 4 cannot be decoded',
   );

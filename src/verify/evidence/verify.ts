@@ -86,7 +86,8 @@ function verifyByKind(evidence: ParsedEvidence, context: VerifyContext): Finding
 }
 
 function verifySplitView({ notes }: EvidenceOf<'split-view'>, { open }: VerifyContext): Finding {
-  const [one, other] = [open(notes[0]), open(notes[1])];
+  const one = open(notes[0]);
+  const other = open(notes[1]);
   if (one.size !== other.size) throw voidEvidence('the two checkpoints are of different sizes');
   if (equalBytes(one.root, other.root)) throw voidEvidence('the two checkpoints have the same root');
   const roots = `${encodeHex(one.root)} and ${encodeHex(other.root)}`;
@@ -97,7 +98,8 @@ function verifyInconsistent(
   { notes, startRoot, hashes }: EvidenceOf<'inconsistent'>,
   { open, hash }: VerifyContext,
 ): Finding {
-  const [older, newer] = [open(notes[0]), open(notes[1])];
+  const older = open(notes[0]);
+  const newer = open(notes[1]);
   const { size, origin } = older;
   if (size === 0 || size >= newer.size)
     throw voidEvidence(`a log of ${newer.size} events cannot extend one of ${size}`);
@@ -187,7 +189,8 @@ function verifyFalseCheckpoint(
   { notes, entries: [last, next] }: EvidenceOf<'false-checkpoint'>,
   { open, hash }: VerifyContext,
 ): Finding {
-  const [{ origin, size }, later] = [open(notes[0]), open(notes[1])];
+  const { origin, size } = open(notes[0]);
+  const later = open(notes[1]);
   for (const entry of [last, next]) checkEntry(hash, entry, later);
   if (last.version !== size - 1 || next.version !== size)
     throw voidEvidence('the entries are not those before and after the end of the checkpoint');

@@ -29,7 +29,8 @@ export function parseBoundCredential(text: string): BoundCredential {
   // recognised.
   if (text !== text.trim()) throw new QedError('bad-request', 'the API key starts or ends with whitespace');
   const [, secret = '', encoded = '', hex = ''] = /^([^~]+)~([\w-]+)~([^~]+)$/.exec(text) ?? [];
-  const [name, key] = [decodeUrlText(encoded), decodeHex(hex, TENANT_KEY_BYTES)];
+  const name = decodeUrlText(encoded);
+  const key = decodeHex(hex, TENANT_KEY_BYTES);
   if (key && isTenantName(name)) return { secret, tenant: { name, key } };
   if (!ISSUED.test(text)) return { secret: text, tenant: undefined };
   throw new QedError('bad-request', 'the tenant suffix of the credential is malformed', {

@@ -99,7 +99,8 @@ export function concludeAppend(
   const { time } = response.receipt;
   const end = start + items.length;
   const own = events.slice(start, end);
-  const [from, to] = [own[0]!.version, own.at(-1)!.version];
+  const from = own[0]!.version;
+  const to = own.at(-1)!.version;
   const query = { events: sent.slice(start, end), idempotencyKey, createdAt, now };
   const incomplete = incompleteChecks(
     { version: from, time },

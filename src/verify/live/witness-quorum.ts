@@ -90,7 +90,7 @@ export function createQuorumTracker({ trust, primitives, sleep, now }: QuorumTra
   async function pollQuorum(version: number, source: QuorumSource): Promise<Quorum | null> {
     const until = now() + source.waitMs;
     // Also counts iterations, so that the loop ends even with a frozen clock.
-    for (let [left, from] = [source.waitMs, version]; ; left -= WAIT_MS) {
+    for (let left = source.waitMs, from = version; ; left -= WAIT_MS) {
       const list = (await source.published(from)).map(parseSignedSnapshot);
       for (const signed of list.filter(({ snapshot }) => snapshot.version >= version)) {
         const time = quorumTimeOf(signed);

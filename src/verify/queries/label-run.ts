@@ -218,7 +218,8 @@ export class QueryRun {
     readonly from: number;
     readonly to: number;
   } {
-    const [from, to] = [this.#from, this.#to];
+    const from = this.#from;
+    const to = this.#to;
     if (this.#query.limit === 0) return { from: to + 1, to };
     return this.#query.order === 'asc' ? { from, to: reached ?? to } : { from: reached ?? from, to };
   }

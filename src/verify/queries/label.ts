@@ -84,7 +84,8 @@ export function* savedLabel(json: unknown, context: SavedContext): SavedQuery<Sa
     throw new QedError('query-mismatch', 'the proof is for another tenant');
   const run = yield* labelQuery(request, context);
   if (tenant && expected.tenant === undefined && expected.label !== undefined) throw tenantOmitted(tenant);
-  const [statement, tally] = [run.check(), context.tally()];
+  const statement = run.check();
+  const tally = context.tally();
   const bounds = { interval, order, limit };
   const derived = context.derivedNames();
   const isRequested = (expected.label ?? expected.since) !== undefined;
@@ -209,7 +210,8 @@ export function readLabelRequest(
   { label }: Expected,
 ): LabelRequest & Pick<SavedLabel, 'period'> {
   const { labels, tenant: key, order, limit = Infinity, ...interval } = parseRequest(json);
-  const [terms, tenant] = [clausesOf(label ?? labels), readTenant(hash, key)];
+  const terms = clausesOf(label ?? labels);
+  const tenant = readTenant(hash, key);
   // Only the period may come from the file. `otherPeriod` compares it with the request.
   const period =
     label === undefined || labels.length === terms.length + 1 ? periodOf(labels.at(-1)) : undefined;

@@ -63,7 +63,8 @@ const GROUP_BYTES = 1024 * 1024;
  * Splits matches into groups, because the events of merged pages can exceed the size of one line.
  */
 export function* splitMatches(matches: readonly ListedEntry[]): Generator<readonly ListedEntry[], void> {
-  let [start, bytes] = [0, 0];
+  let start = 0;
+  let bytes = 0;
   for (const [i, { payload }] of matches.entries()) {
     bytes += payload?.length ?? 0;
     if (bytes < GROUP_BYTES && i + 1 < Math.min(matches.length, start + LIST_ENTRIES_MAX)) continue;

@@ -117,7 +117,8 @@ export function* selectionQuery(
 
 /** The first version at or after a time, by binary search: entry times never decrease. */
 export function* timeQuery(time: number, context: PinnedContext): Query<number> {
-  let [from, to] = [0, context.snapshot.version + 1];
+  let from = 0;
+  let to = context.snapshot.version + 1;
   while (from < to) {
     const middle = Math.floor((from + to) / 2);
     const [entry] = yield* pinnedPage({ from: middle, limit: 1, detail: 'entries' }, context);

@@ -165,7 +165,9 @@ describe('a saved label query', () => {
   });
 
   it('proves no period unless it selects one', () => {
-    const [label, since, until] = ['qed:erasure', '2026-03-01', '2026-03-31'];
+    const label = 'qed:erasure';
+    const since = '2026-03-01';
+    const until = '2026-03-31';
     const file = fileOf(label, { kind: KIND.erasure });
     expect(verify(file, { label })).toBe('accepted');
     expect(verify(file, { label, since, until })).toMatch(

@@ -101,7 +101,9 @@ const EVENT_OVERHEAD_BYTES = 512;
 
 function createTally() {
   let events: LoggedEvent[] | undefined = [];
-  let [eventCount, bytes, payloads] = [0, 0, countPayloads()];
+  let eventCount = 0;
+  let bytes = 0;
+  let payloads = countPayloads();
   const derived = new Set<string>();
   function add(page: readonly VerifiedEvent[]): void {
     eventCount += page.length;

@@ -12,7 +12,8 @@ import { formatCount, formatNumber } from '../console/format.ts';
 import { Time, Untrusted } from './page.tsx';
 
 const VALUES_MAX = 20;
-const [LINE_CHARS, SAMPLE_CHARS] = [120, 4_000];
+const LINE_CHARS = 120;
+const SAMPLE_CHARS = 4_000;
 
 const events = (count: number): string => formatCount(count, 'event');
 

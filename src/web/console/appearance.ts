@@ -5,7 +5,8 @@ import { revealControls } from '../../client/display/reveal-controls.ts';
 
 const TITLE_CHARS = 80;
 /** Luminance bounds for a contrast of 4.5:1 (WCAG AA) with every background of base.css. */
-const [LIGHT_LUMINANCE_MAX, DARK_LUMINANCE_MIN] = [0.13, 0.33];
+const LIGHT_LUMINANCE_MAX = 0.13;
+const DARK_LUMINANCE_MIN = 0.33;
 
 export interface Appearance {
   readonly title: string;
@@ -28,7 +29,8 @@ export function parseAppearance(fragment: string): Appearance {
 }
 
 function readableAccent(rgb: Uint8Array): string {
-  let [onLight, onDark] = [rgb, rgb];
+  let onLight = rgb;
+  let onDark = rgb;
   while (luminance(onLight) > LIGHT_LUMINANCE_MAX) onLight = onLight.map((value) => 0.97 * value);
   while (luminance(onDark) < DARK_LUMINANCE_MIN) onDark = onDark.map((value) => value + 0.03 * (255 - value));
   return `light-dark(#${encodeHex(onLight)}, #${encodeHex(onDark)})`;

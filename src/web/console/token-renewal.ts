@@ -31,7 +31,8 @@ export function renewedToken(current: string, message: unknown): string | undefi
   if (type !== 'qed:token' || typeof token !== 'string') return undefined;
   const { secret, tenant } = parseBoundCredential(current);
   const [bare = ''] = token.split('~', 1);
-  const [scope, bound] = [scopeOf(bare), formatBoundCredential(bare, tenant)];
+  const scope = scopeOf(bare);
+  const bound = formatBoundCredential(bare, tenant);
   if (scope === undefined || scope !== scopeOf(secret)) return undefined;
   return token === bare || token === bound ? bound : undefined;
 }

@@ -17,7 +17,8 @@ import {
 } from './trust.ts';
 
 const log = signedLog([[digestOf('a')]]);
-const [known, other] = [log.signer.vkey, signedLog([], { seed: 2 }).signer.vkey];
+const known = log.signer.vkey;
+const other = signedLog([], { seed: 2 }).signer.vkey;
 const cosigner = createCosigner('node0', keyOfSeed(3)).vkey;
 
 function openMemory(): BrowserStorage & { readonly items: Map<string, string> } {

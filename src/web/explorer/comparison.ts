@@ -45,7 +45,8 @@ export function claimOf(
   if (!isSameLanguage || unsearched.withheld > 0) return undefined;
   const versions = new Set(rows.map(({ version }) => version));
   if (!order) return { at, ...searched, versions };
-  const [all, last] = [{ at, from: 0, to: at, versions }, rows.at(-1)];
+  const all = { at, from: 0, to: at, versions };
+  const last = rows.at(-1);
   if (isLast) return all;
   return last && { ...all, end: { version: last.version, searchTime: last.searchTime, order } };
 }

@@ -104,7 +104,8 @@ export function useExploration(props: ExplorationProps, canFilter = true): Explo
   const { highlight, problem } = useMemo(() => readQuery(query.text), [query]);
   const newest = problem || lookup.isPending ? undefined : head.newest;
   const run = useSearchRun(log.runJob, query, newest, isLive);
-  const [found, scan] = [resultsOf(run.state), scanOf(run.state)];
+  const found = resultsOf(run.state);
+  const scan = scanOf(run.state);
   const searchError = lookup.error ?? run.state.error;
   const { failure, error, setFailure } = useErrors(props.findings, searchError, head);
   const summary = summarize(query, found, error, view.utc, Date.now());

@@ -164,7 +164,8 @@ it.each(['asc', 'desc'] as const)(
 );
 
 it('keeps saying that an earlier page was not checked for holds', () => {
-  const [log, verdict] = [logOf(100), withCaveats(VERIFIED, ['holds-and-extensions'])];
+  const log = logOf(100);
+  const verdict = withCaveats(VERIFIED, ['holds-and-extensions']);
   expect(load(log, load(log, undefined, 'scan', { verdict }), 'older').verdict).toBe(verdict);
 });
 

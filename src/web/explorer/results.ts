@@ -172,7 +172,8 @@ export function pageRequest(
         return { from: rows[0]!.version + 1, to, order: 'asc', limit, notes: false };
     }
   }
-  const [{ text, sort }, options] = [query, { ...searchOptionsOf(query), ...bounds() }];
+  const { text, sort } = query;
+  const options = { ...searchOptionsOf(query), ...bounds() };
   if (!sort) return { text, options };
   return { text, options: { ...options, limit: undefined }, top: { order: sort, limit } };
 }
@@ -212,7 +213,8 @@ function chartOf(events: readonly Match[], time: ExplorerQuery['time']): TimeCou
 async function readSorted(search: Search, top: Top, time: ExplorerQuery['time']): Promise<Page> {
   const first = new TopByTime<Match>(top.order, top.limit, LIMITS.bytes);
   const histogram = new Histogram(BUCKETS_MAX);
-  let [placed, undated] = [0, 0];
+  let placed = 0;
+  let undated = 0;
   for await (const event of search) {
     first.add(event);
     if (isCharted(time, event.payloadStatus)) histogram.add(event.searchTime);

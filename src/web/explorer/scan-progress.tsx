@@ -7,7 +7,8 @@ import { type Scan } from './search-state.ts';
 const RUNNING = { quick: 'Quick search', complete: 'Complete search' };
 
 function wordsOf({ state, kind, read, total, remainingMs }: Scan) {
-  const [events, time] = [formatCount(total, 'event'), describeEstimate(remainingMs)];
+  const events = formatCount(total, 'event');
+  const time = describeEstimate(remainingMs);
   const text = total > 0 ? ` at ${formatNumber(read)} of ${events}, ${time} left` : '';
   if (state === 'running') return { title: kind ? RUNNING[kind] : 'Searching', text, action: 'Stop' };
   return kind === 'complete' && read === 0 && total > 0

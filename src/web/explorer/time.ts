@@ -42,7 +42,8 @@ export function parseRangeEnd(text: string, utc: boolean): number | undefined {
 export function describeRange(since: number | undefined, until: number | undefined, utc: boolean): string {
   if (until === undefined) return since === undefined ? 'All time' : `Since ${formatInstant(since, utc)}`;
   if (since === undefined) return `Until ${formatInstant(until, utc)}`;
-  const [from, to] = [formatTimestamp(since, utc), formatInstant(until, utc)];
+  const from = formatTimestamp(since, utc);
+  const to = formatInstant(until, utc);
   return `${from} to ${to.startsWith(from.slice(0, 11)) ? to.slice(11) : to}`;
 }
 

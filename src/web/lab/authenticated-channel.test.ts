@@ -16,7 +16,8 @@ function open(a: Key, b: Key, nonceOfB = bytes(5, 16)) {
 
 it('carries messages in both directions, each once', () => {
   const { ours, theirs } = open(alice, bob);
-  const [first, second] = [ours.authenticate(bytes(7, 3)), ours.authenticate(bytes(8, 0))];
+  const first = ours.authenticate(bytes(7, 3));
+  const second = ours.authenticate(bytes(8, 0));
   expect(theirs.open(first)).toEqual(bytes(7, 3));
   expect(theirs.open(first)).toBeUndefined();
   expect(theirs.open(second)).toEqual(bytes(8, 0));

@@ -22,7 +22,8 @@ const HEADER_BYTES = DIGEST_BYTES + U64_BYTES;
 export function createChannel(secret: Uint8Array, localNonce: Uint8Array, peerNonce: Uint8Array): Channel {
   const nonces = [localNonce, peerNonce].sort((a, b) => (encodeHex(a) < encodeHex(b) ? -1 : 1));
   const key = hmac(sha256, secret, concatAll(nonces));
-  let [sent, received] = [0, 0];
+  let sent = 0;
+  let received = 0;
   const computeMac = (nonce: Uint8Array, numbered: Uint8Array): Uint8Array =>
     hmac(sha256, key, concat(nonce, numbered));
   return {

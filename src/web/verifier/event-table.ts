@@ -10,7 +10,8 @@ import { revealControls } from '../../client/display/reveal-controls.ts';
 import { messageOf } from '../../client/display/message.ts';
 import { formatInstant } from '../explorer/time.ts';
 
-const [CELL_CHARS, PAYLOAD_CHARS] = [300, 2_000];
+const CELL_CHARS = 300;
+const PAYLOAD_CHARS = 2_000;
 
 /** All text is free of control characters, but not escaped for HTML. */
 export interface EventRow {

@@ -111,7 +111,8 @@ function Result({ tone, title, detail, plainDetail, scope, verdict, events }: Fi
 /** A file proves its own query. Only the user knows whether that is the query they requested. */
 function Compare({ onChange }: { readonly onChange: (expectation: Expectation | undefined) => void }) {
   async function submit(form: HTMLFormElement): Promise<void> {
-    const [text, file] = [fieldOf(form, 'event'), new FormData(form).get('eventFile')];
+    const text = fieldOf(form, 'event');
+    const file = new FormData(form).get('eventFile');
     const hasFile = file instanceof File && file.name !== '';
     const event = hasFile ? new Uint8Array(await file.arrayBuffer()) : encodeUtf8(text);
     onChange({

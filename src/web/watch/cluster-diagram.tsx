@@ -30,7 +30,8 @@ export function ClusterDiagram({ timeline, time, shownMs }: ClusterDiagramProps)
         }),
       )}
       {timeline.flightsAt(time, shownMs).map(({ flight: { message }, progress, isLost }) => {
-        const [from, to] = [ring.positions.get(message.from), ring.positions.get(message.to)];
+        const from = ring.positions.get(message.from);
+        const to = ring.positions.get(message.to);
         if (!from || !to) return null;
         const { x, y } = pointOn(segmentBetween(from, to, ring.radius), progress);
         const [kind, radius] = messageStyle(message.type);

@@ -41,9 +41,11 @@ export const isAbove = ({ y }: Point): boolean => y < CENTRE.y;
 
 /** The edge-to-edge segment between two nodes. Opposite directions are offset in parallel. */
 export function segmentBetween(from: Point, to: Point, radius: number): readonly [Point, Point] {
-  const [dx, dy] = [to.x - from.x, to.y - from.y];
+  const dx = to.x - from.x;
+  const dy = to.y - from.y;
   const length = Math.hypot(dx, dy) || 1;
-  const [x, y] = [dx / length, dy / length];
+  const x = dx / length;
+  const y = dy / length;
   const aside = 5;
   const move = ({ x: px, y: py }: Point, along: number): Point => ({
     x: px + x * along - y * aside,

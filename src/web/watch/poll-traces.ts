@@ -76,7 +76,8 @@ export async function pollTraces(options: PollOptions): Promise<LiveTrace> {
   /** Filters duplicates: every response reports an unreachable node as down. */
   function isNew(event: TraceEvent): boolean {
     if (event.kind !== 'life' && event.kind !== 'state') return true;
-    const [before, life] = [lives.get(event.node), event.kind === 'life' ? event.is : 'running'];
+    const before = lives.get(event.node);
+    const life = event.kind === 'life' ? event.is : 'running';
     lives.set(event.node, life);
     return event.kind === 'state' || before !== life;
   }

@@ -21,7 +21,8 @@ export interface EventForgery {
 
 export function forgedEvents(log: SignedLog, forgeries: Readonly<Record<number, EventForgery>>): SignedLog {
   const { state } = log;
-  const [hyper, index] = [new HyperTree(hash), new LabelIndex(hash)];
+  const hyper = new HyperTree(hash);
+  const index = new LabelIndex(hash);
   const entries: Entry[] = [];
   const headers: Uint8Array[] = [];
   for (const { version: last } of log.snapshots) {

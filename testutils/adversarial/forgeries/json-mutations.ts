@@ -182,7 +182,8 @@ function same(a: unknown, b: unknown): boolean {
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false;
   if (Array.isArray(a) !== Array.isArray(b) || Object.getPrototypeOf(a) !== Object.getPrototypeOf(b))
     return false;
-  const [left, right] = [children(a), children(b)];
+  const left = children(a);
+  const right = children(b);
   return left.length === right.length && left.every(([name, child], i) => sameChild(name, child, right[i]!));
 }
 

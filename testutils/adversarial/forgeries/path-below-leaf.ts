@@ -39,7 +39,8 @@ export function deniedBelowLeaf(event: Uint8Array, proof: MembershipProof): Memb
   if (version === null || keyBit(eventDigest, depth) === 0) return undefined;
   const path = [concat(LEAF_TAG, encodeU64(version)), ...hyper.path];
   const absent = { ...proof, exists: false, version: null, entry: null, history: null };
-  const [left, right] = [event.slice(0, 32), event.slice(32)];
+  const left = event.slice(0, 32);
+  const right = event.slice(32);
   if (equalBytes(left.subarray(0, LEAF_TAG.length), LEAF_TAG)) {
     const leaf = { eventDigest: right, version: Number(new DataView(left.buffer).getBigUint64(24)) };
     return { ...absent, hyper: { path, leaf } };

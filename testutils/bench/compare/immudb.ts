@@ -133,7 +133,8 @@ async function startSystems({ processes, directory }: Bench): Promise<Sides<Syst
   };
 
   const qed = await startQed(processes, join(directory, 'qed'));
-  const [path, port] = [join(directory, 'immudb'), await freePort()];
+  const path = join(directory, 'immudb');
+  const port = await freePort();
   const server = processes.start([path, String(port)], {
     executable: join(directory, 'server'),
     env: { LOG_LEVEL: 'error' },

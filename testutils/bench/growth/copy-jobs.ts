@@ -115,7 +115,8 @@ export const audit = (log: GrowingLog): Promise<Figures> =>
 export const auditor = (log: GrowingLog): Promise<Figures> =>
   withDirectory(log, async (path) => {
     const { qed } = log;
-    const [size, address] = [await qed.size(), `127.0.0.1:${await freePort()}`];
+    const size = await qed.size();
+    const address = `127.0.0.1:${await freePort()}`;
     async function isDone(): Promise<boolean> {
       const response = await fetch(`http://${address}/metrics`).catch(() => undefined);
       const metrics = (await response?.text()) ?? '';

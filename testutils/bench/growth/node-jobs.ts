@@ -164,7 +164,8 @@ export async function day(log: GrowingLog): Promise<Figures> {
     checkTopTen(counts.join('\n'), first, first + DAY_EVENTS, tenant);
     return ms;
   }
-  const [all, own]: [number[], number[]] = [[], []];
+  const all: number[] = [];
+  const own: number[] = [];
   for (let sample = 0; sample < SAMPLES.days; sample++) all.push(await timeCount(sample));
   for (let sample = 0; sample < SAMPLES.days; sample++)
     own.push(await timeCount(sample, `org_${1 + sample}`));

@@ -107,9 +107,11 @@ export function printReport(sizes: Progress['sizes'], memoryMib: number): void {
   console.log();
   for (const [figure, description, target] of rows) {
     const measured = columns.filter(({ figures }) => figures.has(figure));
-    const [first, last] = [measured[0]!, measured.at(-1)!];
+    const first = measured[0]!;
+    const last = measured.at(-1)!;
     const value = last.figures.get(figure)!;
-    const [ratio, growth] = [value / first.figures.get(figure)!, last.size / first.size];
+    const ratio = value / first.figures.get(figure)!;
+    const growth = last.size / first.size;
     const result = `${description}: ${format(value)} at ${last.size}, ${ratio.toFixed(2)} × that at ${first.size}`;
     if (target) report(result, target.text, target.isMet({ value, ratio, growth }));
   }

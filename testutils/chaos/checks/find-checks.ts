@@ -152,7 +152,9 @@ export function findChecks(file: string, source: string): Check[] {
     const decision = decisionAt(node, parent, convention);
     if (decision) {
       const { test, refusesIf } = decision;
-      const [start, end, { line, column }] = [test.start!, test.end!, test.loc!.start];
+      const start = test.start!;
+      const end = test.end!;
+      const { line, column } = test.loc!.start;
       const condition = source.slice(start, end).replace(/\s+/g, ' ');
       checks.push({ id: `${file}:${line}:${column + 1}`, file, condition, refusesIf, start, end });
     }

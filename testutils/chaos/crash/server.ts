@@ -18,7 +18,8 @@ const { values } = parseArgs({
     life: { type: 'string', default: '1500' },
   },
 });
-const [rounds, lifeMs] = [Number(values.rounds), Number(values.life)];
+const rounds = Number(values.rounds);
+const lifeMs = Number(values.life);
 const random = seededRandom(Number(values.seed));
 
 const verdict = await withCluster(1, async (cluster, server): Promise<Verdict> => {

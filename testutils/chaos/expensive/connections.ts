@@ -159,7 +159,8 @@ export async function checkConnections(processes: Processes, path: string, setup
   const keyFor = (tenant: string) =>
     field('key', call(target, '/keys', API_KEY, { name: tenant, tenant, scopes: ['append', 'read'] }));
   const tokenOf = (key: string) => field('token', call(target, '/tokens', key, {}));
-  const [flooding, other] = [await keyFor('flooding'), await keyFor('other')];
+  const flooding = await keyFor('flooding');
+  const other = await keyFor('other');
   const tokens = await Promise.all(Array.from({ length: 8 }, () => tokenOf(flooding)));
   const otherToken = await tokenOf(other);
   const probes = [

@@ -11,7 +11,9 @@ import { tryRequest } from './requests.ts';
 
 export async function replaceWhileDown({ cluster, load, round }: Round): Promise<string> {
   const nodeAt = (offset: number): ClusterNode => cluster.nodes[(round + offset) % cluster.nodes.length]!;
-  const [absent, replaced, survivor] = [nodeAt(0), nodeAt(1), nodeAt(2)];
+  const absent = nodeAt(0);
+  const replaced = nodeAt(1);
+  const survivor = nodeAt(2);
   const spare = { nodeId: `spare${round}`, host: replaced.host, ports: { ...replaced.ports } };
   for (const part of PARTS) spare.ports[part] = await freePort();
   // The spare runs in the network namespace of the node that it replaces.

@@ -77,7 +77,8 @@ export function eventTargets(): Target[] {
       const response = log.chain({ ...query, tenant: query.tenant?.name });
       const verify = (json: unknown) =>
         verifyChain(json, { ...query, tenant: tenantOf(query.tenant) }, TRUST);
-      const [page, honest] = [verify(pageInput(random, response, pages)), verify(response)];
+      const page = verify(pageInput(random, response, pages));
+      const honest = verify(response);
       assertSound(
         isSame([page.heads, page.bounds, page.count], [honest.heads, honest.bounds, honest.count]),
         'a count',

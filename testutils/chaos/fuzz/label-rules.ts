@@ -73,7 +73,8 @@ export function fuzzLabelRules(random: Random): readonly string[] {
       ...(random.chance(0.8) ? [random.pick(BYTES)] : []),
     );
   const payload = Buffer.from(bytes);
-  const [found, expected] = [derivedNames(rules, payload), referenceLabels(rules, payload)];
+  const found = derivedNames(rules, payload);
+  const expected = referenceLabels(rules, payload);
   if (JSON.stringify(found) === JSON.stringify(expected)) return found;
   throw new Error(
     `labels differ: ${JSON.stringify({ rules, payload: payload.toString('latin1'), found, expected })}`,

@@ -205,7 +205,8 @@ export function unstableProxy(random: Random, one: unknown, other: unknown): unk
   }
   return new Proxy(one, {
     get(target, name): unknown {
-      const [left, right] = [Reflect.get(target, name) as unknown, Reflect.get(other, name) as unknown];
+      const left = Reflect.get(target, name) as unknown;
+      const right = Reflect.get(other, name) as unknown;
       return typeof name === 'symbol' ? left : unstableProxy(random, left, right ?? left);
     },
   });
@@ -223,7 +224,8 @@ export function mutatedText(random: Random, valid: string, others: readonly stri
 
 function mutateText(random: Random, text: string, others: readonly string[]): string {
   const lines = text.split('\n');
-  const [line, at] = [random.below(lines.length), random.below(text.length + 1)];
+  const line = random.below(lines.length);
+  const at = random.below(text.length + 1);
   switch (random.below(7)) {
     case 0:
       return lines.toSpliced(line, 1).join('\n');
@@ -248,7 +250,8 @@ function piece(random: Random, others: readonly string[]): string {
   if (random.chance(0.4))
     return random.pick(['\n', '\n\n', '— ', ' ', '=', '+', '0', '\0', '\r', '\ud800', '']);
   if (random.chance(0.4)) return randomText(random).slice(0, 3);
-  const [text, at] = [random.pick(others), random.below(100)];
+  const text = random.pick(others);
+  const at = random.below(100);
   return text.slice(at, at + random.below(60));
 }
 

@@ -10,7 +10,8 @@ import { fuzzVerifier } from './run.ts';
 const { values } = parseArgs({
   options: { inputs: { type: 'string', default: '200000' }, seed: { type: 'string', default: '1' } },
 });
-const [inputs, seed] = [Number(values.inputs), Number(values.seed)];
+const inputs = Number(values.inputs);
+const seed = Number(values.seed);
 const started = performance.now();
 const counts = fuzzVerifier(seed, inputs);
 const random = seededRandom(seed);

@@ -46,7 +46,8 @@ async function runScenario(phaseMs: number, processes: Processes, directory: str
   const stop = new AbortController();
   let loading: Promise<number> = Promise.resolve(0);
   try {
-    const [store, storeMetrics] = [take(), take()];
+    const store = take();
+    const storeMetrics = take();
     processes.start(`notifierstore --http-addr ${store} --metrics-addr ${storeMetrics}`);
     const nodes = ['a', 'b', 'c'].map((name) => ({
       name,

@@ -60,7 +60,8 @@ const GROWN = [...BATCHES, 2, 6];
 
 /** Batches of digests. The first `shared` batches are the same for every seed. */
 function batches(counts: readonly number[], shared: number, seed: number): Uint8Array[][] {
-  const [common, own] = [seededRandom(1), seededRandom(seed)];
+  const common = seededRandom(1);
+  const own = seededRandom(seed);
   return counts.map((count, at) =>
     Array.from({ length: count }, () => (at < shared ? common : own).bytes(32)),
   );

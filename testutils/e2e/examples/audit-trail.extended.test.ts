@@ -34,8 +34,10 @@ interface Example {
 
 function withExample(browserPath: string, test: (example: Example) => Promise<void>): Promise<void> {
   return withProcesses(async (processes, directory) => {
-    const [appPort, port] = [await freePort(), await freePort()];
-    const [appUrl, logUrl] = [`http://127.0.0.1:${appPort}`, `http://127.0.0.1:${port}`];
+    const appPort = await freePort();
+    const port = await freePort();
+    const appUrl = `http://127.0.0.1:${appPort}`;
+    const logUrl = `http://127.0.0.1:${port}`;
     const options = serverOptions(join(directory, 'data'), {
       http: { ...anyPort, address: { host: '127.0.0.1', port } },
       access: () => ({ keys: [singleKey(API_KEY)] }),

@@ -50,7 +50,8 @@ async function seaweedFs(path: string, port: number): Promise<S3Launch> {
     -s3 -s3.config=s3.json -s3.localSocket=s3.sock -s3.port.iceberg=0`.split(/\s+/);
   const sockets: string[] = [];
   for (const service of ['master', 'volume', 'filer', 's3']) {
-    const [http, grpc] = [service === 's3' ? port : await freePort(), await freePort()];
+    const http = service === 's3' ? port : await freePort();
+    const grpc = await freePort();
     args.push(`-${service}.port=${http}`, `-${service}.port.grpc=${grpc}`);
     sockets.push(`/tmp/seaweedfs-${service}-grpc-${grpc}.sock`);
   }

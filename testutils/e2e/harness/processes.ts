@@ -103,7 +103,8 @@ export async function withProcesses<Result>(
 }
 
 function follow(child: ChildProcessWithoutNullStreams, onLine: StartOptions['onLine']): RunningProcess {
-  let [output, stdout] = ['', ''];
+  let output = '';
+  let stdout = '';
   let isRunning = true;
   let exitCode: number | undefined;
   const ended = new Promise<number | undefined>((resolve) => {

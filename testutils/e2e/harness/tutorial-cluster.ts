@@ -16,7 +16,8 @@ export async function startNodes({ start }: Processes, path: string) {
   const first = await freePort();
   return Promise.all(
     ['node0', 'node1', 'node2'].map(async (name, at) => {
-      const [http, raft] = [await freePort(), await freePort()];
+      const http = await freePort();
+      const raft = await freePort();
       const mgmt = at === 0 ? first : await freePort();
       const role = at === 0 ? '' : `--join-addr :${first} --node-id ${name}`;
       const process = start(

@@ -179,7 +179,8 @@ async function failOver({ startRelay, actions }: Log, primary: PostgresServer): 
 
 async function recoverLog(processes: Processes, directory: string, database: Database): Promise<void> {
   const path = (name: string): string => join(directory, name);
-  const [address, env] = [`127.0.0.1:${await freePort()}`, { XDG_CONFIG_HOME: directory }];
+  const address = `127.0.0.1:${await freePort()}`;
+  const env = { XDG_CONFIG_HOME: directory };
   const keys = [0, 1].map((n) => createKeyFiles(path(`key${n}`), { name: `log/${n}`, type: LOG_KEY }));
   copyFileSync(path('key0.pub'), path('trust'));
   const { startRelay, actions } = logAt(processes, `http://${address}`, keys[1]!.vkey, path('trust'));

@@ -31,7 +31,8 @@ function blockOf(row: Partial<StoredPayload> = {}): RawBlock {
 
 /** The mark of version 1 in a search for "theft". Version 0 is the tenant secret. */
 async function markOf({ balloon: { view }, state }: SignedLog, block: RawBlock, tenant?: string) {
-  const [range, { size, root }] = [{ first: 1, end: 2 }, view.history];
+  const range = { first: 1, end: 2 };
+  const { size, root } = view.history;
   const run = plainRunOf(1, entryAt(view, 1), [state.entries.header(1)]);
   const bytes = encodeStoredRange({
     ...range,
@@ -62,7 +63,8 @@ it('excludes a stored client event, but no digest and no system event', async ()
 });
 
 it('does not let an invalid tenant name hide a match of the default tenant', async () => {
-  const [log, payload] = [signedLog([secret, payloadRequest(['theft'])]), encodeUtf8('theft')];
+  const log = signedLog([secret, payloadRequest(['theft'])]);
+  const payload = encodeUtf8('theft');
   expect(await markOf(log, blockOf({ payload }), 'acme')).toBe(MARK.foreign);
   expect(await markOf(log, blockOf({ payload, tenant: '\n' }), '')).toBe(MARK.candidate);
 });
@@ -82,7 +84,8 @@ it('does not let a renamed or escaped label hide a match', async () => {
 });
 
 it('cancels the decompression of a block that is larger than declared', async () => {
-  const [log, plain] = [signedLog([secret, login]), blockOf()];
+  const log = signedLog([secret, login]);
+  const plain = blockOf();
   const block = { ...plain, isCompressed: true, bytes: deflateRawSync(plain.bytes) };
   const cancel = jest.spyOn(ReadableStreamDefaultReader.prototype, 'cancel');
   try {

@@ -162,7 +162,8 @@ export class NodeProgress {
 
   /** Where to continue. Undefined within a page, and after the last one. */
   get cursor(): string | undefined {
-    const [{ at, last }, next] = [this, this.#next];
+    const { at, last } = this;
+    const next = this.#next;
     return last && typeof next === 'string'
       ? formatCursor({ at, now: this.request.now, last, next })
       : undefined;

@@ -271,10 +271,13 @@ export class NodeRun {
 
   /** Verifies a whole page before any of its matches is returned. */
   async #verify(scope: NodeScope, page: SignedList): Promise<readonly Match[]> {
-    const [session, request, progress] = [this.#session, this.#request, this.#progress];
+    const session = this.#session;
+    const request = this.#request;
+    const progress = this.#progress;
     const events = await this.#proveInclusion(scope, page);
     const owners = await scope.ownersOf(events);
-    const [open, isMatch] = [createOpener(session.primitives.hash, progress.at), matcher(request)];
+    const open = createOpener(session.primitives.hash, progress.at);
+    const isMatch = matcher(request);
     const matches: Match[] = [];
     for (const [i, event] of events.entries()) {
       const owner = owners[i]!;
@@ -296,7 +299,8 @@ export class NodeRun {
   }
 
   async #proveInclusion({ pinned }: NodeScope, { proof, signedSnapshot }: SignedList) {
-    const [session, { at }] = [this.#session, this.#progress];
+    const session = this.#session;
+    const { at } = this.#progress;
     const { hash } = session.primitives;
     const { snapshot } = signedSnapshot;
     // A cursor can be from an earlier snapshot.

@@ -132,7 +132,9 @@ export class BlockScan {
     const { first, tenant: scope } = this.#job;
     const mayPass = this.#passes(this.#decode(plain));
     for (let row = 0; row < versions.length; row++) {
-      const [i, payload, names] = [versions[row]! - first, rows.payloads[row]!, rows.names[row]];
+      const i = versions[row]! - first;
+      const payload = rows.payloads[row]!;
+      const names = rows.names[row];
       if (this.marks[i] !== MARK.candidate || !isNames(names)) continue;
       const isForeign = scope !== undefined && names[0] !== scope;
       if (!isForeign && mayPass && this.#passes(`${this.#decode(payload)}\n${names.join('\n')}`)) continue;
@@ -155,7 +157,8 @@ export class BlockScan {
   }
 
   #checkEntries({ first, end, history }: StoredRange): void {
-    const [{ hash }, { size, root }] = [this.#names, this.#job];
+    const { hash } = this.#names;
+    const { size, root } = this.#job;
     const hashes = new ArrayBuffer((end - first) * DIGEST_BYTES);
     leafHashesTo(hash, this.#entries, new Uint8Array(hashes), 0);
     const leaves = this.#headers.map((_, i) => ({
@@ -171,7 +174,9 @@ export class BlockScan {
 
   /** True if these are the payload and all names of a stored client event. */
   #isAuthentic(i: number, payload: Uint8Array, names: Names): boolean {
-    const [{ hash }, header, entryAt] = [this.#names, this.#headers[i]!, i * ENTRY_BYTES];
+    const { hash } = this.#names;
+    const header = this.#headers[i]!;
+    const entryAt = i * ENTRY_BYTES;
     if (this.#entries[entryAt + ENTRY_KIND_AT] !== KIND.client || header[HEADER_STORED_AT] !== 1)
       return false;
     const tenant = names[0] !== '' && isTenantName(names[0]) ? this.#tenantOf(names[0]) : undefined;
@@ -179,7 +184,8 @@ export class BlockScan {
     if (!isSame(header, HEADER_TENANT_AT, tenantIdOf(tenant), 0, TENANT_ID_BYTES)) return false;
     hash.digestTo(payload, this.#digest, 0);
     if (!isSame(this.#entries, entryAt, blind(hash, this.#digest, tenant), 0, DIGEST_BYTES)) return false;
-    let [at, next] = [HEADER_WRITER_AT + 1 + header[HEADER_WRITER_AT]! + LINK_BYTES, 1];
+    let at = HEADER_WRITER_AT + 1 + header[HEADER_WRITER_AT]! + LINK_BYTES;
+    let next = 1;
     for (let list = 0; list < 2; list++)
       for (let left = header[at++] ?? 0; left > 0; left--, at += LABEL_DIGEST_BYTES + LINK_BYTES) {
         const label = names[next++];
@@ -212,7 +218,8 @@ function isSame(a: Uint8Array, aAt: number, b: Uint8Array, bAt: number, length: 
 
 /** Scans blocks with only web APIs, so it runs on any platform. */
 export function portableScan(hash: Hash): ScanBlocks {
-  const [names, decoder] = [new NameCache(hash), new TextDecoder()];
+  const names = new NameCache(hash);
+  const decoder = new TextDecoder();
   return async (job) => {
     const scan = new BlockScan(job, names, (bytes) => decoder.decode(bytes));
     for (const block of scan.blocks)
@@ -230,7 +237,9 @@ const INFLATE_INPUT_BYTES = 8 * 1024;
 /** Inflates a block. Rejects as soon as the output exceeds the declared size. */
 async function inflate({ bytes, plainBytes }: RawBlock): Promise<Uint8Array> {
   const { readable, writable } = new DecompressionStream('deflate-raw');
-  const [reader, writer, plain] = [readable.getReader(), writable.getWriter(), new Uint8Array(plainBytes)];
+  const reader = readable.getReader();
+  const writer = writable.getWriter();
+  const plain = new Uint8Array(plainBytes);
   async function feed(): Promise<void> {
     for (let at = 0; at < bytes.length; at += INFLATE_INPUT_BYTES)
       await writer.write(bytes.slice(at, at + INFLATE_INPUT_BYTES));

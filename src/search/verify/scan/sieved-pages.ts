@@ -99,7 +99,8 @@ function createMarker({ session, pinned, signal }: Scan, filter: Filter) {
   const scanBlocks = session.primitives.scanBlocks ?? portableScan(session.primitives.hash);
 
   async function marksOf(range: InclusiveRange, cancel: AbortSignal | undefined): Promise<Uint8Array> {
-    const [marks, end] = [new Uint8Array(sizeOf(range)), range.to + 1];
+    const marks = new Uint8Array(sizeOf(range));
+    const end = range.to + 1;
     for (let first = range.from; first < end;) {
       const request = postJson('/proofs/blocks', { from: first, limit: end - first, at });
       const { headers, bytes } = await session.caller.call({ ...request, signal: cancel }, deadline(session));
@@ -147,7 +148,7 @@ async function* pagesOf(
   markOf: (version: number) => number,
 ): AsyncGenerator<ScanPage, void> {
   const context = { ...queryContext(session), snapshot: pinned.signedSnapshot.snapshot, owner };
-  for (let [covered, done] = [0, 0]; covered < versions.length;) {
+  for (let covered = 0, done = 0; covered < versions.length;) {
     const wanted = candidates.slice(done, done + SELECTED_MAX);
     const { events, proof }: { events: readonly VerifiedEvent[]; proof?: PageProof } =
       wanted.length === 0

@@ -2,7 +2,9 @@
 import { inclusionSpans } from '../../../trees/history/position.ts';
 import { formatCount, formatNumber } from '../../console/format.ts';
 
-const [START, END, MIDDLE] = [24, 376, 44];
+const START = 24;
+const END = 376;
+const MIDDLE = 44;
 
 export function RootPath({ version, size }: { readonly version: number; readonly size: number }) {
   const spans = inclusionSpans(version, size);

@@ -13,7 +13,8 @@ import { Value } from './value.tsx';
 
 const VALUE_CHARS = 200;
 const VALUES_MAX = 2;
-const [TENANT_CHARS, PADDING_CHARS] = [12, 3];
+const TENANT_CHARS = 12;
+const PADDING_CHARS = 3;
 
 export function FieldTable(props: Pick<TableProps, 'results' | 'onEdge'>) {
   const { columns, query } = useExplorer();

@@ -9,7 +9,8 @@ import { isProse, messageOf, pairOf, type Field } from '../../../client/display/
 import { Marked } from './value.tsx';
 import { useExplorer } from '../context.tsx';
 
-const [TEXT_CHARS, VALUE_CHARS] = [300, 160];
+const TEXT_CHARS = 300;
+const VALUE_CHARS = 160;
 
 export function MessageLine({ event }: { readonly event: LoggedEvent }) {
   const { columns, highlight } = useExplorer();

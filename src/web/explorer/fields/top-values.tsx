@@ -23,7 +23,8 @@ interface Props {
 
 export function TopValues({ results, field }: Props) {
   const { runJob, askNode, query } = useExplorer();
-  const [{ name }, { from, to, quick }] = [field, results];
+  const { name } = field;
+  const { from, to, quick } = results;
   // `label` stands for whole labels, which no search counts. A field that only a rule gives to
   // older events is not among those of the rows.
   const isInRows = !results.scan.next && sampleOf(results) === results.count && field.events > 0;

@@ -26,8 +26,10 @@ export function Histogram({ results }: { readonly results: Results }) {
   }, []);
   const end = buckets.length - 1;
   const clamp = (index: number): number => Math.max(0, Math.min(end, index));
-  const [anchor, cursor] = [clamp(selection?.[0] ?? end), clamp(selection?.[1] ?? end)];
-  const [first, last] = [Math.min(anchor, cursor), Math.max(anchor, cursor)];
+  const anchor = clamp(selection?.[0] ?? end);
+  const cursor = clamp(selection?.[1] ?? end);
+  const first = Math.min(anchor, cursor);
+  const last = Math.max(anchor, cursor);
   const highest = Math.max(...buckets.map(({ count }) => count));
   const format = (time: number): string => formatInstant(time, utc);
   const sum = (from: number, to: number): number =>

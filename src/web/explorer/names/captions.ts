@@ -3,7 +3,8 @@ import { fieldTerm } from '../../../search/print.ts';
 import { personTerm } from '../trail/filters.ts';
 import { type Names } from './names.ts';
 
-const [PEOPLE_MAX, ACTIONS_MAX] = [5, 3];
+const PEOPLE_MAX = 5;
+const ACTIONS_MAX = 3;
 const TYPED_CHARS_MIN = 2;
 const SYNTAX = /^-|[:=<>()"*]|^(?:and|or|not)$/i;
 

@@ -17,7 +17,8 @@ function hostWith(known: Record<string, string>, failing?: Question['about']): N
 const counts = (...values: string[]) => ({ values: values.map((value) => ({ value, count: 1 })) }) as never;
 const KNOWN = { i2: 'March rent', u1: 'Ann Lee' };
 const LISTED = { 'targets.id': counts('i2'), 'actor.id': counts('u1'), eventName: counts('GetObject') };
-const [RENT, ANN] = ['targets.id=i2 OR actor.id=i2', 'actor.id=u1 OR targets.id=u1'];
+const RENT = 'targets.id=i2 OR actor.id=i2';
+const ANN = 'actor.id=u1 OR targets.id=u1';
 
 it.each([
   ['march RENT', `(march OR ${RENT}) (RENT OR ${RENT})`],

@@ -9,7 +9,8 @@ import { Names } from './names.ts';
 const tenant = { name: 'acme', key: new Uint8Array(16).fill(1) };
 
 function open(answers: Partial<Record<Question['about'], unknown>>) {
-  const [questions, waits]: [Question[], number[]] = [[], []];
+  const questions: Question[] = [];
+  const waits: number[] = [];
   const names = new Names({
     tenant,
     ask: (question) => Promise.resolve(questions.push(question) && answers[question.about]),

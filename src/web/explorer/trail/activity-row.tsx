@@ -110,7 +110,8 @@ export function ActivityCells({ event, tabIndex }: CellsProps) {
     const fields = [...details, ...origin].filter(({ value }) => value !== 'success');
     return messageOf(fields, ['targets.name'], highlight).slice(0, Math.max(0, DETAILS_MAX - changes.length));
   }, [event, highlight]);
-  const [date, time] = [formatLocal(eventTime, 'date', utc), formatLocal(eventTime, 'time', utc)];
+  const date = formatLocal(eventTime, 'date', utc);
+  const time = formatLocal(eventTime, 'time', utc);
   return (
     <>
       <td class="when">

@@ -47,11 +47,9 @@ export function activityOf(event: LoggedEvent): Activity {
     names.flatMap((name) => known.filter((one) => one.name === name && !/^(?:null)?$/.test(one.value))).at(0);
   const json = decodeJson(event.text ?? '');
   const [standardActor] = partiesOf(json, 'actor');
-  const [actor, action, outcome] = [
-    standardActor ?? first(ACTOR_FIELDS),
-    first(ACTION_FIELDS),
-    first(OUTCOME_FIELDS),
-  ];
+  const actor = standardActor ?? first(ACTOR_FIELDS);
+  const action = first(ACTION_FIELDS);
+  const outcome = first(OUTCOME_FIELDS);
   const failure = outcome && isFailure(outcome) ? outcome : undefined;
   const changes = changesOf(event.text);
   const rest = withoutChanges(fields, changes).filter(

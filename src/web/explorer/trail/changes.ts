@@ -28,7 +28,8 @@ export function changesOf(text = ''): readonly Change[] {
     .flatMap((changes) => childrenOf(nodes, changes));
   return entries.flatMap((entry) => {
     const field = nodes[entry]!.key;
-    const [from, to] = [members(entry, 'from'), members(entry, 'to')];
+    const from = members(entry, 'from');
+    const to = members(entry, 'to');
     const sides = [...from, ...to];
     if (typeof field !== 'string' || sides.length === 0 || sides.some((i) => hasMembers(nodes, i))) return [];
     const textsAt = (i: number) => nodes.slice(i, nodes[i]!.end).flatMap((node) => node.text ?? []);

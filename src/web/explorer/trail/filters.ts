@@ -56,7 +56,8 @@ export function parseFilters(text: string): Filters {
   const found: { person?: Field; action?: Field; target?: Field; failuresIn?: string } = {};
   const rest: Query[] = [];
   for (const operand of query.type === 'and' ? query.operands : [query]) {
-    const [person, action] = [personOf(operand), valueOf(operand, ACTION_FIELDS)];
+    const person = personOf(operand);
+    const action = valueOf(operand, ACTION_FIELDS);
     const target = valueOf(operand, [TARGET_FIELD]);
     const term = formatQuery({ type: 'and', operands: [operand] });
     const failuresIn = OUTCOME_FIELDS.find((name) => failureTerm(name) === term);
