@@ -103,7 +103,8 @@ it('accepts payloads that are erased or expire during the audit', async () => {
   let published = filesOfLog(forged.served, 3);
   let clock = forged.signed.snapshot.time;
   const items: PayloadReader['items'] = (from, to) => {
-    [published, clock] = [forged.files, clock + 60_000];
+    published = forged.files;
+    clock = clock + 60_000;
     return forged.readers.payloads.items(from, to);
   };
   const files: Files = { ...published, get: (path) => published.get(path) };

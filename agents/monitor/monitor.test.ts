@@ -855,14 +855,16 @@ describe('a node that is no longer listed', () => {
 
   it('must respond while another node lists it', async () => {
     const { at, a, hidden } = await cluster({ b: { shards: ['hidden:80'] } });
-    [a.shards, hidden.rejection] = [['a:80'], DOWN];
+    a.shards = ['a:80'];
+    hidden.rejection = DOWN;
     await pass(at, 40);
     expect(alertsOf(at)).toEqual([`${OUTAGE} forbidden`]);
   });
 
   it.each([undefined, DOWN])('still reveals a fork (failure in between: %j)', async (rejection) => {
     const { at, a, hidden } = await cluster();
-    [a.shards, hidden.rejection] = [['a:80'], rejection];
+    a.shards = ['a:80'];
+    hidden.rejection = rejection;
     await pass(at, 40);
     // The malicious node also tries to take up every place.
     a.shards = Array.from({ length: 20 }, (_, i) => `decoy${i}:80`);
@@ -874,7 +876,8 @@ describe('a node that is no longer listed', () => {
 
   it('raises no alert when another log takes its address', async () => {
     const { at, a, hidden } = await cluster();
-    [a.shards, hidden.rejection] = [['a:80'], DOWN];
+    a.shards = ['a:80'];
+    hidden.rejection = DOWN;
     await pass(at, 40);
     Object.assign(hidden, { log: outsider, size: 1, rejection: undefined });
     await pass(at, 40);

@@ -55,7 +55,8 @@ export async function* tableLines(
     yield* sample.map(layout.rowOf);
     for (let step = await next; step.done !== true; step = await iterator.next()) {
       if (!hasTenants && needsTenants([step.value], options)) {
-        [layout, hasTenants] = [layOut([...sample, step.value], options), true];
+        layout = layOut([...sample, step.value], options);
+        hasTenants = true;
         yield* ['', layout.header];
       }
       yield layout.rowOf(step.value);

@@ -29,7 +29,9 @@ export async function* splitStream(
         Infinity,
         count,
       );
-      [buffered, bytes, count] = [[], 0, count + records.length];
+      buffered = [];
+      bytes = 0;
+      count = count + records.length;
       yield* records;
     }
     buffered.push(part.subarray(end));

@@ -53,7 +53,9 @@ async function passIdempotencyWindow(): Promise<void> {
 
 export function describeDelivery(open: () => TestOutbox): void {
   beforeEach(() => {
-    [outbox, cleanup, skippedMs] = [open(), new Cleanup(), 0];
+    outbox = open();
+    cleanup = new Cleanup();
+    skippedMs = 0;
     cleanup.defer(outbox.close);
   });
   afterEach(() => cleanup.close());

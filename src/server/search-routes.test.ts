@@ -24,7 +24,8 @@ let logged: string[];
 let aheadMs: number;
 
 beforeEach(async () => {
-  [logged, aheadMs] = [[], 0];
+  logged = [];
+  aheadMs = 0;
   const logger = pino({ level: 'trace' }, { write: (line) => void logged.push(line) });
   api = await openTestApi({
     storePayloads: true,

@@ -61,7 +61,8 @@ export class ProofRecord {
 
   /** Withdraws the scan, for a result that chains alone must prove, such as a saved label query. */
   discardScan(): void {
-    [this.#scanned, this.#covered] = [[], undefined];
+    this.#scanned = [];
+    this.#covered = undefined;
   }
 
   get hasCheckedHolds(): boolean {

@@ -185,7 +185,9 @@ export class Operator {
     writeFileSync(join(path, 'trust.txt'), trust);
     if (from !== undefined) this.#nodeId = directory;
     this.site = { ...this.site, peers: [], ports: new Map() };
-    [this.directory, this.#generation, this.hasAcceptedLoss] = [basename(to), generation, true];
+    this.directory = basename(to);
+    this.#generation = generation;
+    this.hasAcceptedLoss = true;
   }
 }
 

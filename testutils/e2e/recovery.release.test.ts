@@ -172,7 +172,10 @@ async function totalLoss(): Promise<void> {
 
 function scenario(etcd: TestEtcd | undefined): Promise<void> {
   return withProcesses(async (processes, directory) => {
-    [log, tenantKeys, gatewayEvents, erasable] = [new RecoverableLog(processes, directory, etcd), [], 0, []];
+    log = new RecoverableLog(processes, directory, etcd);
+    tenantKeys = [];
+    gatewayEvents = 0;
+    erasable = [];
     await log.create();
     for (const tenant of TENANTS) {
       const created = log.client(`key create ${tenant} --tenant ${tenant} --scope append,read`);

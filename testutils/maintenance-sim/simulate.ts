@@ -118,7 +118,8 @@ class Simulation implements World {
     const log = new ReplicatedLog(nodes, random);
     const bucket = new Bucket(random, onChange);
     const trace = options.trace && this.#trace;
-    [this.#log, this.bucket] = [log, bucket];
+    this.#log = log;
+    this.bucket = bucket;
     this.members = Array.from(
       { length: nodes },
       (_, id) => new Member({ id, random, log, bucket, evicts: evicts(), onChange, trace }),

@@ -98,11 +98,15 @@ export function referenceCheckInclusion(
     if (sn === 0n) return false;
     if (fn % 2n === 1n || fn === sn) {
       r = referenceNode(p, r);
-      while (fn % 2n === 0n && fn !== 0n) [fn, sn] = [fn / 2n, sn / 2n];
+      while (fn % 2n === 0n && fn !== 0n) {
+        fn = fn / 2n;
+        sn = sn / 2n;
+      }
     } else {
       r = referenceNode(r, p);
     }
-    [fn, sn] = [fn / 2n, sn / 2n];
+    fn = fn / 2n;
+    sn = sn / 2n;
   }
   return sn === 0n && same(r, root);
 }
@@ -121,18 +125,25 @@ export function referenceCheckConsistency(
   const steps = (first & (first - 1n)) === 0n ? [firstRoot, ...proof] : [...proof];
   let fn = first - 1n;
   let sn = second - 1n;
-  while (fn % 2n === 1n) [fn, sn] = [fn / 2n, sn / 2n];
+  while (fn % 2n === 1n) {
+    fn = fn / 2n;
+    sn = sn / 2n;
+  }
   let fr = steps[0]!;
   let sr = steps[0]!;
   for (const c of steps.slice(1)) {
     if (sn === 0n) return false;
     if (fn % 2n === 1n || fn === sn) {
       [fr, sr] = [referenceNode(c, fr), referenceNode(c, sr)];
-      while (fn % 2n === 0n && fn !== 0n) [fn, sn] = [fn / 2n, sn / 2n];
+      while (fn % 2n === 0n && fn !== 0n) {
+        fn = fn / 2n;
+        sn = sn / 2n;
+      }
     } else {
       sr = referenceNode(sr, c);
     }
-    [fn, sn] = [fn / 2n, sn / 2n];
+    fn = fn / 2n;
+    sn = sn / 2n;
   }
   return sn === 0n && same(fr, firstRoot) && same(sr, secondRoot);
 }

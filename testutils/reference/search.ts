@@ -181,7 +181,10 @@ function splitLine(text: string): { readonly pairs: Found[]; readonly json: Valu
   let json: Value = null;
   for (let at = 0; at < text.length;) {
     const tree = at === start ? treeOf(Buffer.from(text.slice(start, end))) : '';
-    if (typeof tree !== 'string') [json, at] = [tree, end];
+    if (typeof tree !== 'string') {
+      json = tree;
+      at = end;
+    }
     const before = text.slice(0, at);
     const separator = /\S$/.test(before) ? /^(?:=| = |"?:(?!\/\/|\\)[ \t]{0,8})/.exec(text.slice(at)) : null;
     at += separator?.[0].length ?? 1;

@@ -57,7 +57,8 @@ async function scan(
     // Searching damaged bytes for the next block would stall a running node.
     if (!block) break;
     for (const [index, row] of block.rows.entries()) locations.set(keyOfRow(log, row), { offset, index });
-    [offset, count] = [offset + block.length, count + block.rows.length];
+    offset = offset + block.length;
+    count = count + block.rows.length;
     await nodeCodec.pause();
   }
   if (locations.size === 0) return undefined;

@@ -346,7 +346,8 @@ describe('record', () => {
   let responses: string;
 
   beforeEach(async () => {
-    [now, responses] = [1_790_000_000_000, ''];
+    now = 1_790_000_000_000;
+    responses = '';
     api = await openTestApi({ storePayloads: true, now: () => now, api: { access: administrators('root') } });
   });
   afterEach(() => api.close());

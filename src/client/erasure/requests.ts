@@ -119,9 +119,14 @@ export async function followPurge(
     }
     const spent = Math.max(seconds, (now() - start) / 1000);
     waited += spent;
-    if (hasAdvanced(before, latest)) [stalled, failed] = [0, 0];
-    else if (latest.outage === undefined) stalled += spent;
-    else [stalled, failed] = [0, failed + spent];
+    if (hasAdvanced(before, latest)) {
+      stalled = 0;
+      failed = 0;
+    } else if (latest.outage === undefined) stalled += spent;
+    else {
+      stalled = 0;
+      failed = failed + spent;
+    }
   }
   return latest;
 }

@@ -110,10 +110,14 @@ export function createCaller(options: CallerOptions): Caller {
       const isCutShort = result.isTimeout === true && remainingMs < timeoutMs;
       if (!error || !(isCutShort || hidesOutage(result, error, request))) error = result.error;
       queue = others;
-      if (result.isRateLimit === true) [queue, failures] = [[], []];
+      if (result.isRateLimit === true) {
+        queue = [];
+        failures = [];
+      }
       if (result.kind === 'invalid' && mayLag(result.error, request)) {
         request = { ...request, stale: false };
-        [queue, error] = [[], undefined];
+        queue = [];
+        error = undefined;
         continue;
       }
       maybeDone ||= request.isWrite === true && result.maybeDone;

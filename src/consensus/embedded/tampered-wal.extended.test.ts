@@ -103,7 +103,8 @@ describe.each(['stopped', 'killed'] as const)('a node that was %s', (end) => {
     if (end === 'stopped') await stopNode(node);
     else await crashNode(node, seededRandom(1));
     disk = node.disk;
-    [records, position] = [[...node.records], node.position];
+    records = [...node.records];
+    position = node.position;
   }
 
   beforeAll(async () => {

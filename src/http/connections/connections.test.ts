@@ -66,7 +66,11 @@ describe.each(['HTTP', 'TLS'])('over %s', (protocol) => {
   }
 
   async function serve(limits: Partial<HttpLimits> = {}): Promise<void> {
-    [clients, accepted, waiting, revoked, seen] = [[], [], [], new Set(), { requests: 0, checks: 0 }];
+    clients = [];
+    accepted = [];
+    waiting = [];
+    revoked = new Set();
+    seen = { requests: 0, checks: 0 };
     app = await createApp({
       access: () => ({ keys: [singleKey('root')], resolve }),
       logger: pino({ enabled: false }),

@@ -95,7 +95,10 @@ function parseExactly(bytes: Uint8Array, count: ValueCount): unknown {
       const end = checked(scanUnquoted(bytes, at));
       // The shortest large integer is 1e16.
       const digits = end - at < 4 ? undefined : largeInteger(textOf(at, end));
-      if (digits !== undefined) [text, copied] = [`${text}${textOf(copied, at)}"${digits}"`, end];
+      if (digits !== undefined) {
+        text = `${text}${textOf(copied, at)}"${digits}"`;
+        copied = end;
+      }
       at = end;
     } else {
       if (byte === COLON) keys += 1;

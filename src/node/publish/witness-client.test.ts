@@ -51,7 +51,8 @@ function honest(cosigner: ReturnType<typeof cosignerOf>): FakeWitness {
           ? hashes.length === 0
           : checkConsistency(NATIVE.hash, place.size, root, checkpoint.size, checkpoint.root, hashes);
       if (!holds) return Promise.resolve({ status: 422, text: 'no' });
-      [place.size, root] = [checkpoint.size, new Uint8Array(checkpoint.root)];
+      place.size = checkpoint.size;
+      root = new Uint8Array(checkpoint.root);
       return Promise.resolve({ status: 200, text: cosigner.cosign(checkpoint, 1_700_000_000) });
     },
   };

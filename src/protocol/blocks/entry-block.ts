@@ -287,8 +287,10 @@ let slabUsed = 0;
  * allocating one costs as much as unpacking a header.
  */
 function allocate(size: number): number {
-  if (slabUsed + size > slab.byteLength)
-    [slab, slabUsed] = [new DataView(new ArrayBuffer(Math.max(size, SLAB_BYTES))), 0];
+  if (slabUsed + size > slab.byteLength) {
+    slab = new DataView(new ArrayBuffer(Math.max(size, SLAB_BYTES)));
+    slabUsed = 0;
+  }
   slabUsed += size;
   return slabUsed - size;
 }

@@ -130,7 +130,10 @@ export function openLeafStore(
       append: (leaves) => rewriting(() => append(leaves)),
       finish() {
         rewriting(endFile);
-        for (const file of replaced) [file.leaves, file.endedAt] = [0, images];
+        for (const file of replaced) {
+          file.leaves = 0;
+          file.endedAt = images;
+        }
       },
     };
   }

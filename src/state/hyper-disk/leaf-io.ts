@@ -59,8 +59,10 @@ export function writeParts({ path, parts, fds, stride }: LeafJob): number {
   try {
     for (const part of parts) {
       const length = part.count * stride;
-      if (evicted.length < length)
-        [evicted, merged] = [new Int32Array(2 * length), new Int32Array(2 * length)];
+      if (evicted.length < length) {
+        evicted = new Int32Array(2 * length);
+        merged = new Int32Array(2 * length);
+      }
       let at = 0;
       for (const { file, first, count } of part.extents) {
         const end = at + count * stride;

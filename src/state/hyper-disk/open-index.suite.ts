@@ -29,7 +29,8 @@ export class Log {
   problems: unknown[] = [];
 
   open(openHyper: OpenHyper, hasHeaders = true): Promise<OpenedHyper> {
-    [this.replayed, this.problems] = [0, []];
+    this.replayed = 0;
+    this.problems = [];
     const readHeaders = (from: number, to: number) => {
       this.replayed += to - from;
       return headerRunOf(this.headers.slice(from, to), new Uint8Array((to - from) * ENTRY_BYTES));

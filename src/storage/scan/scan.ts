@@ -52,7 +52,8 @@ export function scanEntries(bytes: Uint8Array, first: number): ScannedEntries {
     }
     if (!found) break;
     runs.push(found.run);
-    [offset, next] = [found.offset + found.run.bytes.length + CHECKSUM_BYTES, found.run.end];
+    offset = found.offset + found.run.bytes.length + CHECKSUM_BYTES;
+    next = found.run.end;
   }
   return { runs, corrected, systemPayloads };
 }

@@ -93,7 +93,8 @@ export async function* encodePayloadsObjects(
   for (const group of neighboursOf(blocks)) {
     if (length >= OBJECT_BYTES) {
       yield encodePayloadsObject(codec, content, deadline)!;
-      [content, length] = [[], 0];
+      content = [];
+      length = 0;
     }
     for (const block of mergeSmall(codec, group)) {
       content.push(block);
@@ -116,7 +117,8 @@ function* neighboursOf(blocks: Iterable<CompressedRows>): Generator<CompressedRo
       (bytes > GROUP_BYTES_MAX || bundleOf(block.versions[0]!) !== bundleOf(group[0].versions[0]!))
     ) {
       yield group;
-      [group, bytes] = [[], block.plainBytes];
+      group = [];
+      bytes = block.plainBytes;
     }
     group.push(block);
   }

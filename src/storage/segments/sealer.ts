@@ -345,7 +345,8 @@ export class Sealer {
         payloads.push(await this.#create({ descriptor, bytes }));
       } else {
         assert(equalBytes(descriptor.root, entries.descriptor.root), 'entries of another segment');
-        [entries, isLocal] = [await this.#create({ descriptor, bytes }), true];
+        entries = await this.#create({ descriptor, bytes });
+        isLocal = true;
         lost = gapsOf(this.codec, { descriptor, bytes });
       }
     }

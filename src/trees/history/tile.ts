@@ -84,7 +84,8 @@ function takeHashes(hash: Hash, tile: GrowingTile, count: number): Uint8Array | 
   tile.rows.used = to;
   for (let row = 1; row < TILE_HEIGHT; row++) {
     const pairsAt = (rowStart(row - 1) + 2 * (from >> 1)) * DIGEST_BYTES;
-    [from, to] = [from >> 1, to >> 1];
+    from = from >> 1;
+    to = to >> 1;
     if (from === to) return undefined;
     pairHashesTo(hash, rows, pairsAt, to - from, (rowStart(row) + from) * DIGEST_BYTES);
   }

@@ -147,7 +147,8 @@ export function createVerifiedHead({ trust, primitives, store, onEvidence }: Hea
   async function load(): Promise<void> {
     const saved = await store?.load();
     if (saved === undefined) return;
-    [state, stored] = [initialState(ACCEPTED_MAX, openStored(saved)), saved];
+    state = initialState(ACCEPTED_MAX, openStored(saved));
+    stored = saved;
   }
 
   function openStored(json: unknown): OpenedSnapshot {

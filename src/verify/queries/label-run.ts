@@ -176,7 +176,10 @@ export class QueryRun {
     this.#narrow(page);
     if (this.#isSingle) this.#count = page.count;
     if (this.#hasAlternatives && !query.pin) this.#readers = this.#cheapestClause(query, page);
-    else [reader.buffered, reader.next] = [page.matches.toReversed(), page.next];
+    else {
+      reader.buffered = page.matches.toReversed();
+      reader.next = page.next;
+    }
     const events = this.#merge();
     return this.#query.limit === 0 ? [] : events;
   }

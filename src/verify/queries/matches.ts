@@ -69,7 +69,8 @@ export function* splitMatches(matches: readonly ListedEntry[]): Generator<readon
     bytes += payload?.length ?? 0;
     if (bytes < GROUP_BYTES && i + 1 < Math.min(matches.length, start + LIST_ENTRIES_MAX)) continue;
     yield matches.slice(start, i + 1);
-    [start, bytes] = [i + 1, 0];
+    start = i + 1;
+    bytes = 0;
   }
 }
 

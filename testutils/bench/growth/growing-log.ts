@@ -93,7 +93,8 @@ async function completeInterrupted(qed: Qed, client: Client, written: number): P
     if (!(await client.membership(text, { tenant })).exists) missing.push(first);
     else {
       await sendAll(qed, 1, missing.map(bulkRequest).values());
-      [missing, written] = [[], first + BULK_EVENTS];
+      missing = [];
+      written = first + BULK_EVENTS;
     }
   }
   return written;

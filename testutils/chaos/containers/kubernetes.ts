@@ -126,7 +126,8 @@ export class Kubernetes implements Orchestrator {
       const next = chart.sets.find((set) => set.metadata.name === metadata.name)!;
       assert.deepEqual(next.spec['volumeClaimTemplates'], spec['volumeClaimTemplates'], 'immutable field');
     }
-    [this.#chart, this.#values] = [chart, values];
+    this.#chart = chart;
+    this.#values = values;
     if (args.includes('--wait')) await this.#waitFor(chart.sets);
   }
 

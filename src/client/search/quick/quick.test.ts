@@ -47,7 +47,8 @@ function connect({ asked, answered, before, ...options }: Proxy = {}): Client {
 
 beforeEach(async () => {
   api = await openTestApi({ storePayloads: true, api: { access: administrators('k', 'admin', 'root') } });
-  [client, requests] = [connect(), 0];
+  client = connect();
+  requests = 0;
 });
 afterEach(() => api.close());
 
