@@ -79,15 +79,26 @@ export async function runDemo({ path, http, logger, print, signal }: DemoOptions
     // With gossip and a store, the Cluster page can show the auditor and its alerts.
     const store = keep(
       await serveStore({
-        ...{ store: openMemoryStore(), alertsMax: ALERTS_MAX, access: () => ({ keys: [] }), logger },
-        ...{ http: ANY_PORT, metrics: ANY_PORT },
+        store: openMemoryStore(),
+        alertsMax: ALERTS_MAX,
+        access: () => ({ keys: [] }),
+        logger,
+        http: ANY_PORT,
+        metrics: ANY_PORT,
       }),
     );
     const alertsUrls = [`http://${store.httpAddr}`];
     const { node, addresses } = keep(
       await startServer({
-        ...{ path: join(path, 'log'), origin, logger, software },
-        ...{ http: ANY_PORT, management: ANY_PORT, metrics: ANY_PORT, witnesses, console: pages },
+        path: join(path, 'log'),
+        origin,
+        logger,
+        software,
+        http: ANY_PORT,
+        management: ANY_PORT,
+        metrics: ANY_PORT,
+        witnesses,
+        console: pages,
         gossip: { ...ANY_PORT, join: [] },
         mirrors: await openMirrors(alertsUrls),
         now,
@@ -107,9 +118,19 @@ export async function runDemo({ path, http, logger, print, signal }: DemoOptions
     const statePath = join(path, AUDITOR);
     const agent = keep(
       await openAgent({
-        ...{ role: AUDITOR, name: AUDITOR, statePath, identityPath, logger, software },
-        ...{ bind: ANY_PORT, metrics: ANY_PORT, join: [addresses.gossipAddr!], alertsUrls },
-        ...{ qedUrls: [url], apiKey: auditorKey, trust: parseTrust(vkey) },
+        role: AUDITOR,
+        name: AUDITOR,
+        statePath,
+        identityPath,
+        logger,
+        software,
+        bind: ANY_PORT,
+        metrics: ANY_PORT,
+        join: [addresses.gossipAddr!],
+        alertsUrls,
+        qedUrls: [url],
+        apiKey: auditorKey,
+        trust: parseTrust(vkey),
       }),
     );
     const role = keep(startAuditor(agent, { pubUrls: [], probeIntervalMs: 5_000, statePath }));

@@ -8,14 +8,14 @@ import { seedList } from '../../testutils/fixtures/seeds.ts';
 
 const digest = (byte: number): Uint8Array => new Uint8Array(32).fill(byte);
 const snapshot: Snapshot = {
-  ...{ version: 0, time: 0, eventDigest: digest(0) },
-  ...{
-    historyDigest: digest(1),
-    hyperDigest: digest(2),
-    indexDigest: digest(3),
-    headerDigest: digest(4),
-    kind: 0,
-  },
+  version: 0,
+  time: 0,
+  eventDigest: digest(0),
+  historyDigest: digest(1),
+  hyperDigest: digest(2),
+  indexDigest: digest(3),
+  headerDigest: digest(4),
+  kind: 0,
 };
 const idOf = (number: number): string => recordId(nativeHash, encodeU64(number));
 

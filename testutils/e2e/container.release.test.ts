@@ -139,8 +139,12 @@ describeUnless(whyNoContainers())('the image', () => {
     withTempDir(async (directory) => {
       await captureOutput(() => qed('generate', 'certs', '-o', directory));
       const settings = {
-        ...{ path: '/data', 'api-key': KEY, 'http-addr': ':9443', 'metrics-addr': ':9600' },
-        ...{ 'tls-cert': '/etc/qed/server.pem', 'tls-key': '/etc/qed/server_key.pem' },
+        path: '/data',
+        'api-key': KEY,
+        'http-addr': ':9443',
+        'metrics-addr': ':9600',
+        'tls-cert': '/etc/qed/server.pem',
+        'tls-key': '/etc/qed/server_key.pem',
       };
       writeFileSync(join(directory, 'qed.json'), JSON.stringify(settings));
       await execute('chown', ['-R', '1000:1000', directory]);

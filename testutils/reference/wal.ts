@@ -120,7 +120,9 @@ export function nextChange(reference: ReferenceWal, random: Random): WalChange {
   const before = reference.records.find((record) => record.index === first - 1)?.term ?? reference.start.term;
   const term = Math.max(before, hardState.term) + (random.chance(0.2) ? 1 : 0);
   const records = Array.from({ length: random.below(4) }, (_, at) => ({
-    ...{ type: random.below(3), index: first + at, term },
+    type: random.below(3),
+    index: first + at,
+    term,
     payload: random.bytes(random.pick([0, 1, 20, 90])),
   }));
   if (records.length > 0 && random.chance(0.5)) return { kind: 'append', records };

@@ -36,8 +36,12 @@ const outsider = createLogSigner('example.org/log', privateKeyFromSeed(new Uint8
 const blankMember = {
   id: 1,
   nodeKey: new Uint8Array(32),
-  ...{ raftAddr: '', httpAddr: '', mgmtAddr: '' },
-  ...{ isLeader: false, roundTripMs: undefined, matchIndex: undefined },
+  raftAddr: '',
+  httpAddr: '',
+  mgmtAddr: '',
+  isLeader: false,
+  roundTripMs: undefined,
+  matchIndex: undefined,
 };
 
 const label = 'user:alice';

@@ -37,7 +37,12 @@ const member = (state: Partial<AgentState> = {}, { verifier }: AgentIdentity = a
 
 function stored(kind: Alert['kind'], more: Partial<Alert> = {}, signer = auditor) {
   const alert = {
-    ...{ kind, subject: 'log', message: 'text', time: 1_000, log: LOG.origin, repeats: 0 },
+    kind,
+    subject: 'log',
+    message: 'text',
+    time: 1_000,
+    log: LOG.origin,
+    repeats: 0,
     agent: { name: 'auditor0', role: 'auditor', vkey: auditor.vkey },
     ...more,
   };

@@ -87,7 +87,9 @@ export function readStats(
 ): Promise<QuickStats> {
   const search = client.quickSearch(query.text, {
     ...searchOptionsOf(query),
-    ...{ from, to, signal },
+    from,
+    to,
+    signal,
     onProgress: ({ counting, matches }) => counting && onProgress?.({ ...counting, matches }),
   });
   return search.stats(wanted);
@@ -112,8 +114,16 @@ export function quickResults(
 ): Results {
   const { searched, rules, hints, verdict, notes, snapshotVersion: to } = status;
   return {
-    ...{ rows: events, start: 0, skipped: 0, rowsFrom: query.sort ? 0 : searched.from },
-    ...{ ...NO_COUNTS, from: recent?.from ?? 0, to, read: 0, times: countTimes([]), tally: EMPTY_TALLY },
+    rows: events,
+    start: 0,
+    skipped: 0,
+    rowsFrom: query.sort ? 0 : searched.from,
+    ...NO_COUNTS,
+    from: recent?.from ?? 0,
+    to,
+    read: 0,
+    times: countTimes([]),
+    tally: EMPTY_TALLY,
     rules,
     rulesChangedAt: undefined,
     scan: { next: { to }, read: 0, total: 0, isScopeEmpty: false, hints },

@@ -70,7 +70,12 @@ async function open(view = 'q=denied', jobs: Partial<typeof JOBS> = {}, limits =
   }
   await send({ type: 'follow', head: await head(), isLive: false });
   return {
-    ...{ run, query, statuses, results, summary, send },
+    run,
+    query,
+    statuses,
+    results,
+    summary,
+    send,
     versions: () => results().rows.map(({ version }) => version),
     scrollToEnd: async () => {
       while (hasOlder(results()) && !run.state.error) await send({ type: 'move', move: 'older' });

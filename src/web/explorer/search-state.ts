@@ -139,11 +139,23 @@ export interface Scan {
 
 export function initialState(query: ExplorerQuery, limits: Limits): SearchState {
   return {
-    ...{ query, limits, phase: { name: 'rows' }, recent: undefined },
-    ...{ head: undefined, isLive: false, budget: limits.unasked },
-    ...{ searching: undefined, loading: undefined, nextId: 0, seen: -1 },
-    ...{ error: undefined, gap: undefined },
-    ...{ remark: undefined, hasNodeAnswer: false, columns: undefined, scanMs: 0 },
+    query,
+    limits,
+    phase: { name: 'rows' },
+    recent: undefined,
+    head: undefined,
+    isLive: false,
+    budget: limits.unasked,
+    searching: undefined,
+    loading: undefined,
+    nextId: 0,
+    seen: -1,
+    error: undefined,
+    gap: undefined,
+    remark: undefined,
+    hasNodeAnswer: false,
+    columns: undefined,
+    scanMs: 0,
   };
 }
 

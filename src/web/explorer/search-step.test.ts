@@ -20,8 +20,14 @@ const rowsOf = (versions: readonly number[]) =>
 /** A page of the node's, over the versions `from` to `to` of a log that ends at version 9. */
 function quickPage(versions: readonly number[], from = 0, to = 9) {
   const status = {
-    ...{ searched: { from, to }, snapshotVersion: 9, isSameLanguage: true, unsearched: UNSEARCHED },
-    ...{ rules: [], hints: [], notes: [], verdict: { ...VERIFIED, status: 'partial' } },
+    searched: { from, to },
+    snapshotVersion: 9,
+    isSameLanguage: true,
+    unsearched: UNSEARCHED,
+    rules: [],
+    hints: [],
+    notes: [],
+    verdict: { ...VERIFIED, status: 'partial' },
   };
   return { events: rowsOf(versions), isLast: from === 0, status };
 }
@@ -31,8 +37,17 @@ const stats = (count: number) => ({ count, status: quickPage([]).status });
 /** A page of the complete search. */
 function page(versions: readonly number[], from = 0, to = 9, changes = {}) {
   const status = {
-    ...{ ...NO_COUNTS, searched: { from, to }, matches: versions.length, read: to - from + 1, total: 10 },
-    ...{ tally: EMPTY_TALLY, rules: [], hints: [], isScopeEmpty: false, verdict: VERIFIED, ...changes },
+    ...NO_COUNTS,
+    searched: { from, to },
+    matches: versions.length,
+    read: to - from + 1,
+    total: 10,
+    tally: EMPTY_TALLY,
+    rules: [],
+    hints: [],
+    isScopeEmpty: false,
+    verdict: VERIFIED,
+    ...changes,
   };
   return { events: rowsOf(versions), times: countTimes([]), status };
 }

@@ -15,8 +15,15 @@ it('merges the traces of all nodes, and continues while one is down', async () =
   const stop = new AbortController();
   let isDown = false;
   const leads = (node: string, at: number): TraceEvent => ({
-    ...{ kind: 'state', at, node, role: node === 'n1' ? 'leader' : 'follower', term: 1, leader: 'n1' },
-    ...{ last: at, committed: 0, applied: 0 },
+    kind: 'state',
+    at,
+    node,
+    role: node === 'n1' ? 'leader' : 'follower',
+    term: 1,
+    leader: 'n1',
+    last: at,
+    committed: 0,
+    applied: 0,
   });
 
   function response(node = 'n1', since: number): string {
