@@ -310,7 +310,7 @@ describe('an audit', () => {
       expect(complaints(audited)).toEqual([expect.stringContaining('consistency-mismatch')]);
       expect(audited.caveats[0]).toEqual({
         code: 'skipped-checks',
-        checks: expect.arrayContaining(['entries', 'map']),
+        checks: expect.arrayContaining(['entries', 'map']) as unknown,
       });
       expect(isConvicted(audited)).toBe(true);
     }
