@@ -86,7 +86,7 @@ const STAGES = {
   load: ['soak --requests 400000', 'expensive'],
 };
 
-/** The tools that no stage runs, because they need an hour on a quiet machine. */
+/** The tools that no stage runs, because they need over an hour on a quiet machine. */
 const UNSTAGED = ['cluster-soak'];
 
 // Every use of this script checks the stages, so that a new tool's author sees an omission.

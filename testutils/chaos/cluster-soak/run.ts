@@ -1,8 +1,9 @@
-// `npm run chaos cluster-soak -- [--minutes 60] [--seed 1]`: runs three nodes with an archive, the
+// `npm run chaos cluster-soak -- [--minutes 85] [--seed 1]`: runs three nodes with an archive, the
 // store and the agents under a mixed load, and shows what each process retains over time.
 //
 // The test passes if nothing keeps growing at the end, every call succeeds, and the agents verify
-// the whole log without an alert. In a much shorter run, caches are still filling. Needs Linux.
+// the whole log without an alert. Needs Linux. A shorter run fails: the log publishes one snapshot
+// a second, so the caches of 4,096 snapshots are full only after 70 minutes.
 // To find a leak, compare the files that --heap-snapshots writes at the end of two runs.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -26,20 +27,20 @@ interface Sample {
 }
 
 /**
- * How much the median may grow from the third quarter of the run to the last. Buffers have no
+ * How much the median may grow from the ninth tenth of the run to the last. Buffers have no
  * limit here, because they hold the trees. Each new segment keeps a few files open.
  */
 const GROWTH_MAX = { heap: 1, descriptors: 16, timers: 8 } as const;
 
 const { values } = parseArgs({
   options: {
-    minutes: { type: 'string', default: '60' },
+    minutes: { type: 'string', default: '85' },
     seed: { type: 'string', default: '1' },
     'heap-snapshots': { type: 'boolean', default: false },
   },
 });
 const { minutes, seed } = z
-  .object({ minutes: z.coerce.number().int().min(4), seed: z.coerce.number().int() })
+  .object({ minutes: z.coerce.number().int().min(10), seed: z.coerce.number().int() })
   .parse(values);
 
 async function takeSample(child: RunningProcess): Promise<Sample> {
@@ -82,11 +83,11 @@ async function watch({ members, nodes }: Deployment): Promise<Sample[][]> {
 }
 
 function reportGrowth(name: string, samples: readonly Sample[]): void {
-  const quarter = Math.floor(samples.length / 4);
+  const tenth = Math.floor(samples.length / 10);
   for (const measure of ['heap', 'descriptors', 'timers'] as const) {
     const series = samples.map((sample) => sample[measure]);
-    const before = median(series.slice(-2 * quarter, -quarter));
-    const after = median(series.slice(-quarter));
+    const before = median(series.slice(-2 * tenth, -tenth));
+    const after = median(series.slice(-tenth));
     const result = `${name}, ${measure}: from ${before.toFixed(1)} to ${after.toFixed(1)}`;
     report(result, `at most ${GROWTH_MAX[measure]} more`, after - before <= GROWTH_MAX[measure]);
   }
