@@ -82,7 +82,7 @@ export async function runLoad(nodes: readonly Qed[], random: Random, signal: Abo
 
   await appendMany();
   const activities: Activity[] = [
-    // Steady appends make the log publish a snapshot every second, which is its highest rate.
+    // Steady appends make the log publish a snapshot every second.
     { name: 'single appends', everyMs: 330, run: appendOne },
     { name: 'bulk appends', everyMs: 10_000, run: appendMany },
     { name: 'membership proofs', everyMs: 200, run: prove },
