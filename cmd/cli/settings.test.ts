@@ -13,7 +13,7 @@ const TABLE = {
   reason: { type: 'string', alias: 'r' },
   label: { type: 'string', array: true, nargs: 1 },
   event: { type: 'string' },
-  'store-payloads': { type: 'boolean' },
+  'store-payloads': { type: 'boolean', describe: 'Store payloads' },
   'state-dir': { type: 'string' },
 } as const;
 
