@@ -28,9 +28,9 @@ from .proofs import (
 )
 from .search_results import (
     Match,
-    QuickStatus,
     QuickSearchResult,
     QuickStats,
+    QuickStatus,
     Unsearched,
     read_event_time,
     read_report,
