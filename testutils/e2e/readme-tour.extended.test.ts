@@ -88,6 +88,7 @@ describeUnless(!ready && 'this needs curl, and npm run build')('the tour', () =>
     // The test of the client's package covers the installation of the SDK.
     const script = blocks.filter((block) => !block.startsWith('npm pack')).join('\n');
     const output = await runOnFreePorts(script, 'exec 2>&1');
+    expect(output).not.toContain('qed: error');
     expect(output).toMatch(/#token=.*user\.login.*Verify: OK: 1 match.*Erased 1 payload/s);
   });
 });
