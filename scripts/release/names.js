@@ -63,8 +63,11 @@ export function staleFiles({ version, goModule, url }) {
   const edits = [
     ...goFiles.map((name) => [`sdk/go/${name}`, committed, goModule]),
     ['examples/sdks/tour.go', committed, goModule],
-    ['examples/sdks/go.mod', committed, goModule],
-    ['examples/sdks/go.mod', /(?<= )v\d.*/g, `v${version}`],
+    [
+      'examples/sdks/go.mod',
+      /^require .*\n\nreplace \S+/gm,
+      `require ${goModule} v${version}\n\nreplace ${goModule}`,
+    ],
     ['sdk/python/pyproject.toml', /^version = .*/gm, `version = "${version}"`],
     ['deploy/chart/Chart.yaml', /^(version|appVersion): .*/gm, `$1: ${version}`],
     ['docs/guides/keep-evidence.md', /(?<=from a release of qed\]\()[^)]+/g, verifier],
