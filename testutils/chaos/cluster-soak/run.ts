@@ -1,4 +1,4 @@
-// `npm run chaos cluster-soak -- [--minutes 85] [--seed 1]`: runs three nodes with an archive, the
+// `npm run chaos cluster-soak -- [--minutes 90] [--seed 1]`: runs three nodes with an archive, the
 // store and the agents under a mixed load, and shows what each process retains over time.
 //
 // The test passes if nothing keeps growing at the end, every call succeeds, and the agents verify
@@ -28,13 +28,14 @@ interface Sample {
 
 /**
  * How much the median may grow from the ninth tenth of the run to the last. Buffers have no
- * limit here, because they hold the trees. Each new segment keeps a few files open.
+ * limit here, because they hold the trees. Each new segment keeps a few files open. A full cache of
+ * snapshots still gains up to 1 MB, as their proofs lengthen. One that is filling gains 6 MB.
  */
-const GROWTH_MAX = { heap: 1, descriptors: 16, timers: 8 } as const;
+const GROWTH_MAX = { heap: 2, descriptors: 16, timers: 8 } as const;
 
 const { values } = parseArgs({
   options: {
-    minutes: { type: 'string', default: '85' },
+    minutes: { type: 'string', default: '90' },
     seed: { type: 'string', default: '1' },
     'heap-snapshots': { type: 'boolean', default: false },
   },
