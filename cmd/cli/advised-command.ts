@@ -14,7 +14,8 @@ function flagWords(name: string, option: Options, value: Value): readonly string
   const inherited = [name, option.alias ?? []].flat().map((one) => process.env[variableOf(one)]);
   const implied = inherited.find((one) => one !== undefined) ?? (option.default as Value);
   if (value === undefined || String(value) === implied?.toString()) return [];
-  if (SECRETS.includes(name)) return [`--${name} "$${variableOf(name)}"`];
+  const isTrustText = name === 'trust' && String(value).includes('\n');
+  if (SECRETS.includes(name) || isTrustText) return [`--${name} "$${variableOf(name)}"`];
   if (typeof value === 'boolean') return [value ? `--${name}` : `--no-${name}`];
   return [value]
     .flat()

@@ -2,7 +2,8 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parseTrust } from '../../src/verify/trust.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
-import { readTrust } from './trust-flag.ts';
+import { advisedCommand } from './advised-command.ts';
+import { readTrust, trustOption } from './trust-flag.ts';
 
 it('reports a file that a shell redirection has emptied', () => {
   expect(() => readTrust('/dev/null')).toThrow('/dev/null is empty');
@@ -24,4 +25,9 @@ it('does not repeat a private key that was given as text', () => {
   expect(() => readTrust('-----BEGIN PRIVATE KEY----- secret')).toThrow(
     /^--trust: the text is a PEM key or certificate, not a vkey$/,
   );
+});
+
+it('advises the variable for the text of a trust file, which does not fit on one line', () => {
+  const advice = advisedCommand(['search'], { trust: trustOption }, { trust: 'log KEY\nquorum none' });
+  expect(advice).toBe('  qed search --trust "$QED_TRUST"');
 });
