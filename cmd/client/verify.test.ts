@@ -271,7 +271,7 @@ describe('reports', () => {
         return [exitCode, /"verdict (\w+)"/.exec(html)![1], html.includes('<pre>')];
       }
       await qed(log, 'search paid --save DIR/proof');
-      expect(await outcome()).toEqual([0, 'incomplete', true]);
+      expect(await outcome()).toEqual([0, 'partial', true]);
       expect(await outcome(' --query paid')).toEqual([2, 'incomplete', false]);
       const path = `${log.directory}/proof`;
       writeFileSync(path, readFileSync(path, 'utf8').replace('<b>paid', '<b>owed'));

@@ -149,7 +149,7 @@ describe('a search that labels do not answer proves only inclusion', () => {
     expect(status).toMatchObject({ verdict: { status: 'partial' }, matches, saved: 'inclusion' });
     expect(status.hints.at(-1)).toContain('For a complete export');
     expect(checked.content).toMatchObject({ kind: 'matches', eventCount: matches });
-    expect(describeFile(checked, client.trust!, {}).tone).toBe('warn');
+    expect(describeFile(checked, client.trust!, {}).tone).toBe('partial');
     return status.hints.at(-1);
   }
 

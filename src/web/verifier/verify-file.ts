@@ -83,7 +83,7 @@ export function describeFile(
   const detail = verdict.checks.some(({ code }) => code === 'payload-withheld')
     ? 'The file lacks the content of events that are neither erased nor expired.'
     : 'Some checks below could not be completed.';
-  return { title: 'A check is incomplete', detail, tone: 'warn', scope, verdict, events };
+  return { title: 'The file proves less than was asked', detail, tone: 'warn', scope, verdict, events };
 }
 
 /** The verdict's word, then the title. Evidence gets no such word: it is no verdict on the log. */
