@@ -65,6 +65,16 @@ INTERACTIVE_TIMEOUT = 10.0
 """For calls that block a web request. It outlasts a failover."""
 
 
+def _reject_wrapped(payload: Payload) -> None:
+    """TypeScript's `membership({ payload })`, ported as is, would prove a logged event absent."""
+    if isinstance(payload, Mapping) and set(payload) - {"version"} == {"payload"}:
+        hint = (
+            "Pass the payload itself, as in membership(payload, version=7). "
+            "If this dict is the event, pass its canonical JSON as a string."
+        )
+        raise QedError("bad-request", 'the event seems to be wrapped in {"payload": ...}', hint)
+
+
 class Client:
     """A thread-safe client that verifies every response.
 
@@ -160,7 +170,8 @@ class Client:
         """
         deadline = self._deadline(INTERACTIVE_TIMEOUT)
         # A missing value must not widen the token.
-        require(None not in (tenant, label), "bad-request", "the tenant or label is None")
+        if None in (tenant, label):
+            raise QedError("bad-request", "the tenant or label is None")
         wanted = self._tenant if tenant is ... else tenant
         only = None if label is ... else label
         tenant_name = wanted.name if isinstance(wanted, Tenant) else wanted
@@ -177,8 +188,9 @@ class Client:
         self, tenant: str | Tenant | DefaultTenant | None, deadline: float, refetch: bool = False
     ) -> Tenant | None:
         if isinstance(tenant, DefaultTenant):
-            message = "cannot read the default tenant: the client has a named tenant"
-            require(self._tenant is None, "bad-request", message)
+            if self._tenant is not None:
+                message = "cannot read the default tenant: the client has a named tenant"
+                raise QedError("bad-request", message)
             return None
         tenant = self._tenant if tenant is None else tenant
         return self._derive(tenant, deadline, refetch) if isinstance(tenant, str) else tenant
@@ -642,6 +654,7 @@ class Client:
         if resolved and proof.entry and found.exists:
             self._check_tenant(proof.entry.version, resolved, deadline)
         if not found.exists:
+            _reject_wrapped(payload)
             try:
                 self._require_tenant(tenant, deadline)
             except QedError as error:

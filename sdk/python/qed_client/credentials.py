@@ -24,9 +24,12 @@ DEFAULT_TENANT: Final = DefaultTenant.DEFAULT_TENANT
 
 
 def read_credential(
-    text: str | None, given: str | Tenant | None
+    text: str | None, given: str | Tenant | DefaultTenant | None
 ) -> tuple[str | None, str | Tenant | None]:
     """Returns the secret to send and the tenant of the client."""
+    if isinstance(given, DefaultTenant):
+        hint = "Create the client without a tenant, and pass tenant=DEFAULT_TENANT to each read."
+        raise QedError("bad-request", "DEFAULT_TENANT cannot be the tenant of a client", hint)
     secret, bound = _split(text or "")
     if bound is None:
         is_bound = secret.startswith("qed_bound-") or "tenant" in token_claims(secret)

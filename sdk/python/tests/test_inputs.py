@@ -6,7 +6,7 @@ from datetime import date
 from typing import Any
 from unittest.mock import Mock
 
-from qed_client import Client, IncompleteError, QedError, Verifier
+from qed_client import DEFAULT_TENANT, Client, IncompleteError, QedError, Verifier
 from qed_client.headers import bytes_of
 from qed_client.times import to_ms
 
@@ -40,6 +40,28 @@ class InputsTest(unittest.TestCase):
         self.assertEqual(to_ms("1m", now=61_000), 1_000)
         for text in "", "1m", "2026-02-30", "2026-03-01T12:00:00":
             self.assertRaises(QedError, to_ms, text)
+
+    @unittest.skipUnless("QED_BOUND" in os.environ, "QED_BOUND is not set")
+    def test_a_mistake_is_neither_a_result_nor_a_failed_verification(self) -> None:
+        url, vkey, key = os.environ["QED_BOUND"].split()
+        client = Client(url, trust=vkey, api_key=key, timeout=120)
+        version = client.add({"lot": 1}).version
+        mistakes: list[tuple[Any, dict[str, Any]]] = [
+            (client.list, {"tenant": DEFAULT_TENANT}),
+            (client.create_viewer_token, {"label": None}),
+            (client.membership, {"payload": {"payload": {"lot": 1}}}),
+            (client.membership, {"payload": {"payload": {"lot": 1}, "version": version}}),
+            (Client, {"endpoints": url, "trust": vkey, "tenant": DEFAULT_TENANT}),
+        ]
+        for call, arguments in mistakes:
+            with self.subTest(call.__name__):
+                with self.assertRaisesRegex(QedError, "bad-request") as caught:
+                    call(**arguments)
+                self.assertIs(type(caught.exception), QedError)
+
+        client.add({"payload": "logged"})
+        self.assertTrue(client.membership({"payload": "logged"}).exists)
+        self.assertFalse(client.membership('{"payload":"absent"}').exists)
 
     @unittest.skipUnless("QED_BOUND" in os.environ, "QED_BOUND is not set")
     def test_dicts_and_partial_proofs(self) -> None:
