@@ -66,6 +66,8 @@ it("keeps a tenant's client away from other tenants' API keys and policies", () 
     expect((await own.listApiKeys()).keys).toMatchObject([{ name: 'app', tenant }]);
     await own.setRetention({ lifetimeMs: DAY_MS });
     expect((await log.getRetention()).policy).toBeNull();
+    for (const { verdict } of [await log.getRetention(), await log.listApiKeys()])
+      expect(verdict.notChecked).toEqual(['witness-quorum', 'freshness', 'log-index']);
   }));
 
 it('sets a policy, and reads the inherited and own ones, also with a bound API key', () =>

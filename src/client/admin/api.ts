@@ -1,5 +1,4 @@
 // The client's methods for API keys and retention.
-import { type Verdict } from '../../base/verdict.ts';
 import { type RetentionPolicy, type Scope } from '../../protocol/system-events/log-view.ts';
 import { type IndexReliance } from '../../verify/index-reliance.ts';
 import { type ScopedVerdict } from '../../verify/caveats.ts';
@@ -115,7 +114,7 @@ export interface ApiKey {
 interface CheckedSetting {
   /** Shorthand for `verdict.status === 'verified'`. */
   readonly verified: boolean;
-  readonly verdict: Verdict & IndexReliance;
+  readonly verdict: ScopedVerdict & IndexReliance;
 }
 
 export interface ApiKeyList extends CheckedSetting {

@@ -3,6 +3,7 @@ import { QedError } from '../../base/errors.ts';
 import { decideVerdict, type CheckResult } from '../../base/verdict.ts';
 import { type SystemEvent } from '../../protocol/system-events/system-event.ts';
 import { type LabelReader } from '../find.ts';
+import { caveatsOf, listCaveats } from '../../verify/caveats.ts';
 import { type TenantOption } from '../../verify/live/session.ts';
 
 interface WithSalt {
@@ -35,6 +36,7 @@ export async function readSettingHistory<Value extends WithSalt>(
         checks.map(({ name }) => name),
         checks,
       ),
+      ...listCaveats([...defaults.caveats, ...(own?.caveats ?? [])]),
       reliesOnIndex: 'completeness' as const,
     },
   };
@@ -58,5 +60,5 @@ async function readChain<Value extends WithSalt>(
     const { salt: _, ...setting } = value;
     values.push({ version, time, writer, ...setting });
   }
-  return { values, checks: found.verdict.checks };
+  return { values, checks: found.verdict.checks, caveats: caveatsOf(found.verdict) };
 }
