@@ -281,6 +281,8 @@ type Membership struct {
 
 	proof   []byte
 	skipped []CaveatCode
+	// isKeyUnconfirmed is set for an absence that a wrong tenant key could explain.
+	isKeyUnconfirmed bool
 }
 
 // Save returns the proof as a document for [Verifier] or `qed verify`.
@@ -315,6 +317,14 @@ func (c *Client) Membership(ctx context.Context, payload []byte) (*Membership, e
 		if err = c.requireTenant(ctx, c.tenant, "Config.Tenant"); CodeOf(err) == "unauthorized" || CodeOf(err) == "forbidden" {
 			err = nil
 		}
+	}
+	if err == nil && !found.Exists {
+		// Every event is absent under a wrong tenant key. A denied query confirms nothing.
+		var isConfirmed bool
+		if isConfirmed, err = c.isConfirmed(ctx, tenant); CodeOf(err) == "unauthorized" || CodeOf(err) == "forbidden" {
+			err = nil
+		}
+		found.isKeyUnconfirmed = !isConfirmed
 	}
 	if err != nil {
 		return nil, err

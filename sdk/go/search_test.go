@@ -99,6 +99,12 @@ func TestEmptyTrail(t *testing.T) {
 		page, err := connect(t, config).QuickSearch(ctx, "absent", QuickSearchOptions{})
 		must(t, err)
 		equal(t, len(found.Events)+len(page.Events), 0)
+		if test.log == "QED_SEARCH" {
+			absent, err := connect(t, config).Membership(ctx, []byte("absent"))
+			must(t, err)
+			equal(t, absent.Verdict().Status, found.Verdict().Status)
+			equal(t, absent.Verdict().NotChecked, found.Verdict().NotChecked)
+		}
 	}
 }
 

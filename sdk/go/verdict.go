@@ -62,12 +62,18 @@ func (a Added) Verdict() Verdict {
 }
 
 // Verdict is verified for both inclusion and absence: see Exists.
+// An absence is only partial while no event confirms the tenant key.
 func (m Membership) Verdict() Verdict {
 	claim := IndexAbsence
 	if m.Exists {
 		claim = IndexFirstVersion
 	}
-	return Verdict{Status: VerdictVerified, NotChecked: append(slices.Clone(m.skipped), CaveatLogIndex), ReliesOnIndex: claim}
+	verdict := Verdict{Status: VerdictVerified, NotChecked: append(slices.Clone(m.skipped), CaveatLogIndex), ReliesOnIndex: claim}
+	if m.isKeyUnconfirmed {
+		verdict.Status = VerdictPartial
+		verdict.NotChecked = append(verdict.NotChecked, CaveatTenantKey)
+	}
+	return verdict
 }
 
 // Verdict is always verified, because any other outcome is an error.

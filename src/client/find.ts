@@ -23,6 +23,7 @@ import { Heads, ruleChains } from '../search/verify/heads.ts';
 import { hasSuppliedKey } from '../search/verify/scope.ts';
 import { type Session } from './session.ts';
 import { selectTenant, tenantName, type RecordedSession } from '../verify/live/session.ts';
+import { type ReadScope } from '../verify/live/read-scope.ts';
 import { withRecord } from '../verify/live/recorded-session.ts';
 
 export interface FindOptions extends QueryOptions {
@@ -139,12 +140,7 @@ async function explainEmpty(
  * Reports an unconfirmed tenant key after an empty result. Any event that the credential may read
  * confirms a tenant key that the caller has supplied.
  */
-async function checkTenantKey(
-  session: RecordedSession,
-  labels: LabelQuery,
-  options: FindOptions,
-): Promise<Check[]> {
-  if (!hasTenant(clausesOf(labels))) return [];
+export async function checkTenantKey(session: RecordedSession, options: ReadScope): Promise<Check[]> {
   if (!hasSuppliedKey(session, options, tenantName(selectTenant(session, options.tenant)))) return [];
   const tenant = await session.resolveTenant(options.tenant);
   const chain = { label: session.token?.label };
@@ -189,7 +185,7 @@ async function* readEvents(
     progress.checks = [
       ...page.pinned.checks,
       page.run.check(),
-      ...(page.run.count === 0 ? await checkTenantKey(session, labels, options) : []),
+      ...(page.run.count === 0 && hasTenant(clausesOf(labels)) ? await checkTenantKey(session, options) : []),
       ...(wantsPayloads(options) ? [countsCheck(counts)] : []),
     ];
   }

@@ -11,8 +11,11 @@ import {
   conclude,
   membershipCheck,
   membershipsCheck,
+  UNCONFIRMED_KEY,
   unprovenTenant,
 } from '../verify/checks.ts';
+import { checkTenantKey } from './find.ts';
+import { withRecord } from '../verify/live/recorded-session.ts';
 import { requireScopeOfAbsence } from './read-scope.ts';
 import { queryPages } from './query-pages.ts';
 import { bytesOf, type Payload } from './session.ts';
@@ -87,15 +90,15 @@ export async function membership(
   if (!found.exists) await requireScopeOfAbsence(session, 'membership', scope);
   if (!resolved) return found;
   if (found.exists) return checkTenant(session, found, [found.version!], resolved);
-  if (!orBlinded) return found;
+  if (!orBlinded) return checkAbsence(session, found, scope);
   const logged = await lookUp(eventDigest);
-  if (logged.version === null) return found;
+  if (logged.version === null) return checkAbsence(session, found, scope);
   // The proof shows only the first occurrence, which may be in another tenant.
   const range = omitUndefined({ tenant, from: logged.version, order: 'asc', digestsOnly: true });
   for await (const { events } of queryPages(session, [], range))
     if (events.some((event) => equalBytes(event.eventDigest, eventDigest)))
       return logged.exists ? checkTenant(session, logged, [logged.version], resolved) : logged;
-  return found;
+  return checkAbsence(session, found, scope);
 }
 
 async function fetchMembership(
@@ -145,7 +148,28 @@ export async function memberships(
   const check = membershipsCheck(versions.length, digests.length);
   const checks = [...pinned.checks, check, ...unprovenTenant(versions.length > 0, tenant)];
   const found = { ...result, ...conclude(session, ['event'], checks) };
-  return tenant && versions.length > 0 ? checkTenant(session, found, versions, tenant) : found;
+  if (!tenant) return found;
+  return versions.length > 0
+    ? checkTenant(session, found, versions, tenant)
+    : checkAbsence(session, found, options);
+}
+
+/**
+ * Makes an absence partial unless the tenant key is confirmed, because every event is absent under
+ * a wrong key. A denied query confirms nothing.
+ */
+async function checkAbsence<Found extends Checked>(
+  session: RecordedSession,
+  found: Found,
+  scope: ReadScope,
+): Promise<Found> {
+  if (!session.trust) return found;
+  const doubts = await checkTenantKey(withRecord(session), scope).catch((error: unknown) => {
+    if (hasCode(error, 'unauthorized', 'forbidden')) return [UNCONFIRMED_KEY];
+    throw error;
+  });
+  if (doubts.length === 0) return found;
+  return { ...found, ...conclude(session, ['event'], [...found.verdict.checks, ...doubts]) };
 }
 
 /**

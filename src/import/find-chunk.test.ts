@@ -20,6 +20,16 @@ it('finds a chunk with labels and several tenants', async () => {
   expect(found).toMatchObject({ versionFirst: 1, versionLast: 2 });
 });
 
+it("reports a tenant's first chunk as absent, although no event confirms its tenant key yet", () =>
+  withMemoryServer(async ({ url, vkey }) => {
+    const options = { endpoints: [url], trust: vkey, apiKey: API_KEY };
+    const admin = createClient(options);
+    await admin.add('other', { tenant: 'globex' });
+    const client = createClient({ ...options, tenant: await admin.tenantKey('acme') });
+    const sent = { ...SENT, tenants: [undefined, undefined], sentAt: 0, after: -1, hasReceipt: false };
+    expect(await findChunk(client, sent)).toBeUndefined();
+  }));
+
 it('does not accept the same payloads without their labels', async () => {
   await expect(findAfter({ tenants: SENT.tenants })).rejects.toThrow('cannot determine');
 });

@@ -1,5 +1,6 @@
 // Determines the outcome of an unacknowledged chunk whose idempotency key may have expired.
 import { omitUndefined } from '../base/options.ts';
+import { hasPassed } from '../base/verdict.ts';
 import { describeVersions } from '../base/describe-versions.ts';
 import { hasCode, QedError, usage } from '../base/errors.ts';
 import { equalBytes } from '../crypto/encoding.ts';
@@ -42,7 +43,9 @@ export async function findChunk(client: Client, chunk: SentChunk) {
         )
         .catch(unlessEmpty);
       if (!proven) return undefined;
-      if (client.trust && !proven.verified) throw unknownOutcome('the lookup is not verified');
+      // Before a tenant's first event, an absence is partial. The next receipt confirms its key.
+      if (client.trust && !hasPassed(proven.verdict.status))
+        throw unknownOutcome('the lookup is not verified');
       for (const [i, found] of proven.events.entries()) {
         // A request is atomic, so one absent event suffices.
         if (!found) return undefined;

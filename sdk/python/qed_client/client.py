@@ -655,12 +655,16 @@ class Client:
             self._check_tenant(proof.entry.version, resolved, deadline)
         if not found.exists:
             _reject_wrapped(payload)
+            # Every event is absent under a wrong tenant key. A denied query confirms nothing.
+            is_confirmed = resolved is None
             try:
                 self._require_tenant(tenant, deadline)
+                is_confirmed = self._is_confirmed(resolved, deadline)
             except QedError as error:
                 # Membership proofs can be public. A denied caller can look up no other tenant.
                 if error.code not in ("unauthorized", "forbidden"):
                     raise
+            found = replace(found, _is_key_unconfirmed=not is_confirmed)
         return replace(found, _proof=saved, _skipped=self._skipped)
 
     def _check_tenant(self, version: int, tenant: Tenant, deadline: float) -> None:

@@ -33,13 +33,19 @@ class Membership:
     signed_snapshot: SignedSnapshot = field(repr=False)
     _proof: str | None = field(default=None, repr=False)
     _skipped: tuple[CaveatCode, ...] = field(default=(), repr=False)
+    _is_key_unconfirmed: bool = field(default=False, repr=False)
 
     @property
     def verdict(self) -> Verdict:
-        """The status is `verified` for both inclusion and absence: see `exists`."""
+        """The status is `verified` for both inclusion and absence: see `exists`.
+
+        An absence is only `partial` while no event confirms the tenant key.
+        """
         not_checked = (*self._skipped, CaveatCode.LOG_INDEX)
         if self.exists:
             return Verdict("verified", not_checked, "the first version")
+        if self._is_key_unconfirmed:
+            return Verdict("partial", (*not_checked, CaveatCode.TENANT_KEY), "absence")
         return Verdict("verified", not_checked, "absence")
 
     def save(self) -> str:

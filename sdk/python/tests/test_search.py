@@ -89,6 +89,11 @@ class SearchTest(unittest.TestCase):
             not_checked = viewer.find_by_label("absent").verdict.not_checked
             self.assertEqual(not_checked, (*SKIPPED, "log-index", *expected))
             self.assertEqual(viewer.quick_search("absent").events, [])
+            absence = client.membership("absent", tenant=name).verdict
+            self.assertEqual(absence.status, "verified")
+            absence = client_of().membership("absent", tenant=client.tenant_key(name)).verdict
+            self.assertEqual(absence.not_checked, not_checked)
+            self.assertEqual(absence.status, "partial" if expected else "verified")
             verdict = viewer.find_by_label("absent").verdict.status
             self.assertEqual(verdict, "partial" if expected else "verified")
 

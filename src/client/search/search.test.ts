@@ -132,6 +132,25 @@ it('searches the label of a token by its rules, and counts erased events', async
   );
 });
 
+it('does not verify an absence under a tenant key that no event confirms', async () => {
+  await client.add('a', { tenant: 'acme' });
+  const right = await client.tenantKey('acme');
+  const wrong = { ...(await client.tenantKey('other')), name: 'acme' };
+  await expect(client.membership('a', { tenant: wrong })).rejects.toMatchObject({ code: 'index-mismatch' });
+  for (const [tenant, payload, status] of [
+    ['new', 'a', 'verified'],
+    [right, 'b', 'verified'],
+    [await client.tenantKey('new'), 'a', 'partial'],
+  ] as const) {
+    const one = await client.membership(payload, { tenant });
+    expect(one.exists).toBe(false);
+    for (const { verified, verdict } of [one, await client.memberships([payload], { tenant })]) {
+      expect([verified, verdict.status]).toEqual([status === 'verified', status]);
+      expect(verdict.notChecked.includes('tenant-key')).toBe(status === 'partial');
+    }
+  }
+});
+
 it('does not verify an empty scope under a supplied tenant key', async () => {
   await client.add('a', { tenant: 'acme' });
   expect(await client.search('b', { tenant: await client.tenantKey('acme') }).count()).toBe(0);

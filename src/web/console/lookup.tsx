@@ -137,6 +137,12 @@ function MembershipResult({
   tenant,
 }: Pick<Props, 'tenant'> & { readonly found: Membership; readonly saved: string }) {
   const { verified, verdict, exists, version, proof, eventDigest } = found;
+  if (verdict.status === 'partial')
+    return (
+      <Note tone="plain" title="This event is not in the log, if the tenant key is right">
+        <Checks verdict={verdict} />
+      </Note>
+    );
   if (!verified)
     return (
       <Note tone="warn" title={INCOMPLETE}>
