@@ -43,7 +43,7 @@ it.each<[string, Call]>([
     (client) => client.add('a', { idempotencyKey: new Uint8Array(15) }),
   ],
   [
-    'bad-request: membership: specify an event or its digest',
+    'bad-request: membership: specify a payload or its digest',
     (client) => client.membership({ payload: 'b', eventDigest }),
   ],
   [
