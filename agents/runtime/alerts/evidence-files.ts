@@ -1,4 +1,4 @@
-// Stores evidence in <state-dir>/evidence. File names are content-addressed, which deduplicates them.
+// Stores evidence in <state-dir>/evidence. Files are named by content, which deduplicates them.
 //
 // A tampering case stays open until an operator moves its file to `acknowledged`. The files are the
 // only record, so cases survive restarts and acknowledging needs only write access.

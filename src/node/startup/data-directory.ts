@@ -61,7 +61,7 @@ export interface EngineOpener {
   readonly peers: () => Promise<readonly Peer[]>;
   /** The other members, before the engine is open. */
   readonly members: () => Promise<readonly Peer[]>;
-  /** Passes --no-store-payloads on to new nodes, for an engine that has no join request to do so. */
+  /** Passes --no-store-payloads on to new nodes, if the engine has no join request to do so. */
   readonly digestsOnly?: {
     readonly read: () => Promise<boolean>;
     readonly write: (isSet: boolean) => Promise<void>;
