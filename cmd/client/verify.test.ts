@@ -166,7 +166,8 @@ describe('membership', () => {
         await expect(strict.membership('never')).rejects.toMatchObject({ code: 'tenant-unproven' });
         await expect(strict.memberships(['never'])).rejects.toMatchObject({ code: 'tenant-unproven' });
         expect((await denied.memberships(['never'])).verdict.status).toBe('incomplete');
-        expect((await denied.membership('absent')).verified).toBe(true);
+        // The denied query cannot confirm the tenant key either.
+        expect((await denied.membership('absent')).verdict.status).toBe('partial');
 
         const file = join(directory, 'proof.json');
         const tlog = join(directory, 'proof.tlog');
