@@ -241,13 +241,14 @@ async function check(
     await refresh(proof, request, { ...flags, ...VERIFYING }, context);
     return read();
   });
-  const { content, verified, verdict } = checked;
+  const { content, verdict } = checked;
   // A comparison with the log includes the stored head.
   const stored = content.kind === 'evidence' || log ? undefined : await heads.load();
   const uncompared = compareWithHead(checked.heads, stored, trust);
   // Unlike `membership`, a file covers only one of the two forms of a tenant's digest.
   const isTenantDigest = flags['event-digest'] !== undefined && request.tenant !== undefined;
-  if (verified && isTenantDigest && content.kind === 'membership' && !content.exists)
+  const isAbsence = content.kind === 'membership' && !content.exists && verdict.status !== 'incomplete';
+  if (isTenantDigest && isAbsence)
     throw usage("--event-digest cannot prove the absence of a tenant's event from a file", {
       hint: 'The digest may be the blinded digest of a logged event. Use --event or --file, or qed client membership.',
     });

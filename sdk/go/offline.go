@@ -174,6 +174,7 @@ func (v Verifier) Incremental(proof []byte) (*Incremental, error) {
 }
 
 // Membership verifies a saved proof of the event's presence or absence. Check Exists.
+// An absence from a tenant is only partial, because the file cannot confirm the tenant key.
 func (v Verifier) Membership(proof, payload []byte) (*Membership, error) {
 	f := v.open(proof, "membership", "eventDigest", "version", "tenantName?")
 	tenant, err := v.Tenant.withKey()
@@ -193,6 +194,7 @@ func (v Verifier) Membership(proof, payload []byte) (*Membership, error) {
 	if found.Exists && tenant.name != "" {
 		return nil, fail("tenant-unproven", "a membership proof does not prove the tenant: use a receipt or a saved query")
 	}
+	found.isKeyUnconfirmed = tenant.name != ""
 	found.skipped = skippedChecks(f.trust, f.maxAge)
 	found.proof = proof
 	return found, nil

@@ -218,6 +218,15 @@ func TestMembershipChecksTheTenant(t *testing.T) {
 	if _, err := (Verifier{Trust: log[1]}).Membership(proofOf(t, found), own); CodeOf(err) != "tenant-unproven" {
 		t.Errorf("offline, without the tenant: %v", err)
 	}
+
+	// The log confirms the tenant key, but a file cannot.
+	live, err := reader.Membership(ctx, []byte("absent"))
+	must(t, err)
+	equal(t, live.Verdict().Status, VerdictVerified)
+	saved, err := Verifier{Trust: log[1], Tenant: keyed}.Membership(proofOf(t, live), []byte("absent"))
+	must(t, err)
+	equal(t, saved.Verdict().Status, VerdictPartial)
+	equal(t, slices.Contains(saved.Verdict().NotChecked, CaveatTenantKey), true)
 }
 
 func TestWhitespaceAroundTheKey(t *testing.T) {

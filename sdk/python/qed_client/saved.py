@@ -162,7 +162,10 @@ class Verifier:
     def membership(
         self, proof: str | bytes, payload: Payload, *, version: int | None = None
     ) -> Membership:
-        """Verifies a saved proof of the payload's inclusion or absence. Check `exists`."""
+        """Verifies a saved proof of the payload's inclusion or absence. Check `exists`.
+
+        An absence from a tenant is only `partial`, because the file cannot confirm the tenant key.
+        """
         digest = lookup_digest(payload, self._tenant)
         with self._read(proof, "membership") as file:
             request = read_object(file.request, "eventDigest", "version", optional=["tenantName"])
@@ -176,6 +179,7 @@ class Verifier:
         found = membership_of(digest, response.entry, file.head, version)
         message = "a membership proof does not prove the tenant: use a receipt or a saved query"
         require(not found.exists or self._tenant is None, "tenant-unproven", message)
+        found = replace(found, _is_key_unconfirmed=self._tenant is not None)
         return replace(found, _proof=file.text, _skipped=self._skipped)
 
     def incremental(self, proof: str | bytes) -> Incremental:

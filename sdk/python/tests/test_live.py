@@ -307,6 +307,12 @@ class LiveTest(unittest.TestCase):
         self.assert_code("tenant-unproven", lambda: offline.membership(own.save(), "own"))
         unscoped = Verifier(trust=vkey)
         self.assert_code("tenant-unproven", lambda: unscoped.membership(own.save(), "own"))
+        # The log confirms the tenant key, but a file cannot.
+        live = client.membership("absent", tenant=tenant)
+        self.assertEqual(live.verdict.status, "verified")
+        saved = offline.membership(live.save(), "absent").verdict
+        self.assertEqual(saved.status, "partial")
+        self.assertIn("tenant-key", saved.not_checked)
 
     @unittest.skipUnless(TENANTS, "QED_TENANTS is not set")
     def test_a_lagging_node_does_not_hide_the_tenant_secret(self) -> None:

@@ -3,6 +3,7 @@ import { text as readText } from 'node:stream/consumers';
 import { injectTransport } from '../../../testutils/fakes/inject-transport.ts';
 import { administrators, clientOf, postAs } from '../../../testutils/fixtures/api-client.ts';
 import { openTestApi, type TestApi } from '../../../testutils/fixtures/test-node.ts';
+import { digestOf } from '../../../testutils/reference/balloon.ts';
 import { editPages, readableText } from '../../../testutils/reference/compact.ts';
 import { portableHash, verifyFile, type Client, type ClientOptions, type Match } from '../index.ts';
 import { checkEvent } from '../../search/verify/range-source.ts';
@@ -149,6 +150,18 @@ it('does not verify an absence under a tenant key that no event confirms', async
       expect(verdict.notChecked.includes('tenant-key')).toBe(status === 'partial');
     }
   }
+});
+
+it('does not verify a saved absence under a tenant key, which the file cannot confirm', async () => {
+  await client.add('a', { tenant: 'acme' });
+  // The operator hands out the key of a tenant without events as that of acme.
+  const tenant = { ...(await client.tenantKey('other')), name: 'acme' };
+  const saved = await (await client.membership('a', { tenant: 'other' })).save();
+  const file = saved.replace('"tenantName":"other"', '"tenantName":"acme"');
+  const { content, verdict } = await verifyFile(file, { eventDigest: digestOf('a'), tenant }, client.trust!);
+  expect(content).toMatchObject({ exists: false });
+  expect(verdict.status).toBe('partial');
+  expect(verdict.notChecked).toContain('tenant-key');
 });
 
 it('does not verify an empty scope under a supplied tenant key', async () => {

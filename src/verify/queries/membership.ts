@@ -86,6 +86,14 @@ const UNMATCHED = {
   message: `the proof is for another event, or has another tenant key than the given one. ${OTHER_KEY_MEANING}`,
 } as const;
 
+/** Every event is absent under a wrong tenant key, and only an event can confirm the right one. */
+const UNCONFIRMED_IN_FILE = {
+  name: 'tenant',
+  status: 'partial',
+  code: 'tenant-unproven',
+  message: 'the file cannot confirm the tenant key, and a wrong one would also find nothing',
+} as const;
+
 export function* savedMembership(
   json: unknown,
   { expected, hash }: SavedContext,
@@ -106,11 +114,15 @@ export function* savedMembership(
   const isUnmatched =
     typeof expected.tenant === 'object' && expected.tenant.name === name && !equalBytes(wanted, digest);
   const found = yield* membershipQuery(isUnmatched ? digest : wanted, expected.version ?? version, hash);
+  const isKeyUnconfirmed =
+    !found.exists && expected.tenant !== undefined && expected.eventDigest !== undefined;
+  const tenantChecks = isKeyUnconfirmed
+    ? [UNCONFIRMED_IN_FILE]
+    : unprovenTenant(found.exists, expected.tenant);
   return {
     content: { kind: 'membership', ...found, time: found.proof.entry?.time ?? null },
-    checks: isUnmatched
-      ? [UNMATCHED]
-      : [membershipCheck(found), ...unprovenTenant(found.exists, expected.tenant)],
+    checks: isUnmatched ? [UNMATCHED] : [membershipCheck(found), ...tenantChecks],
+    caveats: isKeyUnconfirmed ? ['tenant-key'] : [],
     assumed: expected.eventDigest ? undefined : 'event',
   };
 }
