@@ -33,9 +33,12 @@ interface Sample {
  */
 const GROWTH_MAX = { heap: 2, descriptors: 16, timers: 8 } as const;
 
+/** In a tenth of a shorter run, even steady growth could stay within those limits. */
+const CONCLUSIVE_MINUTES = 90;
+
 const { values } = parseArgs({
   options: {
-    minutes: { type: 'string', default: '90' },
+    minutes: { type: 'string', default: String(CONCLUSIVE_MINUTES) },
     seed: { type: 'string', default: '1' },
     'heap-snapshots': { type: 'boolean', default: false },
   },
@@ -127,6 +130,7 @@ await withProcesses(async (processes, directory) => {
     runLoad(deployment.nodes, seededRandom(seed), stop.signal),
     watch(deployment).finally(() => stop.abort()),
   ]);
+  report(`the run took ${minutes} minutes`, `at least ${CONCLUSIVE_MINUTES}`, minutes >= CONCLUSIVE_MINUTES);
   for (const { name, succeeded, errors } of tallies) {
     report(`${name}: ${succeeded} succeeded, ${errors.length} failed`, 'none fails', errors.length === 0);
   }
