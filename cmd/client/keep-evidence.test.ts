@@ -103,9 +103,15 @@ it('does not blame a genuine file for the new tenant key of a rebuilt log', () =
       await run(save, log.url, key);
       await run('add paid --tenant acme --trust trust.txt --save-receipt receipt.json', log.url, API_KEY);
       await run('client membership --event absent --trust trust.txt --save absent.json', log.url, key);
-      for (const file of ['kept.ndjson', 'receipt.json --event paid', 'absent.json --event absent']) {
+      const verdicts = {
+        'kept.ndjson': 'Verify: OK',
+        'receipt.json --event paid': 'Verify: OK',
+        // A saved absence holds no event that confirms the tenant key.
+        'absent.json --event absent': 'Verify: PARTIAL',
+      };
+      for (const [file, verdict] of Object.entries(verdicts)) {
         const verify = `verify ${file} --trust trust.txt`;
-        expect(await run(verify, undefined, key)).toEqual(saying(0, 'Verify: OK'));
+        expect(await run(verify, undefined, key)).toEqual(saying(0, verdict));
         for (const line of [verify, `${verify} --compare ${log.url}`])
           expect(await run(line, undefined, newKey)).toEqual(saying(2, 'another tenant key'));
         expect(await run(`${verify} --tenant globex --tenant-key ${'0'.repeat(32)}`)).toEqual(
