@@ -26,7 +26,7 @@ import (
 //	QED_SAVE       a folder for proofs, which are then checked by others
 //	QED_EVENTS     the number of events to add
 //	QED_TENANTS    a node, its vkey and an admin key. Its label "accounting" has an erased, a present
-//	               and an unstored payload
+//	               and an unstored payload. Its membership proofs are public
 //	QED_DIGEST_ONLY  a node that stores no payloads, and its vkey
 
 func liveConfig(t *testing.T) Config {

@@ -227,6 +227,12 @@ func TestMembershipChecksTheTenant(t *testing.T) {
 	must(t, err)
 	equal(t, saved.Verdict().Status, VerdictPartial)
 	equal(t, slices.Contains(saved.Verdict().NotChecked, CaveatTenantKey), true)
+
+	// Nor can a client without an API key, whose query for the trail is denied.
+	denied, err := connect(t, config).Membership(ctx, []byte("absent"))
+	must(t, err)
+	equal(t, denied.Verdict().Status, VerdictPartial)
+	equal(t, slices.Contains(denied.Verdict().NotChecked, CaveatTenantKey), true)
 }
 
 func TestWhitespaceAroundTheKey(t *testing.T) {

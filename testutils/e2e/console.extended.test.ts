@@ -7,6 +7,7 @@ import { openCheckpoint } from '../../src/crypto/checkpoint.ts';
 import { addSignatures } from '../../src/crypto/note.ts';
 import { createCosigner } from '../../src/crypto/signer.ts';
 import { singleKey } from '../../src/http/auth.ts';
+import { formatBoundCredential } from '../../src/verify/live/bound-credential.ts';
 import { startBrowser, editEvents, withhold } from './browser.ts';
 import {
   describeInBrowser,
@@ -198,6 +199,22 @@ function inBrowser(browserPath: string): void {
       await lookUp(page, 'Digest', Buffer.from(eventDigest).toString('hex'));
       await page.locator('.look-up .note').getByText('Save the proof').waitFor();
       expect(await page.locator('.look-up .note').innerText()).not.toMatch(/not in the log/i);
+    }));
+
+  it('does not claim an absence under a tenant key that no event confirms', () =>
+    withLog(async ({ page, url, client }) => {
+      await client.add('logged', { tenant: 'acme' });
+      const created = await fetch(`${url}/keys`, {
+        method: 'POST',
+        headers: { 'api-key': API_KEY, 'content-type': 'application/json' },
+        body: JSON.stringify({ name: 'newcomer', scopes: ['read'], tenant: 'globex' }),
+      });
+      const { key } = (await created.json()) as { key: string };
+      await page.goto(`${url}/#/sign-in`);
+      await signIn(page, formatBoundCredential(key, await client.tenantKey('globex')));
+      await page.getByRole('combobox', { name: 'Search events' }).waitFor();
+      await lookUp(page, 'Event', 'logged');
+      await waitForText(page, 'This event is not in the log, if the tenant key is right');
     }));
 
   it('marks erased events, and lists erasures as administrative events', () =>

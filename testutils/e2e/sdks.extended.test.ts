@@ -131,7 +131,8 @@ describe('the Go and Python SDKs', () => {
 
   /** Named tenants require an API key. Also saves queries for the SDKs to verify and replay. */
   async function tenantsLog(): Promise<string> {
-    const api = await openLog({ api: { access: administrators('admin') } });
+    const access = administrators('admin');
+    const api = await openLog({ api: { access: () => ({ ...access(), publicProofs: true }) } });
     const served = await serve(api);
     for (const event of ['erased', 'present', 'not stored'])
       await clientOf(api, { apiKey: 'admin', sendPayloads: event !== 'not stored' }).add(event, {

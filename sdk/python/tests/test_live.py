@@ -7,7 +7,7 @@ QED_FORK       a node of another log with the same key. Both began with a single
 QED_SAVE       a folder for proofs, which are then checked by others
 QED_EVENTS     the number of events to add
 QED_TENANTS    a node, its vkey and an API key. Its label `accounting` has an erased payload, a
-               present one and one that is not stored
+               present one and one that is not stored. Its membership proofs are public
 QED_DIGEST_ONLY  a node that stores no payloads, and its vkey
 """
 
@@ -313,6 +313,10 @@ class LiveTest(unittest.TestCase):
         saved = offline.membership(live.save(), "absent").verdict
         self.assertEqual(saved.status, "partial")
         self.assertIn("tenant-key", saved.not_checked)
+        # Nor can a client without an API key, whose query for the trail is denied.
+        denied = public.membership("absent").verdict
+        self.assertEqual(denied.status, "partial")
+        self.assertIn("tenant-key", denied.not_checked)
 
     @unittest.skipUnless(TENANTS, "QED_TENANTS is not set")
     def test_a_lagging_node_does_not_hide_the_tenant_secret(self) -> None:
