@@ -40,7 +40,7 @@ it('gives a stranger nothing during an election, and then drops and reports it',
 
     await start('a');
     await until('the stranger is reported', () => b.node.cluster.strangers!().length > 0 && isReady(b));
-    // If b has won the election, it drops its guests at its next tick, and may be ready before that.
+    // A new leader drops its guests at its next tick, and may be ready before that.
     await until('the stranger is dropped', async () => !(await isServed(peer, handshake)));
     const { health, problems } = await diagnosisOf(b);
     expect(health).toBe('degraded');
