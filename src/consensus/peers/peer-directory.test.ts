@@ -85,6 +85,17 @@ it('believes no report of a guest about who is admitted, and drops both once a m
   expect(directory.addCertified(member(5))).toBe('refused');
 });
 
+it('drops its guests at the first tick after this node has won an election', () => {
+  let leader = NONE;
+  const directory = directoryAfter(STRANDED_ELECTIONS, { leader: () => leader });
+  directory.addCertified(member(5));
+  directory.tick();
+  expect(roleOf(directory, 5)).toBe('guest');
+  leader = local.id;
+  directory.tick();
+  expect(roleOf(directory, 5)).toBeUndefined();
+});
+
 it("ends a membership on a member's report, but begins one only by the local log", () => {
   let state = local;
   const directory = directoryAfter(STRANDED_ELECTIONS, { local: () => state });
