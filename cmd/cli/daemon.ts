@@ -6,6 +6,7 @@ import { isLoopback, parseAddress, type ListenConfig } from '../../src/http/list
 import { escapeControls } from './escape-controls.ts';
 import { EXIT_FAILED } from './exit-codes.ts';
 import { usage } from './flags.ts';
+import { onStopSignal } from './process-context.ts';
 
 export const logOption = {
   log: {
@@ -67,15 +68,10 @@ export function restrictNewFiles(): void {
   process.umask(0o077);
 }
 
-/** Resolves on the first SIGINT or SIGTERM. A second one exits immediately. */
+/** Resolves on the first SIGINT or SIGTERM. A later one exits immediately. */
 export function waitForShutdown(): Promise<void> {
   return new Promise((resolve) => {
-    for (const signal of ['SIGINT', 'SIGTERM'] as const) {
-      process.once(signal, () => {
-        process.once(signal, () => process.exit(EXIT_FAILED));
-        resolve();
-      });
-    }
+    onStopSignal(resolve, { forcedExitCode: EXIT_FAILED });
   });
 }
 

@@ -80,19 +80,50 @@ export function createProcessContext(): Host {
 }
 
 /**
+ * A signal that follows the first within this time is the same request. `npx` and `timeout` forward
+ * a signal to their child, which has already received it as a member of their process group.
+ */
+const FORWARDED_MS = 1_000;
+
+const STOP_SIGNALS: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM'];
+
+export interface StopOptions {
+  /** The exit code if a later signal ends the process. */
+  readonly forcedExitCode: number;
+  /** The signals that ask to stop. Default: SIGINT and SIGTERM. */
+  readonly signals?: readonly NodeJS.Signals[];
+}
+
+/**
+ * Calls `stop` at the first signal, and exits immediately at a later one. Returns a function that
+ * removes the listeners.
+ */
+export function onStopSignal(
+  stop: () => void,
+  { forcedExitCode, signals = STOP_SIGNALS }: StopOptions,
+): () => void {
+  let firstAt: number | undefined;
+  function listener(): void {
+    if (firstAt === undefined) {
+      firstAt = performance.now();
+      stop();
+    } else if (performance.now() - firstAt >= FORWARDED_MS) process.exit(forcedExitCode);
+  }
+  for (const signal of signals) process.on(signal, listener);
+  return () => {
+    for (const signal of signals) process.off(signal, listener);
+  };
+}
+
+/**
  * Turns Ctrl-C into an abort signal, so that the command can end in order. `message` is that of the
- * signal's reason. A second Ctrl-C exits immediately.
+ * signal's reason. A later Ctrl-C exits immediately.
  */
 export function interruption(context: Pick<ProcessContext, 'defer'>, message: string): AbortSignal {
   const controller = new AbortController();
-  const interrupt = (): void => {
-    if (controller.signal.aborted) process.exit(EXIT_INCOMPLETE);
-    controller.abort(new QedError('busy', message));
-  };
-  for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
-    process.on(name, interrupt);
-    context.defer(() => process.off(name, interrupt));
-  }
+  const interrupt = (): void => controller.abort(new QedError('busy', message));
+  const signals = [...STOP_SIGNALS, 'SIGHUP' as const];
+  context.defer(onStopSignal(interrupt, { signals, forcedExitCode: EXIT_INCOMPLETE }));
   return controller.signal;
 }
 

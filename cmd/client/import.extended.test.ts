@@ -2,16 +2,20 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createClient } from '../../src/client/client.ts';
 import { programArgs } from '../../testutils/e2e/harness/programs.ts';
+import { withForwardedSignal } from '../../testutils/fixtures/forwarded-signal.ts';
 import { API_KEY, withTestServer } from '../../testutils/fixtures/test-server.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 
-it('flushes an open pipe after a delay and on SIGTERM, but never an incomplete line', () =>
+it.each([
+  ['SIGTERM', {}],
+  ['a forwarded SIGTERM', withForwardedSignal('SIGTERM')],
+])('flushes an open pipe after a delay and on %s, but never an incomplete line', (_, env) =>
   withTestServer(
     async ({ url, vkey, directory }) => {
       const flags = ['--send-payloads', '-e', url, '-k', API_KEY, '--vkey', vkey];
       const child = spawn(process.execPath, [...programArgs('qed'), 'import', ...flags], {
-        env: { ...process.env, XDG_CONFIG_HOME: directory },
+        env: { ...process.env, ...env, XDG_CONFIG_HOME: directory },
         stdio: ['pipe', 'ignore', 'ignore'],
       });
       const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
@@ -36,4 +40,5 @@ it('flushes an open pipe after a delay and on SIGTERM, but never an incomplete l
       }
     },
     { storePayloads: true },
-  ));
+  ),
+);

@@ -16,7 +16,7 @@ import { readEvents } from '../../src/import/read-records.ts';
 import { RuleSuggester } from '../../src/import/suggest-rules.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
-import { type ProcessContext } from '../cli/process-context.ts';
+import { onStopSignal, type ProcessContext } from '../cli/process-context.ts';
 import { connect, connectionOptions, sendOptions, tenantOptions } from './connect.ts';
 import { readRuleHistory } from './setting-history.ts';
 import { type BulkResult } from '../../src/import/append-lines.ts';
@@ -40,7 +40,6 @@ import { waitOutOutages } from '../../src/import/wait-out.ts';
 import { dateRuleCommand } from '../rules/date-advice.ts';
 import { type Brief } from '../../src/base/verdict.ts';
 
-const STOP_SIGNALS = ['SIGINT', 'SIGTERM'] as const;
 const { default: TIMEOUT, ...timeoutOption } = connectionOptions.timeout;
 
 const options = {
@@ -143,7 +142,7 @@ async function runBulk(flags: Flags, context: ProcessContext, source: BulkInput)
   const { client } = await (waitOut ? waitOut(open) : open());
   const reader = openEventReader(readInput(source, context, stopping.signal));
   // A file can be read again, but lines taken from a pipe exist only in this process.
-  if (!source.files) for (const signal of STOP_SIGNALS) process.once(signal, stop);
+  const removeListeners = source.files ? undefined : onStopSignal(stop, { forcedExitCode: EXIT_INCOMPLETE });
   let logged = 0;
   try {
     const done = await importEvents({ reader, progressPath: source.progressPath }, before, {
@@ -173,7 +172,7 @@ async function runBulk(flags: Flags, context: ProcessContext, source: BulkInput)
   } catch (error) {
     throw withAdvice(error, source.progressPath, flags, logged);
   } finally {
-    for (const signal of STOP_SIGNALS) process.off(signal, stop);
+    removeListeners?.();
     // A pending read would keep the process alive.
     if (!source.files && context.stdin instanceof Readable) context.stdin.destroy();
   }

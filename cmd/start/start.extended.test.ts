@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { withForwardedSignal } from '../../testutils/fixtures/forwarded-signal.ts';
 import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
 import { verifyMembership } from '../../src/protocol/proofs/verify.ts';
 import { parseVkey } from '../../src/crypto/vkey.ts';
@@ -48,6 +49,12 @@ it('survives SIGHUP while it waits for its cluster', async () => {
   while (!errors().includes('join')) await once(child.stderr!, 'data');
   child.kill('SIGHUP');
   child.kill('SIGTERM');
+  expect(await exit).toBe(0);
+});
+
+it('stops in order after one Ctrl-C, which npx delivers twice', async () => {
+  const { child, exit } = await start([], withForwardedSignal('SIGINT'));
+  child.kill('SIGINT');
   expect(await exit).toBe(0);
 });
 
