@@ -89,7 +89,8 @@ it.each(['objects', 'old versions'])('salvages unreferenced %s before it sweeps 
       'they are swept',
       () => !names.some((name) => store.content.has(name) || store.oldVersions.has(name)),
     );
+    // The node may have published the payload again before the erasure. A purge then replaces it.
+    await until('the archive lacks the erased payload', () => !storeContains(store, EVENTS[1099]!));
     expect(await read(a)).toEqual([...EVENTS.slice(0, -1), undefined]);
-    expect(storeContains(store, EVENTS[1099]!)).toBe(false);
   }),
 );
