@@ -11,7 +11,10 @@ export interface AuditEvent {
   readonly tenant?: TenantOption;
   /** What was done, such as `document.deleted`. */
   readonly action: string;
+  /** Whoever really acted, even if they were signed in as someone else. */
   readonly actor: Entity;
+  /** The user whom the actor impersonated, or for whom an AI agent worked. Needs an `id`. */
+  readonly onBehalfOf?: Entity | null | undefined;
   readonly targets?: readonly Entity[] | undefined;
   /** When the action happened: a date or an RFC 3339 timestamp. Default: now. */
   readonly occurredAt?: Date | string | undefined;

@@ -29,7 +29,7 @@ function flagsFor(nodes: JsonDocument): string | undefined {
   const applies = ({ pointer }: LabelRule) => selectPointer(nodes, pointerTokens(pointer)).length > 0;
   const countNames = (rules: readonly LabelRule[]) => new Set(rules.map(({ name }) => name)).size;
   const preset = PRESET_NAMES.find(
-    (name) => countNames(PRESETS[name].filter(applies)) >= countNames(PRESETS[name]) / 2,
+    (name) => countNames(PRESETS[name].filter(applies)) >= Math.floor(countNames(PRESETS[name]) / 2),
   );
   if (preset) return `--preset ${preset}`;
   for (let i = 1; i < nodes.length; i = nodes[i]!.end) {

@@ -10,10 +10,20 @@ import { SKEW_MS } from './limits.ts';
  * after erasure.
  */
 export const PAYLOAD_SALT_BYTES = 16;
-const EVENT_FIELDS = ['tenant', 'action', 'actor', 'targets', 'occurredAt', 'outcome', 'context', 'metadata'];
+const EVENT_FIELDS = [
+  'tenant',
+  'action',
+  'actor',
+  'onBehalfOf',
+  'targets',
+  'occurredAt',
+  'outcome',
+  'context',
+  'metadata',
+];
 const ENTITY_FIELDS = ['id', 'type', 'name', 'email', 'metadata'];
 
-/** The actor or a target of an event. */
+/** The actor of an event, the person whom the actor represented, or a target. */
 export interface Entity {
   /** Identifies the entity. Use an opaque value: indexed values remain searchable after erasure. */
   readonly id: string;
@@ -26,16 +36,22 @@ export interface Entity {
 
 /** Validates an event. Returns its payload without the salt; `now` is the default time. */
 export function auditFields(event: unknown, now: number): Fields & { readonly occurredAt: string } {
-  const { action, actor, targets, occurredAt, outcome, context, metadata } = readFields(
-    event,
-    'the event',
-    EVENT_FIELDS,
-  );
+  const {
+    action,
+    actor,
+    onBehalfOf = null,
+    targets,
+    occurredAt,
+    outcome,
+    context,
+    metadata,
+  } = readFields(event, 'the event', EVENT_FIELDS);
   if (!Array.isArray(targets ?? [])) throw invalid('targets must be a list');
   const entities = itemsOf(targets).map((target, i) => readEntity(target, `targets[${i}]`));
   return {
     action: requiredText(action, 'action'),
     actor: readEntity(actor, 'actor'),
+    onBehalfOf: onBehalfOf === null ? undefined : readEntity(onBehalfOf, 'onBehalfOf'),
     targets: entities.length > 0 ? entities : undefined,
     occurredAt: readTime(occurredAt ?? new Date(now)),
     outcome: optionalText(outcome, 'outcome'),

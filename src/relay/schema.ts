@@ -95,11 +95,15 @@ BEGIN
     PERFORM qed.reject('a tenant name must be 1 to ${TENANT_NAME_BYTES_MAX} bytes of UTF-8 without control characters');
   END IF;
   fields := qed.read_fields(event, 'event', 'action',
-    '{"action": "", "actor": {}, "targets": [], "occurredAt": "", "outcome": "", "context": {}, "metadata": {}}');
+    '{"action": "", "actor": {}, "onBehalfOf": {}, "targets": [], "occurredAt": "", "outcome": "", "context": {}, "metadata": {}}');
   IF event @? 'strict $.**{${CANONICAL_DEPTH_MAX}} ? (@.type() == "object" || @.type() == "array")' THEN
     PERFORM qed.reject('it is nested deeper than ${CANONICAL_DEPTH_MAX} levels');
   ELSIF event @? 'strict $.** ? (@.type() == "number").abs() ? (@ > ${Number.MAX_SAFE_INTEGER} && @ < 1e21 || @ > ${Number.MAX_VALUE})' THEN
     PERFORM qed.reject('a number is too large to be exact; encode it as a string');
+  END IF;
+  -- An empty object is an entity without its id: omitting it would hide an impersonation.
+  IF event -> 'onBehalfOf' <> 'null' THEN
+    fields := jsonb_set(fields, '{onBehalfOf}', qed.read_fields(event -> 'onBehalfOf', 'event.onBehalfOf', 'id', entity));
   END IF;
   IF fields ? 'targets' THEN
     FOR i IN 0 .. jsonb_array_length(fields -> 'targets') - 1 LOOP

@@ -20,6 +20,7 @@ _ENTITY_FIELDS = "id", "type", "name", "email", "metadata"
 def audit_payload(
     action: object,
     actor: object,
+    on_behalf_of: object,
     targets: object,
     occurred_at: datetime | str | None,
     outcome: object,
@@ -32,6 +33,7 @@ def audit_payload(
     fields = {
         "action": _text(action, "action"),
         "actor": _entity(actor, "actor"),
+        "onBehalfOf": None if on_behalf_of is None else _entity(on_behalf_of, "onBehalfOf"),
         "targets": [_entity(one, f"targets[{i}]") for i, one in enumerate(targets or ())],
         "occurredAt": format_timestamp(datetime.now(UTC) if occurred_at is None else occurred_at),
         "outcome": None if outcome in (None, "") else _text(outcome, "outcome"),

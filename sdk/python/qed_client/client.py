@@ -263,6 +263,7 @@ class Client:
         *,
         action: str,
         actor: Entity,
+        on_behalf_of: Entity | None = None,
         targets: Sequence[Entity] | None = None,
         occurred_at: datetime | str | None = None,
         outcome: str | None = None,
@@ -273,7 +274,10 @@ class Client:
     ) -> Added:
         """Appends a standard audit event, with a random salt.
 
-        The actor and each target have an `id`, and optionally a `type`, `name`, `email` and
+        `actor` is whoever really acted. `on_behalf_of` is the user whom the actor impersonated,
+        or for whom an AI agent worked.
+
+        These two and each target have an `id`, and optionally a `type`, `name`, `email` and
         `metadata`. Use opaque identifiers: indexed values remain searchable after erasure.
 
         Calls with the same `idempotency_key`, event and credential within ten minutes log it once,
@@ -283,7 +287,9 @@ class Client:
         >>> added.verdict.status
         'verified'
         """
-        payload = audit_payload(action, actor, targets, occurred_at, outcome, context, metadata)
+        payload = audit_payload(
+            action, actor, on_behalf_of, targets, occurred_at, outcome, context, metadata
+        )
         has_key = idempotency_key is not None
         # A log that never sees the payload must not choose its salt.
         if has_key and not self._send_payloads:

@@ -56,6 +56,7 @@ class GatewayClient:
         *,
         action: str,
         actor: Entity,
+        on_behalf_of: Entity | None = None,
         targets: Sequence[Entity] | None = None,
         occurred_at: datetime | str | None = None,
         outcome: str | None = None,
@@ -64,7 +65,9 @@ class GatewayClient:
         tenant: str | Tenant | None = None,
     ) -> Queued:
         """Queues the event of `Client.record` once. Each call queues a new event."""
-        payload = audit_payload(action, actor, targets, occurred_at, outcome, context, metadata)
+        payload = audit_payload(
+            action, actor, on_behalf_of, targets, occurred_at, outcome, context, metadata
+        )
         body = {"event": payload}
         tenant = self._tenant if tenant is None else tenant
         if tenant is not None:

@@ -15,7 +15,8 @@ from .test_tenants import VECTORS
 
 def recorded(event: dict[str, Any]) -> str:
     client = Mock()
-    Client.record(client, **{name.replace("At", "_at"): value for name, value in event.items()})
+    arguments = {re.sub("(?=[A-Z])", "_", name).lower(): value for name, value in event.items()}
+    Client.record(client, **arguments)
     return re.sub("[0-9a-f]{32}", "", client.add.call_args.args[0])
 
 

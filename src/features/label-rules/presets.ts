@@ -12,6 +12,7 @@ export const PRESETS: Readonly<Record<(typeof PRESET_NAMES)[number], readonly La
     value('actor.id', '/actor/id'),
     value('action', '/action'),
     value('targets.id', '/targets/*/id'),
+    value('onBehalfOf.id', '/onBehalfOf/id'),
     date('/occurredAt'),
   ],
   cloudtrail: [

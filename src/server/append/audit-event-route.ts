@@ -39,7 +39,10 @@ const auditEventBody = z
   .strictObject({
     tenant,
     action: z.string().min(1).describe('what happened, such as document.deleted'),
-    actor: entity,
+    actor: entity.describe('whoever really acted, even if they were signed in as someone else'),
+    onBehalfOf: entity
+      .optional()
+      .describe('the user whom the actor impersonated, or for whom an AI agent worked'),
     targets: z.array(entity).optional().describe('what the actor acted on'),
     occurredAt: z.string().meta({ format: 'date-time' }).optional().describe('RFC 3339; default: now'),
     outcome: z.string().optional().describe('such as success or denied'),

@@ -81,7 +81,7 @@ it('record reports for each tenant of a shared receipt', async () => {
 
 it('record names every rule if the log has no payload to parse', async () => {
   const { unindexed } = await clientOf(api, { apiKey: writerKey, sendPayloads: false }).record(deletion(1));
-  expect(unindexed).toEqual(['actor.id', 'action', 'targets.id', 'date', 'tag']);
+  expect(unindexed).toEqual(['actor.id', 'action', 'targets.id', 'onBehalfOf.id', 'date', 'tag']);
 });
 
 it('record drops a name that its receipt does not prove', async () => {

@@ -142,7 +142,17 @@ function validation(): void {
     for (const event of [
       undefined,
       ...VALUES,
-      ...variants(EVENT, 'action', 'actor', 'targets', 'outcome', 'context', 'metadata', 'other'),
+      ...variants(
+        EVENT,
+        'action',
+        'actor',
+        'onBehalfOf',
+        'targets',
+        'outcome',
+        'context',
+        'metadata',
+        'other',
+      ),
       ...variants(EVENT.actor, 'id', 'type', 'name', 'email', 'metadata', 'other').map((actor) => ({
         ...EVENT,
         actor,
