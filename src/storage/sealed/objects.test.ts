@@ -22,6 +22,7 @@ import {
 import {
   encodePayloadsObject,
   encodePayloadsObjects,
+  findBlocks,
   payloadsFooter,
   readPayloads,
 } from './payloads-object.ts';
@@ -88,6 +89,19 @@ it('reads back payloads and absences', async () => {
     undefined,
   ]);
   expect(await readPayloads(source, index.blocks(256, 900))).toEqual([256, 800].map(storedAt));
+});
+
+it('finds the blocks of many versions without a search for each', async () => {
+  const versions = Array.from({ length: 600 }, (_, i) => 610 - i);
+  const source = memorySource('object', payloadsObject(versions.filter((one) => one % 7 > 0).toReversed()));
+  const index = await readBlock(source, payloadsFooter(codec, source));
+  function searchesFor(sought: readonly number[]): number {
+    const block = jest.fn((version: number) => index.block(version));
+    const offsets = findBlocks({ ...index, block }, sought).map((found) => found?.offset);
+    expect(offsets).toEqual(sought.map((version) => index.block(version)?.offset));
+    return block.mock.calls.length;
+  }
+  expect([versions, versions.filter((one) => one % 10 === 0), []].map(searchesFor)).toEqual([0, 60, 0]);
 });
 
 describe.each([
