@@ -14,10 +14,6 @@ export interface Advised extends Pick<SearchStatus, 'hints' | 'completeQuery'> {
   readonly notes: readonly (Note | NodeNote)[];
 }
 
-/** Events per second of a complete scan, with a sieve and without. */
-const RATE_MAX = 70_000;
-const RATE_MIN = 15_000;
-
 /** Another query must not move the cursor of a feed. */
 const FEED = { cursor: undefined };
 /** With any of these, an export may again lack a proof of completeness. */
@@ -45,10 +41,8 @@ function canBeQuick(flags: Flags): boolean {
 }
 
 /** What to print before a long scan. */
-export function scanNotice({ notice, total }: Pick<SearchStatus, 'notice' | 'total'>, flags: Flags): string {
-  const [unit, seconds] = total / RATE_MAX < 60 ? ['seconds', 1] : ['minutes', 60];
-  const [least, most] = [RATE_MAX, RATE_MIN].map((rate) => Math.round(total / rate / seconds));
-  const lines = [wrap(`${notice!} That takes about ${least} to ${most} ${unit}.`)];
+export function scanNotice(notice: string, flags: Flags): string {
+  const lines = [wrap(notice)];
   if (canBeQuick(flags))
     lines.push(
       'Much faster, but without a proof that no match is missing:',

@@ -226,10 +226,10 @@ describe('results', () => {
       }
     }));
 
-  it('estimates a long scan, and mentions --quick where it helps', () => {
-    const status = { notice: 'Scanning up to 10000000 events.', total: 10_000_000 };
-    const notice = (flags = {}) => scanNotice(status, { query: ['denied'], ...flags } as Flags);
-    expect(notice()).toMatch(/^Scanning .* about 2 to 11 minutes\.\n.*\n {2}qed search denied --quick$/);
+  it('announces a long scan, and mentions --quick where it helps', () => {
+    const text = 'Scanning up to 10000000 events.';
+    const notice = (flags = {}) => scanNotice(text, { query: ['denied'], ...flags } as Flags);
+    expect(notice()).toMatch(/^Scanning .* events\.\n.*\n {2}qed search denied --quick$/);
     for (const flags of [
       { system: true },
       { strict: true },
