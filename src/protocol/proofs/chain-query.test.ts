@@ -28,6 +28,11 @@ it.each<[reason: string, valid: ChainRequest, changes: ChainRequest[]]>([
     { chains: [RETENTION] },
     [{ chains: [{ ...RETENTION, kind: undefined }] }, { chains: [{ ...RETENTION, tenantId: 'ab' }] }],
   ],
+  [
+    'a chain of retention policies or rules',
+    { chains: [{ ...RETENTION, kind: KIND.rules }] },
+    [{ chains: [{ ...RETENTION, kind: KIND.rules, inherited: true }] }],
+  ],
   // These changes would select the events of the default tenant, and the tenant secret.
   [
     'only a chain of rules can be inherited',

@@ -1,4 +1,4 @@
-// Reads the chains of one tenant whose heads a single response has proven.
+// Reads the chains whose heads a single response has proven.
 import { QedError } from '../../base/errors.ts';
 import { Lru } from '../../base/lru.ts';
 import { encodeHex } from '../../crypto/encoding.ts';
@@ -73,9 +73,13 @@ export class Heads {
     return index < 0 ? undefined : (this.first.heads[index]?.position ?? -1) + 1;
   }
 
-  indexOf({ label, kind, inherited }: ChainSelector): number {
+  indexOf({ label, kind, inherited, tenantId }: ChainSelector): number {
     return this.query.chains!.findIndex(
-      (chain) => chain.label === label && chain.kind === kind && chain.inherited === inherited,
+      (chain) =>
+        chain.label === label &&
+        chain.kind === kind &&
+        chain.inherited === inherited &&
+        chain.tenantId === tenantId,
     );
   }
 
@@ -108,7 +112,7 @@ export class Heads {
   async rules(chain: ChainSelector): Promise<RuleHistory> {
     const query = this.select(chain, { order: 'asc' });
     if (!query) return [];
-    const key = this.#keyOf(query, query.pin.head);
+    const key = this.#keyOf(query, [chain.tenantId, query.pin.head]);
     const history = this.#cache.rules.peek(key) ?? (await this.#readRules(query));
     return this.#cache.rules.get(key, () => history);
   }
