@@ -35,7 +35,7 @@ export function erasureProof(
   async function* pages(): AsyncGenerator<Page, void> {
     const request = readRequest('label:qed:erasure', { ...tenantOrAll(tenant), order: 'asc' }, session.now());
     const source = await openSource(withRecord(session), request, false);
-    for await (const page of source.pages()) yield { ...page, pinned: source.pinned };
+    for await (const page of source.pages('save')) yield { ...page, pinned: source.pinned };
   }
   return proofLines(session, partsOf(session, pages(), reason, required, tenants));
 }

@@ -10,7 +10,7 @@ import { SearchedEvent } from '../event.ts';
 import { rulesAt } from '../rule-history.ts';
 import { type Unsearched } from '../wire.ts';
 import { type Progress } from './progress.ts';
-import { type Hit, type Owner, type Source, type SourcePage } from './source.ts';
+import { type Hit, type Owner, type PageUse, type Source, type SourcePage } from './source.ts';
 import { CAUSE_BY_STATUS } from './unsearched.ts';
 
 export interface HitPage extends Pick<SourcePage, 'proofs'> {
@@ -31,7 +31,11 @@ function causeOf({ status, kind }: VerifiedEvent): keyof Unsearched {
   return listsPayload(kind) ? 'withheld' : 'notStored';
 }
 
-export async function* evaluatePages(source: Source, progress: Progress): AsyncGenerator<HitPage, void> {
+export async function* evaluatePages(
+  source: Source,
+  progress: Progress,
+  use: PageUse = 'read',
+): AsyncGenerator<HitPage, void> {
   const matches = matcher(progress.request, (event) => progress.countTime(event));
   const open = createOpener(progress.session.primitives.hash);
 
@@ -65,7 +69,7 @@ export async function* evaluatePages(source: Source, progress: Progress): AsyncG
   }
 
   if (progress.mustStop()) return;
-  for await (const page of source.pages()) {
+  for await (const page of source.pages(use)) {
     const unknown: VerifiedEvent[] = [];
     yield { hits: hitsOf(page, unknown), unknown, proofs: page.proofs };
     progress.observer.report();

@@ -116,7 +116,7 @@ export async function* inclusionParts(source: Source, progress: Progress): Async
     pinned,
     inputs: [{ response }],
   });
-  for await (const { hits, proofs } of evaluatePages(source, progress)) {
+  for await (const { hits, proofs } of evaluatePages(source, progress, 'save')) {
     const events = Array.from(hits, ({ event }) => event);
     for (const group of splitMatches(events)) yield part(formatMatches(hash, group, proofs(), size));
   }
