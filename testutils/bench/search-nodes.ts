@@ -43,7 +43,7 @@ export async function fill(qed: Qed, lines: Lines, events: number): Promise<void
   console.log(`  appended ${events} events at ${perSecond(events, 1_000 * seconds)}`);
 }
 
-function copyLog(log: string, path: string): void {
+export function copyLog(log: string, path: string): void {
   for (const suffix of ['', '-raft'])
     cpSync(resolve(log) + suffix, path + suffix, { recursive: true, preserveTimestamps: true });
 }

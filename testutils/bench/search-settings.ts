@@ -18,6 +18,7 @@ export const PART_NAMES = [
   'text',
   'erasure',
   'tools',
+  'complete',
 ] as const;
 
 const schema = z.object({
@@ -35,10 +36,12 @@ const schema = z.object({
   file: z.string().optional(),
   /** A stopped node's data directory with those records, to copy instead of loading them. */
   log: z.string().optional(),
-  /** A built checkout to compare with, in the parts from `cpu` to `import`, and `erasure`. */
+  /** A built checkout to compare with, in the parts `cpu` to `import`, `erasure` and `complete`. */
   baseline: z.string().optional(),
   /** The duration of each measurement under load. */
   seconds: z.coerce.number().positive().default(15),
+  /** How often each build runs each search of the part `complete`. */
+  turns: z.coerce.number().int().positive().default(3),
   /** The memory limit of each node. */
   memory: z.string().default('1G'),
 });

@@ -15,8 +15,10 @@
 //   text      lines of free text
 //   erasure   the bytes that an erasure reads, against one complete search and --baseline
 //   tools     complete and quick searches beside grep, jq and VictoriaLogs
+//   complete  the rate, CPU and memory of complete searches, against --baseline
 import { withProcesses } from '../e2e/harness/processes.ts';
 import { describeMachine, elapsed } from './machine.ts';
+import { compareCompleteSearches } from './search-complete.ts';
 import { measureFairness, measureSteady } from './search-contention.ts';
 import { compareErasures } from './search-erasure.ts';
 import { comparePresets, measureSize, measureText } from './search-idle.ts';
@@ -47,6 +49,7 @@ const PARTS = {
   text: measureText,
   erasure: compareErasures,
   tools: compareTools,
+  complete: compareCompleteSearches,
 };
 
 console.log(describeMachine());
