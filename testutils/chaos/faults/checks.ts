@@ -17,6 +17,7 @@ import { verifyStore } from '../../reference/verify-store.ts';
 import { objectsContaining } from './archive.ts';
 import { GATEWAY_RANGE } from './deployment.ts';
 import { type ExpiringEvents } from './expiry.ts';
+import { refuseSkipInRelease } from '../../fixtures/prerequisites.ts';
 import { checkHistory, porcupineSkipReason, withStaleRead } from './linearizability.ts';
 import { RECOVERY } from './liveness.ts';
 import { clientOf } from './requests.ts';
@@ -147,6 +148,7 @@ export async function checkLinearizability({
   writeFileSync(join(cluster.directory, 'history.json'), JSON.stringify(history));
   const skipReason = porcupineSkipReason();
   if (skipReason !== undefined) {
+    refuseSkipInRelease(skipReason);
     report(`linearizability NOT checked: ${skipReason}`);
     return [];
   }

@@ -22,6 +22,7 @@ import { startAll, stopAll } from '../../../cmd/cluster/local/start-stop.ts';
 import { stopNode } from '../../../cmd/cluster/local/processes.ts';
 import { seconds } from '../../../cmd/cluster/print-status.ts';
 import { untilAgree, untilSettled } from '../../../cmd/cluster/local/node-status.ts';
+import { refuseSkipInRelease } from '../../fixtures/prerequisites.ts';
 import { seededRandom } from '../../fixtures/random.ts';
 import { describeMachine } from '../../bench/machine.ts';
 import { CASES, type CaseName } from './cases.ts';
@@ -143,7 +144,8 @@ async function injectFaults(context: FaultContext): Promise<void> {
     const { node: leader } = await untilSettled(cluster, RECOVERY.limitMs);
     const erasure = load.erase(random.pick([...load.payloads.keys()]));
     const description = await CASES[name]({ ...context, round, leader });
-    if (!description.startsWith('skipped')) {
+    if (description.startsWith('skipped')) refuseSkipInRelease(`${name} ${description}`);
+    else {
       injected += 1;
       queue.push({ name, round: round + 1 });
     }
