@@ -3,7 +3,8 @@ import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { directory, useStartFixture, start, runHere, post } from './start.suite.ts';
+import { start } from './launch.suite.ts';
+import { directory, useStartFixture, runHere, post } from './start.suite.ts';
 
 useStartFixture();
 

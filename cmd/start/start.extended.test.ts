@@ -7,7 +7,8 @@ import { withForwardedSignal } from '../../testutils/fixtures/forwarded-signal.t
 import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
 import { verifyMembership } from '../../src/protocol/proofs/verify.ts';
 import { parseVkey } from '../../src/crypto/vkey.ts';
-import { directory, useStartFixture, launch, start, runHere, post } from './start.suite.ts';
+import { launch, start } from './launch.suite.ts';
+import { directory, useStartFixture, runHere, post } from './start.suite.ts';
 
 useStartFixture();
 

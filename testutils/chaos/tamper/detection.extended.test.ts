@@ -1,5 +1,6 @@
 // Checks that agent processes detect an attack. `npm run chaos tamper` runs all of them.
-import { expected, faultsOf, runAttack } from './detection.ts';
+import { faultsOf, runAttack } from './detection.ts';
+import { expected } from './expected-alerts.ts';
 import { serverAttacks } from './malicious-server.ts';
 
 it('detects and proves a skipped link without false positives', async () => {
