@@ -29,8 +29,10 @@ export function useStartFixture(): void {
 /** Runs a command line that starts no server in this process, because that is faster. */
 export async function runHere(
   args: readonly string[],
-  env: Record<string, string> = {},
+  variables: Record<string, string> = {},
 ): Promise<{ code: number; errors: string }> {
+  // qed start logs advice about its process, such as the allocator's settings. Here that is Jest.
+  const env = args[0] === 'start' ? { QED_LOG: 'error', ...variables } : variables;
   const lines: string[] = [];
   const before = { ...process.env };
   Object.assign(process.env, env);

@@ -4,6 +4,10 @@ import { runInNewContext } from 'node:vm';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { openLog } from './open-log.ts';
 
+let stderr: jest.SpyInstance;
+beforeEach(() => (stderr = jest.spyOn(process.stderr, 'write').mockReturnValue(true)));
+afterEach(() => stderr.mockRestore());
+
 it('verifies appends, and proves after reopening that the log only grew', () =>
   withTempDir(async (path) => {
     const first = await openLog({ path, origin: 'example.org/embedded' });
@@ -12,6 +16,7 @@ it('verifies appends, and proves after reopening that the log only grew', () =>
 
     const log = await openLog({ path });
     try {
+      expect(stderr).toHaveBeenCalledWith(expect.stringContaining('rollback detection is unavailable'));
       expect(log.vkey).toBe(first.vkey);
       expect(log.vkey).toMatch(/^example\.org\/embedded\+/);
       const membership = (tenant: string) => log.membership({ payload: 'one' }, { tenant });
