@@ -23,7 +23,7 @@ function readAttempts() {
   try {
     return existsSync(RESULTS) ? [...JSON.parse(readFileSync(RESULTS, 'utf8'))] : [];
   } catch (error) {
-    return refuse(`cannot read ${RESULTS}: ${error.message}\nDelete the file to start over.`);
+    refuse(`cannot read ${RESULTS}: ${error.message}\nDelete the file to start over.`);
   }
 }
 
