@@ -25,7 +25,7 @@ import {
 const VERIFIER = pathToFileURL(join(ROOT, 'dist/web/verifier.html')).href;
 const JARGON = /version|payload|checkpoint/i;
 const FIRST_VISIT = 'remembers no earlier visit';
-const NEW_KEY = "The log's key has changed";
+const NEW_KEY = 'cannot tell whether the events that you saw under the earlier key';
 const REMOVED = { title: /^1 event was removed/, tone: 'bad' };
 const ABSENT = { title: /^Could not verify: 1 event is not in the other file/, tone: 'warn' };
 
@@ -85,6 +85,7 @@ describeInBrowser((browserPath) => {
     await waitForVerdict(page, 'verified', /events/);
     await press('Verified');
     await waitForText(page, 'To prove a later change');
+    for (const notice of notices) await waitForText(page, notice);
     const text = await visibleText();
     expect([FIRST_VISIT, NEW_KEY].filter((notice) => text.includes(notice))).toEqual(notices);
     await page.keyboard.press('Escape');

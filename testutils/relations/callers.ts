@@ -35,6 +35,7 @@ import { openVerifier, type VerifierOptions } from '../../src/verify/live/open-v
 import { openSnapshot } from '../../src/verify/snapshot-head.ts';
 import { trustKey, type TrustRoot } from '../../src/verify/trust.ts';
 import { type Caveat } from '../../src/verify/caveats.ts';
+import { continuesVisits } from '../../src/web/console/continuity.ts';
 import { filesOfLog } from '../fakes/memory-files.ts';
 import { memoryObjectStore } from '../fakes/memory-object-store.ts';
 import { signedTreeOf } from '../fixtures/log-source.ts';
@@ -126,6 +127,12 @@ export function client(one: Case): Promise<string> {
   const headStore = { load: () => Promise.resolve(jsonOf(one.kept)), save: () => Promise.resolve() };
   const session = sessionOf(one, { headStore, onEvidence: (found) => evidence.push(found) });
   return attempt(() => latest(session), evidence);
+}
+
+export async function viewerKeyChange(one: Case): Promise<string> {
+  const session = sessionOf(one, { trust: trustKey(one.trust.log) });
+  const visit = { vkey: one.kept.log.signer.vkey, head: jsonOf(one.kept), seenAt: undefined };
+  return (await continuesVisits(session, [visit])) ? 'verified' : 'warns';
 }
 
 export function feed(one: Case): Promise<string> {

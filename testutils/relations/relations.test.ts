@@ -62,6 +62,10 @@ const EXCEPTIONS: Readonly<Record<Caller, Exceptions>> = {
   },
   client: IS_LIVE,
   feed: IS_LIVE,
+  // A viewer link has no trust file that could explain a difference.
+  viewerKeyChange: Object.fromEntries(
+    situations.filter((name) => VERDICTS[name] !== 'verified').map((name) => [name, 'warns']),
+  ),
   archiveCopy: {
     ...HAS_THE_TREE,
     ...whenCut('incomplete result-incomplete'),

@@ -89,15 +89,28 @@ it('stores the latest snapshot for the keys of one log only', async () => {
   expect(storage.items.size).toBe(0);
 });
 
+const earlierKeys = (...given: Parameters<typeof checkViewerKey>) =>
+  checkViewerKey(...given).map(({ vkey }) => vkey);
+
 it('reports the changed key of a viewer link until the reader accepts it', () => {
   const storage = openMemory();
-  expect(checkViewerKey(storage, '/a/', 'a key that verifies nothing')).toBeUndefined();
-  expect(checkViewerKey(storage, '/a/', known)).toBeUndefined();
+  expect(earlierKeys(storage, '/a/', 'a key that verifies nothing')).toEqual([]);
+  expect(earlierKeys(storage, '/a/', known)).toEqual([]);
   for (const vkey of [known, other]) storage.setItem(viewerHeadName(vkey), '{}');
-  expect(checkViewerKey(storage, '/a/', known)).toBeUndefined();
-  expect(checkViewerKey(storage, '/b/', other)).toBeUndefined();
-  for (let visit = 0; visit < 2; visit++) expect(checkViewerKey(storage, '/a/', other)).toBe(known);
+  expect(earlierKeys(storage, '/a/', known)).toEqual([]);
+  expect(earlierKeys(storage, '/b/', other)).toEqual([]);
+  for (let visit = 0; visit < 2; visit++) expect(earlierKeys(storage, '/a/', other)).toEqual([known]);
   acceptViewerKey(storage, '/a/', other);
-  expect(checkViewerKey(storage, '/a/', other)).toBeUndefined();
-  expect(checkViewerKey(storage, '/a/', known)).toBe(other);
+  expect(earlierKeys(storage, '/a/', other)).toEqual([]);
+  expect(earlierKeys(storage, '/a/', known)).toEqual([other]);
+});
+
+it('keeps every unconfirmed key, also if the log returns to the first or a head is corrupt', () => {
+  const storage = openMemory();
+  for (const vkey of [known, other]) {
+    checkViewerKey(storage, '/', vkey);
+    storage.setItem(viewerHeadName(vkey), '{');
+  }
+  expect(earlierKeys(storage, '/', 'a third key')).toEqual([known, other]);
+  expect(earlierKeys(storage, '/', known)).toEqual([other]);
 });

@@ -5,6 +5,7 @@
 import { fieldsOf } from '../../base/json.ts';
 import { keysOf, parseTrust, type TrustRoot } from '../../verify/trust.ts';
 import { checkUnchanged, type HeadStore } from '../../verify/live/verified-head.ts';
+import { decodeJson } from '../../crypto/encoding.ts';
 import { formatVkey } from '../../crypto/vkey.ts';
 import { QedError } from '../../base/errors.ts';
 
@@ -118,7 +119,7 @@ export function createHeadStore(
     async save(head, previous) {
       checkUnchanged(read(), previous);
       try {
-        storage.setItem(name, JSON.stringify({ vkeys, head }));
+        storage.setItem(name, JSON.stringify({ vkeys, head, seenAt: Date.now() }));
         unsaved = undefined;
       } catch {
         unsaved = head;
@@ -146,23 +147,42 @@ export const viewerHeadName = (vkey: string): string => `qed.viewer-head ${vkey}
 /** One origin can serve several logs, under different paths. */
 const viewerKeyName = (address: string): string => `qed.viewer-key ${address}`;
 
+/** What a viewer has verified under another key than that of its link. */
+export interface EarlierVisit {
+  readonly vkey: string;
+  /** The stored snapshot, which is not validated. */
+  readonly head: unknown;
+  /** When the browser stored the snapshot, by its own clock. */
+  readonly seenAt: number | undefined;
+}
+
 /**
- * Returns the key under which a viewer has verified the log at this address, if a link now has
- * another. Otherwise remembers the link's key. A key that has never verified anything does not
- * count, because anyone can make up a link.
+ * Remembers the link's key, and returns the visits to this address under other keys, oldest first.
+ * Every key counts until the reader confirms a later one: otherwise a second change could drop what
+ * was shown after the first. A key that has never verified anything does not count, because anyone
+ * can make up a link.
  */
-export function checkViewerKey(storage: BrowserStorage, address: string, vkey: string): string | undefined {
+export function checkViewerKey(
+  storage: BrowserStorage,
+  address: string,
+  vkey: string,
+): readonly EarlierVisit[] {
+  const visits: EarlierVisit[] = [];
   try {
-    const known = storage.getItem(viewerKeyName(address)) ?? vkey;
-    if (known !== vkey && storage.getItem(viewerHeadName(known)) !== null) return known;
+    for (const known of storage.getItem(viewerKeyName(address))?.split('\n') ?? []) {
+      const stored = storage.getItem(viewerHeadName(known));
+      if (known === vkey || stored === null) continue;
+      const { head, seenAt } = fieldsOf(decodeJson(stored));
+      visits.push({ vkey: known, head, seenAt: typeof seenAt === 'number' ? seenAt : undefined });
+    }
+    storage.setItem(viewerKeyName(address), [...visits.map((visit) => visit.vkey), vkey].join('\n'));
   } catch {
     // Without storage, the viewer says that it remembers no earlier visit.
   }
-  acceptViewerKey(storage, address, vkey);
-  return undefined;
+  return visits;
 }
 
-/** Makes `vkey` the key that later links are compared with. The heads of other keys are kept. */
+/** Makes `vkey` the only key that later links are compared with. The heads of other keys are kept. */
 export function acceptViewerKey(storage: BrowserStorage, address: string, vkey: string): void {
   try {
     storage.setItem(viewerKeyName(address), vkey);
