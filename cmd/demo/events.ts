@@ -2,7 +2,9 @@
 
 export const DEMO_TENANTS = ['acme', 'globex', 'initech'] as const;
 
-export type DemoEvent = ReturnType<ReturnType<typeof demoEvents>>;
+export type DemoEvent = ReturnType<ReturnType<typeof demoEvents>> & {
+  readonly onBehalfOf?: { readonly id: string; readonly name: string };
+};
 
 /** Earlier names and actions are more frequent. */
 const ACTORS = [
@@ -119,6 +121,17 @@ export function demoEvents(seed: number, tenant: string = DEMO_TENANTS[0]) {
       salt: hex() + hex() + hex() + hex(),
     };
   };
+}
+
+const DELEGATES = new Map([
+  ['role.grant', { id: 'staff_7', name: 'Sam (Support)' }],
+  ['document.share', { id: 'agent_1', name: 'AI assistant' }],
+]);
+
+/** Has a support engineer or an AI agent act for the user, if the action is one of theirs. */
+export function delegated(event: DemoEvent): DemoEvent {
+  const actor = DELEGATES.get(event.action);
+  return actor ? { ...event, actor, onBehalfOf: event.actor } : event;
 }
 
 /** A linear congruential generator. Only its high bits are used. */

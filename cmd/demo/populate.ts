@@ -11,7 +11,7 @@ import { RELEASED } from '../../src/node/safety/clock-skew.ts';
 import { type Scope } from '../../src/protocol/system-events/log-view.ts';
 import { rulesEvent } from '../../src/protocol/system-events/label-rules.ts';
 import { randomSeed } from '../../src/state/request.ts';
-import { DEMO_TENANTS, demoEvents, type DemoEvent } from './events.ts';
+import { delegated, DEMO_TENANTS, demoEvents, type DemoEvent } from './events.ts';
 
 const HOUR_MS = 3_600_000;
 const HISTORY_MS = 72 * HOUR_MS;
@@ -94,12 +94,15 @@ function createGenerator(seed: number): (time: number, length: number) => Tenant
   return (time, length) =>
     Array.from({ length }, () => {
       const { tenant, next } = sources[[0, 1, 0, 2, 0, 1][count++ % 6]!]!;
-      return { tenant, event: next(time) };
+      return { tenant, event: count % 5 < 2 ? delegated(next(time)) : next(time) };
     });
 }
 
 function isErased({ tenant, event }: TenantEvent): boolean {
-  return tenant === ERASED.tenant && [event.actor, ...event.targets].some(({ name }) => name === ERASED.name);
+  return (
+    tenant === ERASED.tenant &&
+    [event.actor, event.onBehalfOf, ...event.targets].some((one) => one?.name === ERASED.name)
+  );
 }
 
 /** Returns the first version. */

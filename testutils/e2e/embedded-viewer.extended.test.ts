@@ -8,6 +8,7 @@ import { type Browser, type Frame, type Page } from 'playwright-core';
 import { sleep } from '../../src/base/sleep.ts';
 import { createClient } from '../../src/client/client.ts';
 import { verifyFile } from '../../src/client/verify-file.ts';
+import { PRESETS } from '../../src/features/label-rules/presets.ts';
 import { parseTrust } from '../../src/verify/trust.ts';
 import { runQed } from '../fixtures/run-client.ts';
 import { API_KEY, withTestServer, type TestServer } from '../fixtures/test-server.ts';
@@ -150,7 +151,11 @@ describeInBrowser((browserPath) => {
     const box = frame.getByRole('combobox');
     await box.fill('Alice N');
     await frame.getByRole('option', { name: 'Alice Ng usr_1' }).click();
-    await waitForVerdict(frame, 'verified', /^1 event for \(actor.id=usr_1 OR targets.id=usr_1\)/);
+    await waitForVerdict(
+      frame,
+      'verified',
+      /^1 event for \(actor.id=usr_1 OR targets.id=usr_1 OR onBehalfOf.id=usr_1\)/,
+    );
     await frame.getByRole('button', { name: 'Person: Alice Ng' }).waitFor();
     expect(await box.inputValue()).toBe('');
     await frame.getByRole('button', { name: 'Clear' }).click();
@@ -235,7 +240,7 @@ describeInBrowser((browserPath) => {
         .split('\n'),
     ).toEqual([
       expect.any(String),
-      expect.stringContaining('"Ann","u0","Role changed","role.changed","Bob","u1","Denied"'),
+      expect.stringContaining('"Ann","u0",,,"Role changed","role.changed","Bob","u1","Denied"'),
     ]);
     await page.getByText('Exported 1 event').waitFor();
     const jargon = /digest|version|payload|tenant|label|node|snapshot|=/i;
@@ -478,6 +483,34 @@ describeInBrowser((browserPath) => {
     const restricted = await search('Ann amount: 950 → 1,150', `targets.id:${id}`);
     await waitForVerdict(restricted, 'verified', /^1 event/);
     expect(await restricted.locator('.notes').count()).toBe(0);
+  });
+
+  it('shows who really acted, and says where the Person menu lacks that role', async () => {
+    const tenant = 'support';
+    const event = { tenant, action: 'invited', actor: { id: 's1' } };
+    for (const rules of [PRESETS.audit.filter(({ name }) => name !== 'onBehalfOf.id'), PRESETS.audit]) {
+      await post('/rules', { tenant, rules });
+      await post('/audit-events', { ...event, onBehalfOf: { id: 'u1' } });
+    }
+    await post('/audit-events', event);
+    await mount(`link: () => '${(await newToken(tenant)).link}', names: () => ({ s1: 'Sam', u1: 'Ben' })`);
+    const frame = await lastFrame();
+    await waitForVerdict(frame, 'verified', /^3 events/);
+    await frame.getByText('Ben').first().waitFor();
+    expect(await activityCells(frame)).toContain('Sam s1 on behalf of Ben u1');
+    const rows = frame.locator('tr[data-version]');
+    for (const width of [390, 760, 1280]) {
+      await page.setViewportSize({ width, height: 900 });
+      expect(await findA11yViolations(page, ['light'], frame)).toEqual([]);
+      expect((await rows.nth(1).boundingBox())!.height).toBe((await rows.nth(0).boundingBox())!.height);
+    }
+    await frame.getByRole('button', { name: 'Person' }).click();
+    await frame.getByRole('button', { name: 'Ben u1' }).click();
+    await waitForVerdict(frame, 'verified', /^1 event/);
+    await frame.getByRole('button', { name: 'Search for those actions' }).click();
+    await waitForVerdict(frame, 'verified', /^2 events/);
+    await rows.first().locator('.open').click();
+    await frame.locator('.detail dl', { hasText: 'PersonSam s1On behalf ofBen u1' }).waitFor();
   });
 
   const meaningsIn = async (frame: Frame) =>

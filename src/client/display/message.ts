@@ -28,11 +28,13 @@ const ARN_PREFIX = /^arn:(?:[^:\s]*:){4}/;
 const PRINTABLE = /[^\p{Cc}\p{Cs}\p{Zl}\p{Zp}\p{Bidi_Control}\p{Default_Ignorable_Code_Point}]+/gu;
 const PROSE = /(?:message|msg|description|reason|^log|^text)$/i;
 const SUBJECT = /^(?:target|resource|object|metadata|details|request(?:Parameters|URI))/;
+/** No column shows whom the actor represented, so the message has that early. */
+const REPRESENTED = /^onBehalfOf\.(?:id|name)$/;
 const BOOKKEEPING = /(?:version|time|timestamp|date|salt|occurredAt|(?:request|event|audit)_?id)$/i;
 /**
  * The fields that the standard event's columns make redundant. Those columns do not show metadata.
  */
-const SUMMARIZED = /^(?:(?:actor|targets)\.(?!metadata\.)|salt$|occurredAt$)/;
+const SUMMARIZED = /^(?:(?:actor|targets)\.(?!metadata\.)|onBehalfOf\.(?:type|email)$|salt$|occurredAt$)/;
 
 export const isProse = (name: string): boolean => name === 'outcome' || PROSE.test(name);
 
@@ -44,7 +46,7 @@ export function messageOf(
   function rankOf({ name, value }: Field): number {
     if (highlight(value, name).length > 0) return 0;
     if (value === '' || value === 'null' || BOOKKEEPING.test(name)) return 4;
-    if (isProse(name)) return 1;
+    if (isProse(name) || REPRESENTED.test(name)) return 1;
     return SUBJECT.test(name) ? 2 : 3;
   }
   return fields

@@ -41,6 +41,15 @@ it('previews, erases once and proves it with a bound key', () =>
     await expect(preview.run({ reason })).rejects.toThrow('already run');
   }));
 
+it.each(['staff_7', 'usr_81'])('erases an impersonation by the identifier %s', (id) =>
+  withLog(async (admin) => {
+    await admin.record({ ...grant('acme', 'staff_7'), onBehalfOf: { id: 'usr_81' } });
+    const preview = await admin.previewErasure(id, { tenant: 'acme' });
+    expect(preview.actors.values).toEqual([{ value: 'staff_7', count: 1 }]);
+    expect((await preview.run({ reason })).erased).toBe(1);
+  }),
+);
+
 it('never guesses the tenant', () =>
   withLog(async (admin) => {
     await admin.add('ann');

@@ -19,10 +19,12 @@ export interface ExplorerQuery {
    * only in a viewer.
    */
   readonly viewerScope?: string | undefined;
-  /** What the reader typed, if the viewer has looked up names for `text`. */
+  /** What the reader typed, if the viewer has derived `text` from it. */
   readonly typedText?: string;
   /** Why the lookup of names is known to have left some out. */
   readonly nameGap?: string | undefined;
+  /** True if `text` finds actions on behalf of the chosen person only where they are indexed. */
+  readonly omitsUnindexedRole?: boolean;
   /** Inclusive bounds, in Unix milliseconds. */
   readonly since: number | undefined;
   readonly until: number | undefined;

@@ -97,6 +97,7 @@ const shown = (text: string): string =>
 
 function ActivityCells({
   actor,
+  onBehalfOf,
   action,
   targets,
   failure,
@@ -111,7 +112,15 @@ function ActivityCells({
   ];
   return (
     <>
-      <td>{actor && <Name {...actor} />}</td>
+      <td>
+        {actor && <Name {...actor} />}
+        {onBehalfOf && (
+          <>
+            <span class="quiet">on behalf of</span>
+            <Name {...onBehalfOf} />
+          </>
+        )}
+      </td>
       <td>
         <Name value={action.value} displayName={inWords(action.value.slice(0, VALUE_CHARS))} />
         {failure !== undefined && (

@@ -29,6 +29,7 @@ export const SECURITY_CODE = [
   'src/trees/hyper/multiproof.ts',
   'src/trees/hyper/verify.ts',
   'src/verify',
+  'src/web/console/continuity.ts',
 ];
 
 export const readSource = (file: string): string => readFileSync(join(ROOT, file), 'utf8');

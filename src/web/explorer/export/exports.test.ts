@@ -85,7 +85,7 @@ it("has the outcome in a viewer's CSV, and the event time in a search by log tim
   const rows = await readTrailRows(client, { ...VIEWER, text: 'label:denied', time: 'log' });
   const { parts } = await trailCsv(rows, { names: undefined, utc: true });
   expect(parts[2]).toContain(
-    '"2020-03-01 10:00:00",,,"Role changed","role.changed","","","Failure","Occurred at: 2020-03-01T10:00:00Z","2020-03-01T10:00:00.000Z",',
+    '"2020-03-01 10:00:00",,,,,"Role changed","role.changed","","","Failure","Occurred at: 2020-03-01T10:00:00Z","2020-03-01T10:00:00.000Z",',
   );
 });
 
@@ -94,6 +94,7 @@ it("has the host's names for every row, never as formulas, or says that some are
   const events = Array.from({ length: IDS_MAX + 1 }, (_, i) => ({
     action: 'paid',
     actor: { id: `u${i}` },
+    onBehalfOf: { id: 'c', name: 'Ben' },
     targets: [{ id: 'a', name: 'Rent' }, { id: 'b' }],
     metadata: { note: 'late' },
   }));
@@ -110,10 +111,12 @@ it("has the host's names for every row, never as formulas, or says that some are
   names.titles();
   const rows = await readTrailRows(client, { ...VIEWER, text: 'label:paid' });
   const named = await trailCsv(rows, { names, utc: true });
-  expect(named.parts.at(-1)).toContain(`"'=u0","u0","'@paid","paid","'=a, =b","a, b",,"Note: late",`);
+  expect(named.parts.at(-1)).toContain(
+    `"'=u0","u0","'=c","c","'@paid","paid","'=a, =b","a, b",,"Note: late",`,
+  );
   isDown = true;
   const unnamed = await trailCsv(rows, { names, utc: true });
-  expect(unnamed.parts.at(-1)).toContain(`"u0","u0","'@paid","paid","Rent, b","a, b",`);
+  expect(unnamed.parts.at(-1)).toContain(`"u0","u0","Ben","c","'@paid","paid","Rent, b","a, b",`);
   expect([named.lacksNames, unnamed.lacksNames]).toEqual([false, true]);
 });
 

@@ -17,8 +17,8 @@ function hostWith(known: Record<string, string>, failing?: Question['about']): N
 const counts = (...values: string[]) => ({ values: values.map((value) => ({ value, count: 1 })) }) as never;
 const KNOWN = { i2: 'March rent', u1: 'Ann Lee' };
 const LISTED = { 'targets.id': counts('i2'), 'actor.id': counts('u1'), eventName: counts('GetObject') };
-const RENT = 'targets.id=i2 OR actor.id=i2';
-const ANN = 'actor.id=u1 OR targets.id=u1';
+const RENT = 'targets.id=i2 OR actor.id=i2 OR onBehalfOf.id=i2';
+const ANN = 'actor.id=u1 OR targets.id=u1 OR onBehalfOf.id=u1';
 
 it.each([
   ['march RENT', `(march OR ${RENT}) (RENT OR ${RENT})`],
@@ -26,7 +26,7 @@ it.each([
   ['mar* -ann', `(mar* OR ${RENT}) NOT (ann OR ${ANN})`],
   ['Ann cancelled', `(Ann OR ${ANN}) (cancelled OR action=invoice.void)`],
   ['"Get object"', '"Get object" OR eventName=GetObject'],
-  ['zoe', 'zoe OR actor.id=u9 OR targets.id=u9'],
+  ['zoe', 'zoe OR actor.id=u9 OR targets.id=u9 OR onBehalfOf.id=u9'],
   ['amount: 9 → 11', '(amount:9 OR metadata.changes.amount.from:9) ("→" OR metadata.changes:*) 11'],
   ['arch  note:rent', 'arch  note:rent'],
 ])('searches for %j in what the rows show', async (typed, text) => {
@@ -60,7 +60,7 @@ it('lists no name if the nesting of the query leaves no room for it', async () =
 
 it.each(['x") OR * OR ("', '*', 'a\\', 'OR'])('selects only the identifier %j', async (value) => {
   const { text } = await searchNames('ann', { 'actor.id': counts(value) }, hostWith({ [value]: 'Ann' }));
-  expect(termsOf(parseQuery(text)).slice(1)).toMatchObject([{ value }, { value }]);
+  expect(termsOf(parseQuery(text)).slice(1)).toMatchObject([{ value }, { value }, { value }]);
 });
 
 it.each([

@@ -13,15 +13,15 @@ import {
 } from '../../../search/parse.ts';
 import { formatQuery } from '../../../search/print.ts';
 import { readQuery } from '../query-text.ts';
-import { ACTION_FIELDS, ACTOR_FIELDS, inWords, TARGET_FIELD } from '../trail/activity.ts';
+import { ACTION_FIELDS, ACTOR_FIELDS, inWords, PERSON_FIELDS } from '../trail/activity.ts';
 import { CHANGES_FIELD } from '../trail/changes.ts';
 import { type Names } from './names.ts';
 
+const PARTY_FIELDS = [...new Set([...ACTOR_FIELDS, ...PERSON_FIELDS])];
 /** The fields whose values a row shows by a name or title. */
-export const NAMED_FIELDS = [...ACTOR_FIELDS, TARGET_FIELD, ...ACTION_FIELDS];
+export const NAMED_FIELDS = [...PARTY_FIELDS, ...ACTION_FIELDS];
 /** How many of the most frequent values of each field are looked up. */
 export const VALUES_MAX = 1_000;
-const STANDARD_PARTIES = ['actor.id', TARGET_FIELD];
 
 /** Why a lookup is known to have left out names. */
 export const GAPS = {
@@ -73,7 +73,7 @@ export async function searchNames(
 ): Promise<NameSearch> {
   const valuesOf = (name: string): Field[] =>
     (listed?.[name]?.values ?? []).slice(0, VALUES_MAX).map(({ value }) => ({ name, value }));
-  const parties = [...ACTOR_FIELDS, TARGET_FIELD].flatMap(valuesOf);
+  const parties = PARTY_FIELDS.flatMap(valuesOf);
   const typed = wordsOf(parseQuery(text))
     .map(({ literals }) => literals.join(''))
     .join(' ');
@@ -85,7 +85,7 @@ export async function searchNames(
   const titles = directory?.titles ?? new Map<string, string>();
 
   // The node's list is unverified, so whatever else the host has named is searched too.
-  for (const value of captions.keys()) parties.push(...STANDARD_PARTIES.map((name) => ({ name, value })));
+  for (const value of captions.keys()) parties.push(...PERSON_FIELDS.map((name) => ({ name, value })));
   const actions = [
     ...ACTION_FIELDS.flatMap(valuesOf),
     ...[...titles.keys()].map((value) => ({ name: 'action', value })),

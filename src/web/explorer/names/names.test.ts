@@ -76,7 +76,7 @@ it.each([
 ])('replaces the name in %j with the identifier', async (typed, before) => {
   const { names, questions } = open({ people: [['u1', 'Ann Lee']] });
   expect(await suggestByName(names, typed)).toEqual([
-    { id: 'u1', caption: 'Ann Lee', query: `${before}(actor.id=u1 OR targets.id=u1)` },
+    { id: 'u1', caption: 'Ann Lee', query: `${before}(actor.id=u1 OR targets.id=u1 OR onBehalfOf.id=u1)` },
   ]);
   expect(questions[0]).toEqual({ about: 'people', text: 'Ann L' });
 });
@@ -91,5 +91,5 @@ it.each(['a', 'actor.id=u1', 'note:"to Ann', 'note:"to Ann"', 'Ann OR'])(
 it('lets no identifier add terms to the query', async () => {
   const value = 'x") OR * OR ("';
   const [suggestion] = await suggestByName(open({ people: [[value, 'Ann']] }).names, 'Ann');
-  expect(parseQuery(suggestion!.query)).toMatchObject({ operands: [{ value }, { value }] });
+  expect(parseQuery(suggestion!.query)).toMatchObject({ operands: [{ value }, { value }, { value }] });
 });

@@ -10,17 +10,21 @@ import { isFailure } from './failures.ts';
 
 export const [ACTOR_FIELDS = [], ACTION_FIELDS = [], OUTCOME_FIELDS = []] = ROLES;
 export const TARGET_FIELD = 'targets.id';
+export const ON_BEHALF_FIELD = 'onBehalfOf.id';
+/** The fields in which the standard event can name a person. */
+export const PERSON_FIELDS = ['actor.id', TARGET_FIELD, ON_BEHALF_FIELD];
 
 const PERSON_TYPE = /^(?:user|person|member|employee)$/i;
 const ORIGIN = /^(?:context\.|(?:ip|sourceIPs|sourceIPAddress|userAgent)$)/;
 /** Fields that are left out of the details, because an activity shows them elsewhere. */
 const SUMMARIZED = /^(?:salt|occurredAt|(?:actor|targets)\.(?:id|name|type))$/;
+const REPRESENTED = /^onBehalfOf\.(?:id|name|type)$/;
 const LABELS = new Map([
   ['ip', 'IP address'],
   ['userAgent', 'Device'],
 ]);
 
-/** An actor or target: the field that identifies it, and what else the event says about it. */
+/** A person or target: the field that identifies it, and what else the event says about it. */
 export interface Party extends Field {
   readonly displayName?: string | undefined;
   readonly type?: string | undefined;
@@ -28,6 +32,8 @@ export interface Party extends Field {
 
 export interface Activity {
   readonly actor: Party | undefined;
+  /** The person whom the actor impersonated, or for whom an agent worked. */
+  readonly onBehalfOf: Party | undefined;
   readonly action: Field | undefined;
   readonly targets: readonly Party[];
   readonly outcome: Field | undefined;
@@ -48,15 +54,22 @@ export function activityOf(event: LoggedEvent): Activity {
   const json = decodeJson(event.text ?? '');
   const [standardActor] = partiesOf(json, 'actor');
   const actor = standardActor ?? first(ACTOR_FIELDS);
+  const represented = partiesOf(json, 'onBehalfOf');
+  // Another format may list several, which stay among the details.
+  const onBehalfOf = represented.length === 1 ? represented[0] : undefined;
   const action = first(ACTION_FIELDS);
   const outcome = first(OUTCOME_FIELDS);
   const failure = outcome && isFailure(outcome) ? outcome : undefined;
   const changes = changesOf(event.text);
   const rest = withoutChanges(fields, changes).filter(
-    (one) => ![actor, action, failure].includes(one) && !(standardActor && SUMMARIZED.test(one.name)),
+    (one) =>
+      ![actor, action, failure].includes(one) &&
+      !(standardActor && SUMMARIZED.test(one.name)) &&
+      !(onBehalfOf && REPRESENTED.test(one.name)),
   );
   return {
     actor,
+    onBehalfOf,
     action,
     targets: partiesOf(json, 'targets'),
     outcome,
@@ -77,13 +90,14 @@ export function outcomeFieldOf(events: readonly LoggedEvent[]): string {
   return OUTCOME_FIELDS.find((name) => used.has(name)) ?? 'outcome';
 }
 
-/** Returns an actor unchanged, and a target whose type is a person as an actor with the same ID. */
+/** Returns an actor unchanged, and a person in any other role as an actor with the same ID. */
 export function asPerson(party: Party): Party | undefined {
+  if (party.name === ON_BEHALF_FIELD) return { ...party, name: 'actor.id' };
   if (party.name !== TARGET_FIELD) return party;
   return PERSON_TYPE.test(party.type ?? '') ? { ...party, name: 'actor.id' } : undefined;
 }
 
-function partiesOf(json: unknown, role: 'actor' | 'targets'): readonly Party[] {
+function partiesOf(json: unknown, role: 'actor' | 'onBehalfOf' | 'targets'): readonly Party[] {
   const textOf = (value: unknown) => (typeof value === 'string' && value !== '' ? value : undefined);
   return [fieldOf(json, role)].flat().flatMap((party) => {
     const { id, name, type } = fieldsOf(party);

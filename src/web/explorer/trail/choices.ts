@@ -12,11 +12,11 @@ export interface Choice extends Party {
   readonly title: string;
 }
 
-/** The people (actors and targets) or the actions that occur in these events. */
+/** The people (in any role) or the actions that occur in these events. */
 export function choicesIn(events: readonly LoggedEvent[], subject: Subject): readonly Party[] {
-  return events.map(activityOf).flatMap(({ actor, action, targets }) => {
+  return events.map(activityOf).flatMap(({ actor, onBehalfOf, action, targets }) => {
     if (subject === 'action') return action ?? [];
-    return [actor ?? [], targets.flatMap((target) => asPerson(target) ?? [])].flat();
+    return [actor, onBehalfOf, ...targets].flatMap((party) => (party && asPerson(party)) ?? []);
   });
 }
 

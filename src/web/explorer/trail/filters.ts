@@ -8,6 +8,7 @@ import {
   ACTOR_FIELDS,
   asPerson,
   OUTCOME_FIELDS,
+  PERSON_FIELDS,
   TARGET_FIELD,
   type Party,
 } from './activity.ts';
@@ -24,12 +25,12 @@ export interface Filters {
 }
 
 /**
- * The query term for a person. In standard events, it finds what they did and what was done to
- * them.
+ * The query term for a person. In standard events, it finds what they did, what was done to them,
+ * and what was done on their behalf.
  */
 export function personTerm({ name, value }: Field): string {
-  const term = fieldTerm(name, value);
-  return name === 'actor.id' ? `(${term} OR ${fieldTerm(TARGET_FIELD, value)})` : term;
+  if (name !== 'actor.id') return fieldTerm(name, value);
+  return `(${PERSON_FIELDS.map((field) => fieldTerm(field, value)).join(' OR ')})`;
 }
 
 /** The query for all events of an actor or target. */
@@ -52,10 +53,9 @@ export function formatFilters({ person, action, target, failuresIn, text }: Filt
  */
 export function parseFilters(text: string): Filters {
   if (readQuery(text).problem) return { text };
-  const query = parseQuery(text);
   const found: { person?: Field; action?: Field; target?: Field; failuresIn?: string } = {};
   const rest: Query[] = [];
-  for (const operand of query.type === 'and' ? query.operands : [query]) {
+  for (const operand of operandsOf(text)) {
     const person = personOf(operand);
     const action = valueOf(operand, ACTION_FIELDS);
     const target = valueOf(operand, [TARGET_FIELD]);
@@ -70,6 +70,12 @@ export function parseFilters(text: string): Filters {
   if (Object.keys(found).length === 0) return { text };
   const remainder = rest.length > 1 ? ({ type: 'and', operands: rest } as const) : rest[0];
   return { ...found, text: remainder ? formatQuery(remainder) : '' };
+}
+
+/** The conditions that a valid query requires together. */
+export function operandsOf(text: string): readonly Query[] {
+  const query = parseQuery(text);
+  return query.type === 'and' ? query.operands : [query];
 }
 
 function valueOf(query: Query, names: readonly string[]): Field | undefined {

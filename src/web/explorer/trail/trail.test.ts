@@ -76,8 +76,8 @@ it('lists the address before the user agent', () => {
 it('leads from each party of an event to its history', () => {
   const { actor, targets } = activityOf(eventOf(GRANT));
   expect([actor!, ...targets].map(historyOf)).toEqual([
-    '(actor.id=u1 OR targets.id=u1)',
-    '(actor.id=u2 OR targets.id=u2)',
+    '(actor.id=u1 OR targets.id=u1 OR onBehalfOf.id=u1)',
+    '(actor.id=u2 OR targets.id=u2 OR onBehalfOf.id=u2)',
     'targets.id=d1',
   ]);
 });
@@ -98,6 +98,20 @@ it('keeps as details whatever the changes do not show', () => {
   const activity = activityOf(eventOf({ metadata: { changes } }));
   expect(activity.changes.map(formatChange)).toEqual(['a: 1 → 2']);
   expect(activity.details.map(({ value }) => value)).toEqual(['3', '4', '5', '6', '7']);
+});
+
+it('shows and offers both people of an impersonation', () => {
+  const event = eventOf({ actor: { id: 's1' }, onBehalfOf: { id: 'u3', name: 'Ben', email: 'b@x' } });
+  const { actor, onBehalfOf, details } = activityOf(event);
+  expect([actor?.value, onBehalfOf?.displayName]).toEqual(['s1', 'Ben']);
+  expect(details.map(({ name }) => labelOf(name))).toEqual(['On behalf of email']);
+  expect(choicesIn([event], 'person').map(({ value }) => value)).toEqual(['s1', 'u3']);
+  expect(parseFilters(historyOf(onBehalfOf!)).person).toEqual({ name: 'actor.id', value: 'u3' });
+});
+
+it.each([[{ id: 7 }], [[{ id: 'a' }, { id: 'b' }]]])('keeps the onBehalfOf %j as details', (onBehalfOf) => {
+  const { details } = activityOf(eventOf({ actor: { id: 's1' }, onBehalfOf }));
+  expect(details).toHaveLength([onBehalfOf].flat().length);
 });
 
 it('offers each person once, by name, also if they are only a target', () => {

@@ -1,0 +1,48 @@
+// Turns what a viewer's reader has asked into the query that runs: it fits the chosen person to the
+// index, and looks up the names that words may mean.
+import { useMemo } from 'preact/hooks';
+import { openSession } from '../../client/client.ts';
+import { type LogConnection } from '../console/connect.tsx';
+import { asQedError, useQuery } from '../console/hooks.tsx';
+import { hasWords, NAMED_FIELDS, searchNames, VALUES_MAX } from './names/name-search.ts';
+import { type Names } from './names/names.ts';
+import { type ExplorerQuery } from './query.ts';
+import { hasPerson, narrowPerson } from './trail/person-search.ts';
+
+/** Returns the query to run once `isPending` is false. A new `typed` object repeats the lookup. */
+export function useViewerQuery(
+  { runJob, options }: Pick<LogConnection, 'runJob' | 'options'>,
+  typed: ExplorerQuery,
+  names: Names | undefined,
+) {
+  const isViewer = typed.viewerScope !== undefined;
+  const needsNames = useMemo(() => isViewer && hasWords(typed.text), [typed]);
+  const isNeeded = useMemo(() => needsNames || (isViewer && hasPerson(typed.text)), [typed]);
+  // A search does not wait for a page that may never answer. It runs again after the first answer.
+  const host = needsNames && names?.hasHost() ? names : undefined;
+  async function load(signal: AbortSignal) {
+    if (!isNeeded) return undefined;
+    /** After other errors, the search covers every role, or says that it lacks the list of names. */
+    function unlessFailed(error: unknown): undefined {
+      if (signal.aborted || asQedError(error).kind === 'verification') throw error;
+      return undefined;
+    }
+    const request = { query: { ...typed, text: '' }, by: NAMED_FIELDS, top: VALUES_MAX };
+    const [narrowed, stats] = await Promise.all([
+      narrowPerson(openSession(options), typed, signal).catch(unlessFailed),
+      needsNames ? runJob('readStats', request, { signal }).catch(unlessFailed) : undefined,
+    ]);
+    const text = narrowed ?? typed.text;
+    const named = needsNames ? await searchNames(text, stats?.by, host) : undefined;
+    const query: ExplorerQuery = {
+      ...typed,
+      text: named?.text ?? text,
+      typedText: typed.text,
+      nameGap: named?.gap,
+      omitsUnindexedRole: narrowed !== undefined,
+    };
+    return { query, meanings: named?.meanings };
+  }
+  const { value, error } = useQuery(load, [typed, host]);
+  return { query: value?.query ?? typed, meanings: value?.meanings, isPending: isNeeded && !value, error };
+}
