@@ -1,6 +1,6 @@
-// Splitting a saved proof into lines.
+// Splitting a saved proof into lines, and reading one.
 import { setFlagsFromString } from 'node:v8';
-import { splitLines, type ProofFile } from './format.ts';
+import { readLine, splitLines, type ProofFile } from './format.ts';
 
 async function linesOf(file: ProofFile): Promise<string[]> {
   const lines = [];
@@ -26,3 +26,12 @@ it('does not call a file forged because PowerShell has saved it as UTF-16', asyn
     code: 'proof-malformed',
   });
 });
+
+it.each(['{"a":"b"}\n', '{ "a": "b" }\r\n', '{"\\u0061":"b"}\n'])('reads the line %j', (line) => {
+  expect(readLine(line, ['a'])).toEqual({ a: 'b' });
+});
+
+it.each(['{"a":1,"a":1}', '{"a":1,"\\u0061":2}', '{"a":[{"b":"\\"","b":2}]}', '{"a":0,"a":1e8}'])(
+  'refuses the repeated member in %s',
+  (line) => expect(() => readLine(`${line}\n`, ['a'])).toThrow('repeats a member'),
+);
