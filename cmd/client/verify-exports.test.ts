@@ -54,7 +54,7 @@ it.each(STRATEGIES)('names the one removed event after %s', async (strategy) => 
   const result = await verify(dispute);
   expect(result).toMatchObject(difference ? saying(2, difference) : saying(1, 'they prove this to anyone'));
   expect(result.out.split('\n')[0]).toBe(
-    difference ? '1 event is not in the other file' : '1 event was removed',
+    difference ? '1 event is not in the newest file' : '1 event was removed',
   );
   expect(result.text).toContain(REMOVED_ACTION);
   expect(result.text).not.toContain('user.log');
@@ -62,7 +62,7 @@ it.each(STRATEGIES)('names the one removed event after %s', async (strategy) => 
 
   const reversed = await verify(dispute, '@new @old');
   expect(reversed).toMatchObject(saying(result.exitCode, REMOVED_ACTION));
-  expect(reversed.out.split('\n')[0]).toBe(result.out.split('\n')[0]);
+  expect(reversed.text).toContain('Check the order');
 
   const unconfirmed = await verify({ ...dispute, keys: [] });
   expect(unconfirmed).toMatchObject(saying(2, REMOVED_ACTION));
@@ -113,7 +113,7 @@ it('says of a single export that the old key signed it, and that the log has dec
 it.each([
   ['@old @old', 0, 'All files show the log at the same moment'],
   ['@old @old --tenant globex', 1, 'for another tenant'],
-  ['@new @old', 1, 'the last file is not the newest'],
+  ['@new @old', 1, 'give the newest export last'],
   ['@old @0', 2, 'not an export'],
   ['@old @absent', 64, 'absent cannot be read'],
   ['@old /dev/null', 64, 'not a regular file'],

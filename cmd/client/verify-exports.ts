@@ -18,12 +18,13 @@ import { comparisonReport } from '../../src/web/verifier/comparison/report.ts';
 import { eventTable } from '../../src/web/verifier/event-table.ts';
 import { formatJson } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
+import { writeOutputParts } from '../cli/output-file.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { formatTable } from '../cli/table.ts';
 import { wrap } from '../cli/text-width.ts';
 import { visible } from './print-events.ts';
 import { formatVerdict } from './print.ts';
-import { checkReportPath, writeReport } from './verify-report.ts';
+import { checkReportPath } from './verify-report.ts';
 
 /** Maximum number of events that are printed for one kind of difference, without --show-events. */
 const PRINTED_MAX = 20;
@@ -48,15 +49,16 @@ export async function verifyExports(
   if (flags.json) context.out(formatJson(comparisonJson(comparison, text)));
   else {
     print(text, flags, context);
-    const { status, isReordered } = comparison;
-    const caveats = isReordered ? ['the last file is not the newest: check the order'] : [];
+    const { status, ahead } = comparison;
+    const caveats = ahead.length > 0 ? ['check the order: give the newest export last'] : [];
     context.err(
       formatVerdict({ status, checks: [], notChecked: [] }, { headline: text.title, caveats }),
       status,
     );
   }
-  if (flags.report !== undefined)
-    await writeReport(flags.report, comparisonReport(comparison, context.now()), context);
+  if (flags.report === undefined) return;
+  await writeOutputParts(flags.report, '--report', comparisonReport(comparison, context.now()));
+  context.err(`The report is in ${flags.report}.`);
 }
 
 const unreadable = (path: string, cause: unknown) =>
@@ -72,7 +74,7 @@ function sizeOf(path: string): number {
   throw usage(`${path} is not a regular file`, { hint: 'A comparison may read it twice, so save it first.' });
 }
 
-/** One progress bar covers the verification of all files, and another each second reading. */
+/** One progress bar covers the verification of all files, and another each further reading. */
 function sourcesOf(paths: readonly string[], context: ProcessContext): readonly ExportSource[] {
   const sizes = paths.map(sizeOf);
   const verifying = { done: 0, total: sizes.reduce((sum, size) => sum + size), unit: 'MB verified' };
@@ -99,9 +101,9 @@ function print(text: ComparisonText, flags: OutputFlags, context: ProcessContext
   const { title, sections, paragraphs, files, limits } = text;
   const blocks = [
     [title],
-    ...sections.map((section) => sectionLines(section, flags)),
+    ...sections.filter(({ events }) => events.length > 0).map((section) => sectionLines(section, flags)),
     paragraphs.map((paragraph) => wrap(paragraph).replaceAll('\n    ', '\n')),
-    ['Files, oldest first:', ...files.flatMap((file) => fileLines(file, flags))],
+    ['Files, in the order that you gave:', ...files.flatMap((file) => fileLines(file, flags))],
     flags.verbose ? ['Not checked:', ...limits.map((limit) => wrap(`  ${limit}`))] : [],
   ];
   context.out(
@@ -117,7 +119,7 @@ function sectionLines({ title, explanation, count, events }: EventSection, flags
   const { titles, rows } = eventTable(shown.map(({ event }) => event));
   const table = [titles, ...rows.map(({ cells }) => cells)].map((cells) => cells.map(visible));
   const [head, ...lines] = formatTable(table).split('\n');
-  const advice = shown.length < events.length ? 'use --show-events' : '--json has all their versions';
+  const advice = count === events.length ? 'use --show-events' : '--report FILE.html lists them all';
   return [
     `${title}:`,
     wrap(`  ${explanation}`),
@@ -143,7 +145,7 @@ function fileLines({ name, summary, problems, unconfirmedKey, facts }: FileText,
 }
 
 function comparisonJson(comparison: ExportComparison, { title, paragraphs }: ComparisonText): object {
-  const { status, isProof, isReordered, unchanged, files, rejected, differences } = comparison;
+  const { status, isProof, ahead, unchanged, files, rejected, differences } = comparison;
   return {
     verified: status === 'verified',
     verdict: {
@@ -152,7 +154,7 @@ function comparisonJson(comparison: ExportComparison, { title, paragraphs }: Com
       notChecked: COMPARISON_CAVEATS,
     },
     proof: isProof,
-    reordered: isReordered,
+    reordered: ahead.length > 0,
     notes: paragraphs,
     files: files.map(({ name, vkey, isConfirmed, content, checks }) => ({
       name,

@@ -38,7 +38,7 @@ export function checkReportPath(path: string): void {
     throw usage(`--report: ${path} exists and is not an HTML file`, { hint: 'Choose another name.' });
 }
 
-export async function writeReport(path: string, html: string, context: ProcessContext): Promise<void> {
+async function writeReport(path: string, html: string, context: ProcessContext): Promise<void> {
   try {
     await writeOutputFile(path, html);
     context.err(`The report is in ${path}.`);

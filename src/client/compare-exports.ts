@@ -14,7 +14,7 @@ export interface CompareOptions {
   readonly primitives?: Primitives | undefined;
 }
 
-/** Give the files in the order of their export. One that does not verify is part of the result. */
+/** Give the newest file last. One that does not verify is part of the result. */
 export async function compareExports(
   files: readonly ExportSource[],
   { trusts, request = {}, primitives = PORTABLE }: CompareOptions,

@@ -135,6 +135,7 @@ it.each(seedList(8, testSeed()))('accuses no honest log, seed %d', async (seed) 
     const genuine = await compareTexts(exports, trusts);
     expect(genuine.rejected).toEqual([]);
     expectNoAccusation(genuine);
+    expectNoAccusation(await compareTexts(wholeTrails.toReversed(), trusts));
     if (!hasLost) expect((await compareTexts(wholeTrails, trusts)).status).toMatch(/verified|partial/);
   }
   const edited = Array.from({ length: 100 }, () => randomEdit(random, random.pick(exports)));
@@ -154,8 +155,9 @@ it.each(seedList(4, testSeed()))('passes no later export without the event, seed
   const kept = labelExport(original, { tenant: 'acme' });
   for (const rebuilt of [new ReferenceLog(), new ReferenceLog('example.org/log/2', 2)]) {
     for (const event of events.slice(0, 3 + random.below(4))) rebuilt.append([event]);
-    rebuilt.append([randomEvent(random)], { time: START + 60_000 });
-    for (let left = 12; left > 0; left--) {
+    for (let left = 24; left > 0; left--) {
+      // The first half of the exports is dated before the kept one.
+      if (left === 12) rebuilt.append([randomEvent(random)], { time: START + 60_000 });
       const text = randomExport(random, rebuilt);
       const offered = random.chance(0.3) ? randomEdit(random, text) : text;
       const result = await compareTexts([kept, offered], [original.signer.vkey, rebuilt.signer.vkey]);

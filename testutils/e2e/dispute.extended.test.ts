@@ -11,7 +11,9 @@ import {
   type Strategy,
   type Visit,
 } from '../fixtures/dishonest-operator.ts';
+import { labelExport } from '../fixtures/reference-export.ts';
 import { ROOT } from '../project/sources.ts';
+import { ReferenceLog } from '../reference/log.ts';
 import { startBrowser } from './browser.ts';
 import {
   builtConsole,
@@ -27,7 +29,7 @@ const JARGON = /version|payload|checkpoint/i;
 const FIRST_VISIT = 'remembers no earlier visit';
 const NEW_KEY = 'cannot tell whether the events that you saw under the earlier key';
 const REMOVED = { title: /^1 event was removed/, tone: 'bad' };
-const ABSENT = { title: /^Could not verify: 1 event is not in the other file/, tone: 'warn' };
+const ABSENT = { title: /^Could not verify: 1 event is not in the newest file/, tone: 'warn' };
 
 /** What the viewer notices on the second visit, and what the verifier concludes. */
 const EXPECTED: Record<Strategy, readonly ['alarm' | 'new key' | 'nothing', typeof REMOVED]> = {
@@ -56,7 +58,9 @@ describeInBrowser((browserPath) => {
 
   const press = (name: string) => page.getByRole('button', { name }).click();
   const choose = (...files: ReturnType<typeof fileOf>[]) =>
-    page.getByLabel('choose files').setInputFiles(files);
+    page.getByLabel('Earlier exports').setInputFiles(files);
+  const chooseNewest = (file: ReturnType<typeof fileOf>) =>
+    page.getByLabel('Newest export').setInputFiles(file);
   const visibleText = () => page.locator('main').innerText();
 
   async function download(button: string): Promise<string> {
@@ -115,7 +119,8 @@ describeInBrowser((browserPath) => {
     const errors = collectPageErrors(page, VERIFIER);
     await page.goto(VERIFIER);
     await page.getByLabel('Log key').fill(keys.join('\n'));
-    await choose(fileOf('march', older), fileOf('april', newer));
+    await choose(fileOf('march', older));
+    await chooseNewest(fileOf('april', newer));
     expect(await result()).toEqual({ title: expect.stringMatching(title) as string, tone });
     expect(await page.locator('section').first().locator('tbody').allInnerTexts()).toEqual([
       expect.stringMatching(/2026-03-02 09:02[^]*Alice Ng[^]*Money sent[^]*Offshore Ltd[^]*250000 EUR/),
@@ -136,16 +141,50 @@ describeInBrowser((browserPath) => {
     }`);
     for (let drops = 0; drops < 2; drops++) await page.dispatchEvent('h1', 'drop', { dataTransfer });
     expect(await page.locator('.verifier-files bdi').allInnerTexts()).toEqual(['april', 'march']);
+    expect((await result()).title).toMatch(/^Not compared yet/);
+    await press('Mark as newest: april');
     expect(await result()).toMatchObject({ tone: 'warn' });
     await page.getByLabel('Log key').fill(keys[0]!);
     expect(await result()).toEqual({ title: expect.stringMatching(REMOVED.title) as string, tone: 'bad' });
     expect(await findA11yViolations(page)).toEqual([]);
 
+    await press('Show 2 events');
+    await waitForText(page, 'user.logout');
+
     await press('Remove april');
     expect(await result()).toMatchObject({ tone: 'good' });
     expect(await visibleText()).not.toMatch(JARGON);
-    await choose(fileOf('events.csv', 'Time,Person\r\n'));
+    await chooseNewest(fileOf('events.csv', 'Time,Person\r\n'));
     expect(await result()).toMatchObject({ tone: 'warn' });
+  });
+
+  it('reaches every event that a log has lost by being set back, and lets the user swap the files', async () => {
+    const log = new ReferenceLog();
+    log.append([{ payload: 'first', tenant: 'acme' }]);
+    const shorter = labelExport(log, { tenant: 'acme' });
+    const payloads = [REMOVED_ACTION, ...Array.from({ length: 1_000 }, (_, at) => `decoy ${at}`)];
+    log.append(payloads.map((payload) => ({ payload, tenant: 'acme' })));
+    await page.goto(VERIFIER);
+    await page.getByLabel('Log key').fill(log.signer.vkey);
+    await chooseNewest(fileOf('april', shorter));
+    await choose(fileOf('march', labelExport(log, { tenant: 'acme' })));
+    expect(await result()).toEqual({
+      title: 'Could not verify: 1,001 events are not in the newest file',
+      tone: 'warn',
+    });
+    await page.getByLabel('Go to row').fill('981');
+    await press('Go');
+    await waitForText(page, '981 to 1,000 of 1,001');
+    await press('Next');
+    await waitForText(page, '1,001 to 1,001');
+    expect(await visibleText()).toContain(REMOVED_ACTION);
+    expect(await findA11yViolations(page)).toEqual([]);
+    await press('Previous');
+    await waitForText(page, '981 to 1,000');
+    expect(await download('Save the report')).toContain(REMOVED_ACTION);
+
+    await press('Mark as newest: march');
+    expect(await result()).toEqual({ title: '1 event is unchanged', tone: 'good' });
   });
 
   it('does not blame an export after a recovery has lost its events', async () => {

@@ -37,7 +37,7 @@ export const CAVEAT_WORDS: Readonly<Record<CaveatCode, string>> = {
   'events-outside-files': 'events that are in no older file, and the rest of the log',
   'current-log': 'what the log shows now, or to anyone else. No stored head is used',
   'export-times':
-    'when the files were exported. A signed time is that of the last event in the log, by its own clock. If the true order is the reverse, inserted and later events were removed',
+    'when the files were exported, and so which is the newest. A signed time is that of the last event in the log, by its own clock. If the true order is the reverse, inserted and later events were removed',
   'erasure-justification': 'whether an erasure was justified',
   'skipped-checks': 'the checks after one that did not pass',
   'private-data':

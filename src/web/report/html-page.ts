@@ -50,7 +50,7 @@ pre:last-child { margin-bottom: 0; }
 .changes { break-inside: auto; } .changes h3 { font-size: 1rem; margin: 1.4rem 0 .2rem; } .changes tr { break-inside: avoid; }
 .changes td, .changes th { text-align: left; vertical-align: top; font-size: .875rem; }
 .changes th:first-child { width: 25%; } .changes th:nth-child(2) { width: 17%; }
-.events { break-inside: auto; } .events tbody { border-top: 1px solid var(--line); break-inside: avoid; }
+.events { break-inside: auto; overflow-x: auto; } .events tbody { border-top: 1px solid var(--line); break-inside: avoid; }
 .events td, .events th { text-align: left; vertical-align: top; font-size: .875rem; border: 0; overflow-wrap: break-word; }
 .events td:last-child { overflow-wrap: anywhere; } .events td[colspan] { color: var(--soft); font-size: .75rem; padding-top: 0; }
 @media print { body { background: none; } section, .verdict { break-inside: avoid; } }
@@ -58,6 +58,11 @@ pre:last-child { margin-bottom: 0; }
 
 /** `body` is HTML. */
 export function page(title: string, time: number, body: string): string {
+  return pageStart(title, time) + body + PAGE_END;
+}
+
+/** The HTML before the body, for a page that is written in parts. */
+export function pageStart(title: string, time: number): string {
   return `<!doctype html>
 <html lang="en">
 <head>
@@ -70,12 +75,10 @@ export function page(title: string, time: number, body: string): string {
 <body>
 <main>
 <h1>${escape(title)}</h1>
-${body}
-</main>
-</body>
-</html>
 `;
 }
+
+export const PAGE_END = '\n</main>\n</body>\n</html>\n';
 
 export function checksSection(checks: readonly CheckResult[]): string {
   return section('What was checked', 'ul', checks.map(item));

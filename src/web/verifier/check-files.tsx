@@ -27,7 +27,7 @@ interface Options {
 
 export type Outcome = { readonly report: FileReport } | { readonly comparison: ExportComparison };
 
-/** Needs at least one file, and a key if there is only one. */
+/** Needs at least one file, and a key if there is only one. The newest file comes last. */
 export async function checkFiles(files: readonly File[], options: Options): Promise<Outcome> {
   const { trusts, request, signal, onProgress } = options;
   const started = new Set<File>();
@@ -45,9 +45,7 @@ export async function checkFiles(files: readonly File[], options: Options): Prom
     }
   }
   if (files.length > 1) {
-    const sources = files
-      .toSorted((a, b) => a.lastModified - b.lastModified)
-      .map((file) => ({ name: file.name, read: () => read(file) }));
+    const sources = files.map((file) => ({ name: file.name, read: () => read(file) }));
     return { comparison: await compareExports(sources, { trusts, request }) };
   }
   const file = files[0]!;

@@ -1,40 +1,30 @@
 // The result of comparing exports: one sentence, the events that it is about, and then the files.
-import { useMemo } from 'preact/hooks';
+import { useMemo, useState } from 'preact/hooks';
 import { type ExportComparison } from '../../verify/saved/exports/compare.ts';
 import { Facts, Note, saveAs } from '../console/components.tsx';
-import { qualifyTitle, VERDICT_TONES } from '../console/format.ts';
-import { describeComparison } from './comparison/describe.ts';
+import { formatCount, qualifyTitle, sentence, VERDICT_TONES } from '../console/format.ts';
+import { useCounter, useQuery } from '../console/hooks.tsx';
+import { describeComparison, type EventSection } from './comparison/describe.ts';
 import { comparisonReport } from './comparison/report.ts';
-import { EventList } from './event-list.tsx';
+import { EventPages } from './event-list.tsx';
 
 export function ComparisonResult({ comparison }: { readonly comparison: ExportComparison }) {
   const { status, title, paragraphs, sections, files, limits } = useMemo(
     () => describeComparison(comparison),
     [comparison],
   );
-  function saveReport(): void {
-    const oldest = comparison.files[0]?.content;
-    const tenant = oldest?.kind === 'label' ? oldest.tenant?.name : undefined;
-    saveAs('comparison.html', comparisonReport(comparison, Date.now()), tenant);
-  }
   return (
     <>
       <Note tone={VERDICT_TONES[status]} title={qualifyTitle(status, title)}>
         {paragraphs.map((paragraph) => (
           <p key={paragraph}>{paragraph}</p>
         ))}
-        <button type="button" onClick={saveReport}>
-          Save the report
-        </button>
+        <SaveReport comparison={comparison} />
       </Note>
-      {sections.map((section, i) => (
-        <section key={i}>
-          <h2>{section.title}</h2>
-          <p>{section.explanation}</p>
-          <EventList events={section.events} total={section.count} />
-        </section>
+      {sections.map((section) => (
+        <Section key={section.kind} {...section} />
       ))}
-      <h2>The files, oldest first</h2>
+      <h2>The files, in the order that you gave</h2>
       {files.map(({ name, summary, problems, unconfirmedKey }, i) => (
         <div key={i} class="verifier-file">
           <bdi>{name}</bdi>
@@ -60,6 +50,50 @@ export function ComparisonResult({ comparison }: { readonly comparison: ExportCo
           <Facts key={i} facts={{ File: name, ...Object.fromEntries(facts) }} />
         ))}
       </details>
+    </>
+  );
+}
+
+function Section(section: EventSection) {
+  const [isOpen, setOpen] = useState(section.events.length > 0);
+  return (
+    <section>
+      <h2>{section.title}</h2>
+      <p>{section.explanation}</p>
+      {isOpen ? (
+        <EventPages {...section} />
+      ) : (
+        <button type="button" onClick={() => setOpen(true)}>
+          Show {formatCount(section.count, 'event')}
+        </button>
+      )}
+    </section>
+  );
+}
+
+function SaveReport({ comparison }: { readonly comparison: ExportComparison }) {
+  const [clicks, click] = useCounter();
+  async function save(): Promise<boolean> {
+    if (clicks === 0) return false;
+    // The browser can move a Blob to the disk, which it cannot do with a string.
+    const parts: Blob[] = [];
+    for await (const part of comparisonReport(comparison, Date.now())) parts.push(new Blob([part]));
+    const first = comparison.files[0]?.content;
+    saveAs('comparison.html', parts, first?.kind === 'label' ? first.tenant?.name : undefined);
+    return true;
+  }
+  const { value: isSaved, error } = useQuery(save, [clicks], { retries: false });
+  const isBusy = clicks > 0 && isSaved !== true && !error;
+  return (
+    <>
+      <button type="button" aria-disabled={isBusy} onClick={isBusy ? undefined : click}>
+        {isBusy ? 'Saving…' : 'Save the report'}
+      </button>
+      {error && (
+        <p>
+          The report was not saved. {sentence(error.message)} {error.hint}
+        </p>
+      )}
     </>
   );
 }

@@ -5,13 +5,17 @@ import { messageOf } from '../../client/display/message.ts';
 import { revealControls } from '../../client/display/reveal-controls.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { type LoggedEvent } from '../../verify/logged-event.ts';
+import { firstBatch } from '../../verify/saved/exports/differences.ts';
+import { fieldOf, onSubmit } from '../console/components.tsx';
 import { Content } from '../console/content.tsx';
-import { formatNumber } from '../console/format.ts';
+import { formatNumber, sentence } from '../console/format.ts';
+import { useQuery } from '../console/hooks.tsx';
 import { activityOf, inWords, labelOf, type Activity } from '../explorer/trail/activity.ts';
 import { formatChange } from '../explorer/trail/changes.ts';
+import { type EventSection } from './comparison/describe.ts';
 import { eventTable } from './event-table.ts';
 
-const FIRST_ROWS = 20;
+const PAGE_ROWS = 20;
 const VALUE_CHARS = 200;
 const DETAILS_MAX = 3;
 const TITLES = ['Time', 'Person', 'Action', 'Target', 'Details'];
@@ -22,43 +26,89 @@ interface ListedEvent {
   readonly note?: string;
 }
 
-/** `total` also counts the events that were too many to keep. */
-export function EventList({
-  events,
-  total,
-}: {
-  readonly events: readonly ListedEvent[];
-  readonly total: number;
-}) {
-  const [limit, setLimit] = useState(FIRST_ROWS);
-  const listed = events.slice(0, limit);
+/** Events that are all in memory. */
+export function EventList({ events }: { readonly events: readonly ListedEvent[] }) {
+  const [limit, setLimit] = useState(PAGE_ROWS);
   return (
     <>
-      {listed.length > 0 && (
-        <table class="verifier-events">
-          <thead>
-            <tr>
-              {TITLES.map((title) => (
-                <th key={title}>{title}</th>
-              ))}
-            </tr>
-          </thead>
-          {listed.map((one, i) => (
-            <Row key={i} {...one} />
-          ))}
-        </table>
-      )}
-      {total > listed.length && (
+      <EventTable events={events.slice(0, limit)} />
+      {events.length > limit && (
         <p class="quiet">
-          Showing {formatNumber(listed.length)} of {formatNumber(total)}.{' '}
-          {events.length > limit && (
-            <button type="button" onClick={() => setLimit(5 * limit)}>
-              Show more
-            </button>
-          )}
+          Showing {formatNumber(limit)} of {formatNumber(events.length)}.{' '}
+          <button type="button" onClick={() => setLimit(5 * limit)}>
+            Show more
+          </button>
         </p>
       )}
     </>
+  );
+}
+
+/** Any number of events, page by page. One batch is in memory, and the others stay in the files. */
+export function EventPages({ count, events, readFrom }: EventSection) {
+  // The positions of the first event on the page, and of the first one in memory.
+  const [{ start, batchStart }, setPosition] = useState({ start: 0, batchStart: 0 });
+  const { value, error } = useQuery(() => firstBatch(readFrom(batchStart)), [readFrom, batchStart], {
+    retries: false,
+  });
+  const batch = value ?? events.slice(batchStart);
+  const page = batch.slice(start - batchStart, start - batchStart + PAGE_ROWS);
+  const end = start + page.length;
+  function goTo(position: number): void {
+    const isInBatch = position >= batchStart && position < batchStart + batch.length;
+    setPosition({ start: position, batchStart: isInBatch ? batchStart : position });
+  }
+  return (
+    <>
+      {count > page.length && (
+        <form class="verifier-pages" onSubmit={onSubmit((form) => goTo(Number(fieldOf(form, 'row')) - 1))}>
+          <span class="quiet">
+            {page.length > 0
+              ? `${formatNumber(start + 1)} to ${formatNumber(end)} of ${formatNumber(count)}`
+              : !error && 'Reading the files…'}
+          </span>
+          <button type="button" disabled={start === 0} onClick={() => goTo(Math.max(0, start - PAGE_ROWS))}>
+            Previous
+          </button>
+          <button type="button" disabled={end === count} onClick={() => goTo(end)}>
+            Next
+          </button>
+          <input
+            name="row"
+            type="number"
+            min={1}
+            max={count}
+            required
+            aria-label="Go to row"
+            placeholder="Row"
+          />
+          <button type="submit">Go</button>
+        </form>
+      )}
+      {error && (
+        <p class="verifier-invalid">
+          {sentence(error.message)} {error.hint}
+        </p>
+      )}
+      {page.length > 0 && <EventTable key={start} events={page} />}
+    </>
+  );
+}
+
+function EventTable({ events }: { readonly events: readonly ListedEvent[] }) {
+  return (
+    <table class="verifier-events">
+      <thead>
+        <tr>
+          {TITLES.map((title) => (
+            <th key={title}>{title}</th>
+          ))}
+        </tr>
+      </thead>
+      {events.map((one, i) => (
+        <Row key={i} {...one} />
+      ))}
+    </table>
   );
 }
 

@@ -53,63 +53,107 @@ function describeTrusts(trusts: EnteredKeys['trusts']): string {
   return `Trusting ${names.join(' and ')}.`;
 }
 
-interface FileFieldProps {
-  readonly files: readonly File[];
-  readonly onChange: (files: readonly File[]) => void;
+/** Only the user says which export is the newest: names and dates come from the operator. */
+export interface ChosenFiles {
+  readonly earlier: readonly File[];
+  readonly newest: File | undefined;
+}
+
+export const newestLast = ({ earlier, newest }: ChosenFiles): readonly File[] =>
+  newest ? [...earlier, newest] : earlier;
+
+interface FileFieldsProps {
+  readonly chosen: ChosenFiles;
+  readonly onChange: (chosen: ChosenFiles) => void;
 }
 
 const isSame = (a: File, b: File): boolean =>
   a.name === b.name && a.size === b.size && a.lastModified === b.lastModified;
 
-export function FileField({ files, onChange }: FileFieldProps) {
-  function add(chosen: FileList | null): void {
-    const added = Array.from(chosen ?? []).filter((one) => !files.some((file) => isSame(file, one)));
-    if (added.length > 0) onChange([...files, ...added]);
+export function FileFields({ chosen, onChange }: FileFieldsProps) {
+  const { earlier, newest } = chosen;
+  const files = newestLast(chosen);
+  function addEarlier(given: readonly File[]): void {
+    const added = given.filter((one) => !files.some((file) => isSame(file, one)));
+    if (added.length > 0) onChange({ earlier: [...earlier, ...added], newest });
   }
-  // The whole page takes files. Otherwise the browser would open one that misses the zone.
+  /** The file that was the newest becomes an earlier one, so that no evidence drops out. */
+  function setNewest(file: File | undefined): void {
+    if (file) onChange({ earlier: files.filter((one) => !isSame(one, file)), newest: file });
+  }
+  function remove(file: File): void {
+    onChange({
+      earlier: earlier.filter((one) => one !== file),
+      newest: file === newest ? undefined : newest,
+    });
+  }
+  // The whole page takes files. Otherwise the browser would open one that misses both zones.
   useLayoutEffect(() => {
     function onDrag(event: DragEvent): void {
       const isFileInput = event.target instanceof HTMLInputElement && event.target.type === 'file';
       if (isFileInput || !event.dataTransfer?.types.includes('Files')) return;
       event.preventDefault();
-      if (event.type === 'drop') add(event.dataTransfer.files);
+      if (event.type === 'drop') addEarlier(Array.from(event.dataTransfer.files));
     }
     const stop = new AbortController();
     for (const type of ['dragover', 'drop'] as const) addEventListener(type, onDrag, stop);
     return () => stop.abort();
-  }, [files]);
+  }, [chosen]);
+  const item = (file: File) => (
+    <li key={file}>
+      <bdi>{revealControls(file.name)}</bdi>
+      {file !== newest && (
+        <button
+          type="button"
+          class="link"
+          aria-label={`Mark as newest: ${file.name}`}
+          onClick={() => setNewest(file)}
+        >
+          Mark as newest
+        </button>
+      )}
+      <button type="button" class="link" aria-label={`Remove ${file.name}`} onClick={() => remove(file)}>
+        Remove
+      </button>
+    </li>
+  );
   return (
     <>
       <h2>2. Files</h2>
-      <label class="panel verifier-drop">
-        {files.length === 0
-          ? 'Drop your exports here, or choose files'
-          : 'To compare, drop more exports here, or choose files'}
-        <input
-          type="file"
-          multiple
-          onChange={({ currentTarget }) => {
-            add(currentTarget.files);
-            // Allows a removed file to be selected again.
-            currentTarget.value = '';
-          }}
-        />
-      </label>
-      <ul class="verifier-files">
-        {files.map((file) => (
-          <li key={file}>
-            <bdi>{revealControls(file.name)}</bdi>
-            <button
-              type="button"
-              class="link"
-              aria-label={`Remove ${file.name}`}
-              onClick={() => onChange(files.filter((one) => one !== file))}
-            >
-              Remove
-            </button>
-          </li>
-        ))}
-      </ul>
+      <p class="quiet">To compare exports, fill both places. To check one file by itself, use either.</p>
+      <div class="verifier-places">
+        <div>
+          <DropZone title="Earlier exports" multiple onFiles={addEarlier} />
+          <ul class="verifier-files">{earlier.map(item)}</ul>
+        </div>
+        <div>
+          <DropZone title="Newest export" multiple={false} onFiles={([file]) => setNewest(file)} />
+          <ul class="verifier-files">{newest && item(newest)}</ul>
+        </div>
+      </div>
     </>
+  );
+}
+
+interface DropZoneProps {
+  readonly title: string;
+  readonly multiple: boolean;
+  readonly onFiles: (files: readonly File[]) => void;
+}
+
+function DropZone({ title, multiple, onFiles }: DropZoneProps) {
+  return (
+    <label class="panel verifier-drop">
+      <b>{title}</b> {multiple ? 'Drop them here, or choose files' : 'Drop it here, or choose a file'}
+      <input
+        type="file"
+        multiple={multiple}
+        onChange={({ currentTarget }) => {
+          onFiles(Array.from(currentTarget.files ?? []));
+          // Allows a removed file to be selected again.
+          currentTarget.value = '';
+        }}
+      />
+    </label>
   );
 }

@@ -12,29 +12,31 @@ import { revealControls } from '../../client/display/reveal-controls.ts';
 import { checkFiles, type Progress } from './check-files.tsx';
 import { ComparisonResult } from './comparison-result.tsx';
 import { EventList } from './event-list.tsx';
-import { FileField, KeyFields } from './fields.tsx';
+import { FileFields, KeyFields, newestLast, type ChosenFiles } from './fields.tsx';
 import { readKeys, requestOf, type Expectation } from './inputs.ts';
 import { VERSIONS_COVERED } from './scope.ts';
 import { headingOf, TOO_LARGE, type FileReport } from './verify-file.ts';
 
 function Verifier() {
   const [keys, setKeys] = useState([readKeys('')]);
-  const [files, setFiles] = useState<readonly File[]>([]);
+  const [chosen, setChosen] = useState<ChosenFiles>({ earlier: [], newest: undefined });
   const [expectation, setExpectation] = useState<Expectation>();
   const [progress, setProgress] = useState<Progress>();
+  const files = newestLast(chosen);
   const trusts = keys.flatMap((field) => field.trusts);
   // An invalid field may be the one that revokes a key. Without any key, several files can still
   // be compared, although that proves nothing.
   const needsKey =
     keys.some(({ problem }) => problem !== undefined) || (files.length === 1 && trusts.length === 0);
-  const isReady = files.length > 0 && !needsKey;
+  const needsNewest = files.length > 1 && !chosen.newest;
+  const isReady = files.length > 0 && !needsKey && !needsNewest;
   async function check(signal: AbortSignal) {
     setProgress(undefined);
     if (!isReady) return undefined;
     const request = expectation ? requestOf(expectation) : {};
     return checkFiles(files, { trusts, request, signal, onProgress: setProgress });
   }
-  const { value: outcome, error } = useQuery(check, [files, keys, expectation], { retries: false });
+  const { value: outcome, error } = useQuery(check, [chosen, keys, expectation], { retries: false });
 
   return (
     <main class="verifier">
@@ -53,9 +55,10 @@ function Verifier() {
         </p>
       )}
       <KeyFields keys={keys} onInput={(field, text) => setKeys(keys.toSpliced(field, 1, readKeys(text)))} />
-      <FileField files={files} onChange={setFiles} />
+      <FileFields chosen={chosen} onChange={setChosen} />
       <div aria-live="polite">
         {files.length > 0 && needsKey && <Note tone="warn" title="Not verified yet: enter the log key" />}
+        {needsNewest && <Note tone="warn" title="Not compared yet: add or mark the newest export" />}
         {isReady && !outcome && !error && (
           <Note tone="plain" title={progress?.text ?? 'Verifying…'}>
             <progress aria-label="Progress" value={progress?.share ?? 0} />
@@ -101,7 +104,7 @@ function Result({ tone, title, detail, plainDetail, scope, verdict, events }: Fi
       {events?.[0] && (
         <>
           <h2>Events in the file</h2>
-          <EventList events={events.map((event) => ({ event }))} total={events.length} />
+          <EventList events={events.map((event) => ({ event }))} />
         </>
       )}
     </>

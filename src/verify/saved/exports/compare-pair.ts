@@ -1,7 +1,9 @@
-// Compares two verified exports: docs/reference/spec.md, "Comparison of exports".
+// Compares two verified exports: docs/reference/spec.md, section 9, "Comparison of exports".
 //
-// Versions and entries decide whether the files contradict each other. Content only decides what a
-// difference is called: a rebuilt log shifts every later event, and one removal must read as one.
+// Either party to a dispute may lie, so two questions are kept apart. `relateFiles` decides whether
+// the files are proof, from signed entries alone, and gives the same answer in either order.
+// `nameEvents` only decides what each difference is called. It uses the order that the caller has
+// stated, and content: a rebuilt log shifts every later event, and one removal must read as one.
 import { formatVkey } from '../../../crypto/vkey.ts';
 import { type PayloadStatus } from '../../../protocol/proofs/payloads.ts';
 import { ONE_KEY, relate } from '../../relate.ts';
@@ -34,16 +36,18 @@ export const OUTCOMES = {
 } as const;
 export type Outcome = keyof typeof OUTCOMES;
 
-export interface PairRelation {
-  /** True if no single, correctly indexed history has both files. */
-  readonly isContradictory: boolean;
-  /** The given, unrevoked vkey that has signed both files, if any. Only then is there proof. */
-  readonly sharedKey: string | undefined;
-  readonly hasOtherKey: boolean;
-  readonly hasOtherTenant: boolean;
-  /** True if the smaller tree has the later time, under one key or under the earlier of two. */
-  readonly hasShrunk: boolean;
-}
+/** How two files relate, with the verdict that each case allows. The first that applies counts. */
+export const RELATIONS = {
+  /** No single, correctly indexed history has both files, and one trusted key has signed both. */
+  proof: 'failed',
+  /** The files contradict each other, but their keys differ, or are unconfirmed or revoked. */
+  conflict: 'incomplete',
+  /** The files are for different tenant IDs, so they can share no entry. */
+  'other-tenant': 'incomplete',
+  /** One history can have both files. Either may still lack events of the other. */
+  compatible: 'verified',
+} as const;
+export type PairRelation = keyof typeof RELATIONS;
 
 /** Receives the outcome of a row of one file, and the row of the same event in the other, or -1. */
 export type OutcomeSink = (file: ReadExport, row: number, outcome: Outcome, partner: number) => void;
@@ -64,7 +68,38 @@ const sideOf = (file: ReadExport): Side => ({
 const unpairedRows = ({ file, partners }: Side): Uint32Array =>
   file.events.rows().filter((row) => partners[row] === NO_PARTNER);
 
-export function comparePair(olderFile: ReadExport, newerFile: ReadExport, sink: OutcomeSink): PairRelation {
+export function relateFiles(one: ReadExport, other: ReadExport): PairRelation {
+  if (areContradictory(one, other))
+    return one.signers.some((vkey) => other.signers.includes(vkey)) ? 'proof' : 'conflict';
+  return haveOtherTenants(one.selection, other.selection) ? 'other-tenant' : 'compatible';
+}
+
+export const haveOneKey = (one: ReadExport, other: ReadExport): boolean =>
+  formatVkey(one.head.key) === formatVkey(other.head.key);
+
+function areContradictory(one: ReadExport, other: ReadExport): boolean {
+  // Across keys, only events count. `signers` accounts for a revocation.
+  if (haveOneKey(one, other) && relate(ONE_KEY, one.head, other.head).kind === 'forked') return true;
+  const left = sideOf(one);
+  const right = sideOf(other);
+  let otherEntries = 0;
+  joinVersions(one.events, other.events, (row, partner, isSameEntry) => {
+    left.partners[row] = partner;
+    right.partners[partner] = row;
+    if (!isSameEntry) otherEntries++;
+  });
+  if (otherEntries > 0) return true;
+  if (haveOtherTenants(one.selection, other.selection)) return false;
+  return isAnyAbsent(left, other) || isAnyAbsent(right, one);
+}
+
+/** Reports the outcome of every event of the two files, except those that were only added. */
+export function nameEvents(
+  olderFile: ReadExport,
+  newerFile: ReadExport,
+  relation: PairRelation,
+  sink: OutcomeSink,
+): void {
   const older = sideOf(olderFile);
   const newer = sideOf(newerFile);
   const isReplaced = new Uint8Array(olderFile.events.count);
@@ -74,53 +109,32 @@ export function comparePair(olderFile: ReadExport, newerFile: ReadExport, sink: 
     const before = olderFile.events.statuses[row];
     const after = newerFile.events.statuses[partner];
     sink(olderFile, row, lossOf(before, after) ?? outcome, partner);
-    // The log can prove an erasure in an export of an earlier snapshot, which then sorts first.
+    // A copy of the log from before an erasure must not hide that erasure.
     sink(newerFile, partner, isGone(before) && after === 'present' ? before : 'counterpart', row);
   }
   joinVersions(olderFile.events, newerFile.events, (row, partner, isSameEntry) => {
     if (isSameEntry) pair(row, partner, 'unchanged');
     else isReplaced[row] = 1;
   });
-  const relation = relateFiles(older, newer, isReplaced.includes(1));
   // Within one history and tenant, the same content at another version is another event.
-  if (relation.isContradictory || relation.hasOtherTenant)
+  if (relation !== 'compatible')
     for (const column of ['payload', 'digest'] as const)
       joinContent(older, newer, column, (row, partner) => pair(row, partner, 'rewritten'));
 
-  const isProof = relation.isContradictory && relation.sharedKey !== undefined;
+  const isProof = relation === 'proof';
   // A rebuilt log gives a tenant a new ID. A tenant with another name never had these events.
   const isAboutTenant =
-    isProof && (!relation.hasOtherTenant || tenantName(olderFile) === tenantName(newerFile));
+    isProof &&
+    (!haveOtherTenants(olderFile.selection, newerFile.selection) ||
+      tenantName(olderFile) === tenantName(newerFile));
   for (const row of unpairedRows(older)) {
     let outcome: Outcome = 'not-compared';
     if (isReplaced[row] === 1) outcome = isProof ? 'replaced' : 'missing';
-    if (isExpected(olderFile, row, newerFile, relation)) outcome = isAboutTenant ? 'removed' : 'missing';
+    if (isExpected(olderFile, row, newerFile)) outcome = isAboutTenant ? 'removed' : 'missing';
     sink(olderFile, row, outcome, NO_PARTNER);
   }
   for (const row of insertedRows(older, newer))
     sink(newerFile, row, isAboutTenant ? 'inserted' : 'extra', NO_PARTNER);
-  return relation;
-}
-
-/** Call this while only identical entries are paired. */
-function relateFiles(older: Side, newer: Side, hasOtherEntry: boolean): PairRelation {
-  const before = older.file.head;
-  const after = newer.file.head;
-  const hasOtherKey = formatVkey(before.key) !== formatVkey(after.key);
-  const hasOtherTenant = haveOtherTenants(older.file.selection, newer.file.selection);
-  // Across keys, only events count. `sharedKey` accounts for a revocation.
-  const heads = hasOtherKey ? undefined : relate(ONE_KEY, before, after).kind;
-  const lacksEvent = !hasOtherTenant && (isAnyAbsent(older, newer.file) || isAnyAbsent(newer, older.file));
-  // The operator's trust file can put a shortened log first, by calling its key the earlier one.
-  const isMisordered =
-    before.size < after.size && older.file.content.snapshot.time > newer.file.content.snapshot.time;
-  return {
-    isContradictory: hasOtherEntry || heads === 'forked' || lacksEvent,
-    sharedKey: older.file.signers.find((vkey) => newer.file.signers.includes(vkey)),
-    hasOtherKey,
-    hasOtherTenant,
-    hasShrunk: heads === 'shorter' || isMisordered,
-  };
 }
 
 /** True if `other` lacks an event of the chains and versions that it proves complete. */
@@ -134,14 +148,13 @@ function isCovered(file: ReadExport, row: number, other: ReadExport, to: number)
 }
 
 /**
- * True if the newer file should have this event. If it is of another history, and reaches the end
- * of that, it should also have the events with larger versions.
+ * True if the newer file should have this event. If it reaches the end of its log, it should also
+ * have the events with larger versions: a log must not become shorter.
  */
-function isExpected(older: ReadExport, row: number, newer: ReadExport, relation: PairRelation): boolean {
+function isExpected(older: ReadExport, row: number, newer: ReadExport): boolean {
   const { from, to } = newer.complete;
-  const isOtherHistory = relation.isContradictory || relation.hasOtherKey || relation.hasOtherTenant;
   const reachesEnd = from <= to && to === newer.head.size - 1;
-  return isCovered(older, row, newer, isOtherHistory && reachesEnd ? Infinity : to);
+  return isCovered(older, row, newer, reachesEnd ? Infinity : to);
 }
 
 /**

@@ -1,6 +1,9 @@
 // Each row of the specification's table for a comparison of exports.
+import { text as readText } from 'node:stream/consumers';
 import { salted } from '../../../client/audit-event.ts';
+import { createClient } from '../../../client/index-node.ts';
 import { verifyFile } from '../../../client/verify-file.ts';
+import { concat, encodeUtf8 } from '../../../crypto/encoding.ts';
 import { createCosigner } from '../../../crypto/signer.ts';
 import { describeComparison } from '../../../web/verifier/comparison/describe.ts';
 import { comparisonReport } from '../../../web/verifier/comparison/report.ts';
@@ -12,12 +15,19 @@ import {
   rangeExport,
   trustAfter,
 } from '../../../../testutils/fixtures/reference-export.ts';
+import { API_KEY, withMemoryServer } from '../../../../testutils/fixtures/memory-server.ts';
 import { savedText } from '../../../../testutils/fixtures/saved-proof.ts';
 import { keyOfSeed, NATIVE } from '../../../../testutils/fixtures/signed-log.ts';
-import { ReferenceLog, START, type ReferenceEvent } from '../../../../testutils/reference/log.ts';
+import {
+  ReferenceLog,
+  START,
+  tenantKey,
+  unhex,
+  type ReferenceEvent,
+} from '../../../../testutils/reference/log.ts';
 import { parseTrust } from '../../trust.ts';
 import { formatLine } from '../format.ts';
-import { compareSources, FILES_MAX } from './compare.ts';
+import { compareSources, FILES_MAX, type ExportComparison } from './compare.ts';
 
 const KEY = new ReferenceLog().signer.vkey;
 const secondKey = () => new ReferenceLog('example.org/log/2', 2);
@@ -43,11 +53,19 @@ async function compare(texts: readonly string[], trusts = [KEY]): Promise<string
   if (rejected.length === 0) expect(isProof).toBe(status === 'failed');
   const listed = differences
     .filter(({ events }) => events.length > 0)
-    .map(({ kind, events }) => `${kind} ${events.map(({ event }) => event.text ?? '?').join('')}`);
+    .map(
+      ({ kind, events }) =>
+        `${kind} ${events
+          .toSorted((a, b) => a.event.version - b.event.version)
+          .map(({ event }) => event.text ?? '?')
+          .join('')}`,
+    );
   return [status, ...listed, ...rejected.map(({ name, check }) => `${name} ${check.code}`)].join(', ');
 }
 
 const describeTexts = async (...texts: string[]) => describeComparison(await compareTexts(texts, [KEY]));
+
+const reportOf = (comparison: ExportComparison) => readText(comparisonReport(comparison, NOW));
 
 describe('under one key', () => {
   it.each([
@@ -92,17 +110,17 @@ describe('under one key', () => {
     const longer = logOf('xy', logOf('ab'), { tenant: 'other' });
     const shorter = labelExport(later(logOf('ab')));
     expect(await compare([labelExport(longer), shorter])).toBe('incomplete');
-    expect(await compare([labelExport(logOf('c', longer)), shorter])).toBe('incomplete, not-compared c');
+    expect(await compare([labelExport(logOf('c', longer)), shorter])).toBe('incomplete, missing c');
   });
 
   it('names the event if the rebuilt log is backdated', async () => {
-    expect(await compare([exportOf('abcd'), exportOf('acd')])).toBe('failed, inserted b');
+    expect(await compare([exportOf('abcd'), exportOf('acd')])).toBe('failed, removed b');
   });
 
   it('names the last event if a backdated log of the same size has a decoy', async () => {
     const original = logOf('ab');
     original.append([{ payload: 'c' }], LATER);
-    expect(await compare([labelExport(original), exportOf('xab')])).toBe('failed, removed x, added c');
+    expect(await compare([labelExport(original), exportOf('xab')])).toBe('failed, removed c, inserted x');
   });
 
   it('reads one removal as one if the other events were recorded again, with new salts', async () => {
@@ -126,20 +144,98 @@ describe('under one key', () => {
     expect(title).toBe('1 event was removed; 1 event was inserted');
   });
 
-  it('gives the reader of a report a command that also lists the later events', async () => {
-    const report = comparisonReport(await compareTexts([exportOf('abc'), exportOf('ab')], [KEY]), NOW);
-    expect(report).toContain('qed verify file0 file1 ');
+  it('does not pair other bytes with an equal digest, even if one file lacks them', async () => {
+    const tenant = 'acme';
+    const digest = NATIVE.hash.digest(encodeUtf8('a'));
+    const rebuilt = await withMemoryServer(async ({ url, vkey }) => {
+      const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
+      await client.add(concat(encodeUtf8('qed blinding v2\0'), unhex(tenantKey(tenant)), digest));
+      return readText(client.search('', { allTenants: true }).save());
+    });
+    for (const stored of [true, false]) {
+      const original = logOf('a', undefined, { tenant, stored });
+      expect(rebuilt).toContain(original.event(0).eventDigest);
+      const { differences } = await compareTexts([labelExport(original, { tenant }), rebuilt], []);
+      expect(differences.map(({ kind }) => kind)).toEqual(['missing', 'added']);
+    }
+  });
+});
+
+describe('order', () => {
+  it('names the last event, with a hint and without proof, if the log is set back or the files are swapped', async () => {
+    const files = [exportOf('abc'), exportOf('ab')];
+    expect(await compare(files)).toBe('incomplete, missing c');
+    expect((await describeTexts(...files)).paragraphs[0]).toMatch(
+      /file0 has a later signed time.* swap them.* set back/,
+    );
   });
 
-  it('warns, and lists the later events, if the last file is a prefix of another', async () => {
-    const files = [exportOf('abc'), exportOf('ab')];
-    expect(await compare(files)).toBe('verified, added c');
-    expect((await describeTexts(...files)).paragraphs[0]).toContain('the log was set back');
+  it('does not pass swapped files with the same events, under one key or two', async () => {
+    for (const log of [new ReferenceLog(), secondKey()]) {
+      const files = [labelExport(later(logOf('ab', log))), exportOf('ab')];
+      expect(await compare(files, [KEY, log.signer.vkey])).toBe('incomplete');
+      expect(await compare(files.toReversed(), [KEY, log.signer.vkey])).toBe('verified');
+    }
+  });
+
+  it('reports a backdated rebuild beside the proof', async () => {
+    const { title, paragraphs } = await describeTexts(labelExport(later(logOf('abc'))), exportOf('acdefg'));
+    expect(title).toMatch(/^1 event was removed/);
+    expect(paragraphs.join()).toMatch(/prove this.*Check the order/);
+  });
+
+  it('takes no order from the trust file, if the newest file ends before the event', async () => {
+    const original = logOf('abc');
+    const fresh = later(later(logOf('ab', secondKey())));
+    const files = [labelExport(original), labelExport(fresh, { to: 1 })];
+    expect(await compare(files, [KEY, trustAfter(fresh.signer.vkey, original, 3)])).toBe(
+      'incomplete, not-compared c',
+    );
+  });
+
+  it.each([
+    ['a', 'ab', 'abc', 'verified'],
+    ['abc', 'acde', 'acdef', 'failed, removed b'],
+  ])('takes the earlier files %s and %s in either order', async (one, other, newest, expected) => {
+    expect(await compare([one, other, newest].map(exportOf))).toBe(expected);
+    expect(await compare([other, one, newest].map(exportOf))).toBe(expected);
+  });
+
+  it('keeps the proof of two earlier files if the newest has another key', async () => {
+    const { title } = await describeTexts(
+      exportOf('abc'),
+      exportOf('acd'),
+      labelExport(logOf('acde', secondKey())),
+    );
+    expect(title).toBe('The log has signed two different histories; 1 event is not in the newest file');
+  });
+
+  it('says whose statement the order is, and repeats it in the command of a report', async () => {
+    const report = await reportOf(await compareTexts([exportOf('abc'), '', exportOf('ab')], [KEY]));
+    expect(report).toContain('The person who made this comparison states that file2 is the newest');
+    expect(report).toContain('qed verify file0 file1 file2 ');
+  });
+
+  it('says which file stands in for a newest one that cannot be read', async () => {
+    const { status, paragraphs } = await describeTexts(exportOf('a'), exportOf('ab'), '');
+    expect(status).toBe('incomplete');
+    expect(paragraphs.join()).toContain('file1 stands in');
   });
 });
 
 describe('payloads', () => {
-  it('shows erased and expired events from the older file, and counts them as removed', async () => {
+  it('does not call routine expiry a removal', async () => {
+    const log = logOf('abc', undefined, { lifetime: 60_000 });
+    const before = labelExport(log);
+    for (const row of log.rows) row.isDeleted = true;
+    expect(await describeTexts(before, labelExport(later(log)))).toMatchObject({
+      status: 'partial',
+      title: '3 events have expired',
+      paragraphs: [expect.stringContaining('do not show legal holds or longer lifetimes')],
+    });
+  });
+
+  it('shows erased and expired events from the older file', async () => {
     const log = logOf('abc', undefined, { lifetime: 60_000 });
     const before = labelExport(log);
     log.erase(0);
@@ -148,7 +244,7 @@ describe('payloads', () => {
     expect(await compare([before, after])).toBe('partial, erased a, expired b');
     const { title, sections } = await describeTexts(before, after);
     expect([title, ...sections.map(({ events }) => events[0]!.note)]).toEqual([
-      '2 events were removed (1 erased, 1 expired)',
+      '1 event was removed (1 erased); 1 event has expired',
       'Erased at 2023-11-14 22:13:23 UTC. Stated reason: "request". Shown from file0.',
       'Expired at 2023-11-14 22:14:21 UTC. Shown from file0.',
     ]);
@@ -161,7 +257,8 @@ describe('payloads', () => {
     const log = logOf('abc');
     const before = rangeExport(log, 0, 1);
     log.erase(0);
-    expect(await compare([before, rangeExport(log, 0, 1, 1)])).toBe('partial, erased a');
+    expect(await compare([before, rangeExport(log, 0, 1, 1)])).toBe('incomplete, erased a');
+    expect(await compare([rangeExport(log, 0, 1, 1), before])).toBe('partial, erased a');
   });
 
   it('reports a withheld payload, also in a file that need not have it', async () => {
@@ -235,7 +332,7 @@ describe('keys', () => {
   });
 
   it('does not tell the reader of a report to trust a revoked key', async () => {
-    const report = comparisonReport(await compareTexts([older, exportOf('acd')], [KEY, revoked]), NOW);
+    const report = await reportOf(await compareTexts([older, exportOf('acd')], [KEY, revoked]));
     expect(report).toContain('<pre>qed verify file0 file1 --trust TRUST_FILE</pre>');
   });
 
@@ -253,15 +350,15 @@ describe('keys', () => {
   it('names a lost event, although the recovered log has the earlier signed time', async () => {
     const recovered = logOf('ab', secondKey());
     const trust = trustAfter(KEY, recovered, 2);
-    expect(await compare([labelExport(recovered), older], [KEY, trust])).toBe('incomplete, missing c');
+    expect(await compare([older, labelExport(recovered)], [KEY, trust])).toBe('incomplete, missing c');
   });
 
   it('does not pass a shorter, later log whose key the trust file lists as the earlier one', async () => {
     const original = logOf('c', logOf('xy', logOf('ab'), { tenant: 'other' }));
     const shortened = later(logOf('ab', secondKey()));
     const trust = trustAfter(shortened.signer.vkey, original, 4);
-    expect(await compare([labelExport(shortened), labelExport(original)], [trust])).toBe(
-      'incomplete, added c',
+    expect(await compare([labelExport(original), labelExport(shortened)], [trust])).toBe(
+      'incomplete, missing c',
     );
   });
 
@@ -304,7 +401,7 @@ describe('several files', () => {
   it.each([
     [['a', 'ab', 'abc'], 'verified'],
     [['abc', 'abcd', 'acdef', 'acdefg'], 'failed, removed b'],
-    [['abc', 'acde', 'abcde'], 'failed, removed b'],
+    [['abc', 'acde', 'abcde'], 'failed, inserted b'],
     [['ab', 'axb', 'axbc'], 'failed, inserted x'],
   ])('%j is %s', async (logs, expected) => {
     expect(await compare(logs.map(exportOf))).toBe(expected);
@@ -383,13 +480,32 @@ describe('limits', () => {
     ]);
   });
 
+  it('reports every differing event of several files, and reads them from any position', async () => {
+    const log = new ReferenceLog();
+    const payloads = Array.from({ length: 1_003 }, (_, at) => `event-${at}`);
+    log.append(payloads.map((payload) => ({ payload })));
+    const files = [rangeExport(log, 0, 599), rangeExport(log, 600), matchesExport(log, [])];
+    const comparison = await compareTexts(files, [KEY]);
+    expect((await reportOf(comparison)).match(/(?<=<pre>)event-\d+/g)).toEqual(payloads);
+    for (const start of [1, 600, 1_002]) {
+      const read = [];
+      for await (const batch of comparison.differences[0]!.readFrom(start)) read.push(...batch);
+      expect(read.map(({ event }) => event.text)).toEqual(payloads.slice(start));
+    }
+  });
+
+  it('reports the events that were logged again after the removed one, and no later ones', async () => {
+    const report = await reportOf(await compareTexts([exportOf('abc'), exportOf('acd')], [KEY]));
+    expect(report.match(/(?<=<pre>)\w(?=<)/g)).toEqual(['b', 'c']);
+  });
+
   it('escapes what others have written in the report', async () => {
     const log = logOf('a', undefined, { payload: '<script>', tenant: '<script>' });
     const sources = [labelExport(log, { tenant: '<script>' }), exportOf('xy')].map((text) => ({
       name: '<script>\u202e',
       read: () => text,
     }));
-    const report = comparisonReport(await compareSources(sources, context), NOW);
+    const report = await reportOf(await compareSources(sources, context));
     expect(report).toContain('&lt;script&gt;');
     expect(report).not.toMatch(/<script|\u202e/);
   });

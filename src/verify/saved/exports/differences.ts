@@ -1,13 +1,14 @@
-// Groups the events of a comparison by outcome, and reads the first ones of each group again.
+// Groups the events of a comparison by outcome. Their payloads may not fit in memory, so they are
+// read again from the files, in batches.
 import { asLogged, type LoggedEvent } from '../../logged-event.ts';
 import { type Outcome } from './compare-pair.ts';
 import { BY_GRAVITY, type FileOutcomes } from './outcomes.ts';
 import { rereadEvents } from './read-export.ts';
 
-/** Maximum number of events that are shown for one outcome. */
-const SHOWN_MAX = 1_000;
-/** No further event is shown for an outcome once its payloads have this size. */
-const SHOWN_BYTES_MAX = 8 * 1024 * 1024;
+/** Maximum number of events in a batch. */
+const BATCH_EVENTS_MAX = 1_000;
+/** A batch ends once its payloads have this size. */
+const BATCH_BYTES_MAX = 8 * 1024 * 1024;
 
 export type DifferenceKind = Exclude<Outcome, 'unchanged' | 'counterpart'>;
 
@@ -24,10 +25,15 @@ export interface DifferingEvent {
 export interface Difference {
   readonly kind: DifferenceKind;
   readonly count: number;
-  /** Some or all of the events, by file and version. */
+  /** The first batch of events. Empty if they would only distract from another difference. */
   readonly events: readonly DifferingEvent[];
   /** The versions of all events, for each file. Empty if no event is shown. */
   readonly versions: readonly (readonly number[])[];
+  /**
+   * Yields all events from this position on, in batches. They come by file, and then in the file's
+   * order. Throws if a file has changed.
+   */
+  readonly readFrom: (start: number) => AsyncGenerator<readonly DifferingEvent[], void>;
 }
 
 export function countOutcome(outcomes: readonly FileOutcomes[], outcome: Outcome): number {
@@ -37,53 +43,57 @@ export function countOutcome(outcomes: readonly FileOutcomes[], outcome: Outcome
   return count;
 }
 
-/** The differences that occur, gravest first. Those that are not shown are only counted. */
+/** The differences that occur, gravest first. Reads the first batch of those that are shown. */
 export async function listDifferences(
   outcomes: readonly FileOutcomes[],
   isShown: (kind: DifferenceKind) => boolean,
 ): Promise<readonly Difference[]> {
-  const groups = BY_GRAVITY.toReversed()
-    .filter((kind) => kind !== 'unchanged' && kind !== 'counterpart')
-    .map((kind): Group => ({ kind, count: countOutcome(outcomes, kind), events: [], versions: [], bytes: 0 }))
-    .filter(({ count }) => count > 0);
-  const shown = groups.filter(({ kind }) => isShown(kind));
-  for (const at of outcomes.keys()) await collect(outcomes, at, shown);
-  return groups.map(({ kind, count, events, versions }) => ({
-    kind,
-    count,
-    events: events.toSorted((a, b) => a.file - b.file || a.event.version - b.event.version),
-    versions,
-  }));
-}
-
-interface Group extends Difference {
-  readonly events: DifferingEvent[];
-  readonly versions: number[][];
-  /** The size of the payloads in `events`. */
-  bytes: number;
-}
-
-/** Adds the events of one file to their groups. */
-async function collect(
-  outcomes: readonly FileOutcomes[],
-  at: number,
-  groups: readonly Group[],
-): Promise<void> {
-  const { file, gravities, others, partners } = outcomes[at]!;
-  const wanted = new Map<number, Group>();
-  for (const group of groups) {
-    const rows = file.events.rows().filter((row) => BY_GRAVITY[gravities[row]!] === group.kind);
-    group.versions.push(Array.from(rows, (row) => file.events.versions[row]!));
-    for (const row of rows.subarray(0, SHOWN_MAX - group.events.length)) wanted.set(row, group);
+  const differences: Difference[] = [];
+  for (const kind of BY_GRAVITY.toReversed()) {
+    const count = countOutcome(outcomes, kind);
+    if (kind === 'unchanged' || kind === 'counterpart' || count === 0) continue;
+    const readFrom = (start: number) => readBatches(outcomes, kind, start);
+    const events = isShown(kind) ? await firstBatch(readFrom(0)) : [];
+    const versions = isShown(kind) ? outcomes.map((one) => versionsOf(one, kind)) : [];
+    differences.push({ kind, count, events, versions, readFrom });
   }
-  if (wanted.size === 0) return;
-  const isTrusted = file.checks.some(({ name, status }) => name === 'signature' && status === 'verified');
-  await rereadEvents(file, wanted.keys(), (row, event) => {
-    const group = wanted.get(row)!;
-    if (group.bytes >= SHOWN_BYTES_MAX) return;
-    group.bytes += event.payload?.length ?? 0;
-    const other = others[row]!;
-    const erasure = outcomes[other]!.file.events.erasures[partners[row]!];
-    group.events.push({ event: asLogged(event, isTrusted), file: at, other, erasure });
-  });
+  return differences;
+}
+
+/** Stops the reading after one batch. */
+export async function firstBatch<Item>(batches: AsyncIterable<readonly Item[]>): Promise<readonly Item[]> {
+  for await (const batch of batches) return batch;
+  return [];
+}
+
+/** The rows with this outcome, by ascending version. */
+const rowsOf = ({ file, gravities }: FileOutcomes, kind: DifferenceKind): Uint32Array =>
+  file.events.rows().filter((row) => BY_GRAVITY[gravities[row]!] === kind);
+
+const versionsOf = (outcomes: FileOutcomes, kind: DifferenceKind): number[] =>
+  Array.from(rowsOf(outcomes, kind), (row) => outcomes.file.events.versions[row]!);
+
+async function* readBatches(
+  outcomes: readonly FileOutcomes[],
+  kind: DifferenceKind,
+  start: number,
+): AsyncGenerator<readonly DifferingEvent[], void> {
+  const batch: DifferingEvent[] = [];
+  let bytes = 0;
+  let toSkip = start;
+  for (const [at, { file, others, partners }] of outcomes.entries()) {
+    const rows = rowsOf(outcomes[at]!, kind).sort();
+    const isTrusted = file.checks.some(({ name, status }) => name === 'signature' && status === 'verified');
+    for await (const [row, event] of rereadEvents(file, rows.subarray(toSkip))) {
+      const other = others[row]!;
+      const erasure = outcomes[other]!.file.events.erasures[partners[row]!];
+      batch.push({ event: asLogged(event, isTrusted), file: at, other, erasure });
+      bytes += event.payload?.length ?? 0;
+      if (batch.length < BATCH_EVENTS_MAX && bytes < BATCH_BYTES_MAX) continue;
+      yield batch.splice(0);
+      bytes = 0;
+    }
+    toSkip = Math.max(0, toSkip - rows.length);
+  }
+  if (batch.length > 0) yield batch;
 }

@@ -15,7 +15,10 @@ const COLUMNS = {
   entry: { start: 0, end: 32 },
   /** The hash of the payload without its salt, if the file has it. No tenant key changes it. */
   payload: { start: 32, end: 48 },
-  /** The logged digest of the payload, which outlives an erasure. */
+  /**
+   * The hash of the kind, the tenant ID and the logged digest, which outlive an erasure. The digest
+   * alone does not identify content: logged unblinded, an event's blinding input has the same one.
+   */
   digest: { start: 48, end: 64 },
 } as const;
 export type Column = keyof typeof COLUMNS;
@@ -23,6 +26,8 @@ export type Column = keyof typeof COLUMNS;
 const ROW_BYTES = 64;
 /** Rows are allocated in blocks, so that growing never copies them. */
 const BLOCK_ROWS = 1_024;
+
+const UNKNOWN_TENANT = new Uint8Array(0);
 
 const entry = new Uint8Array(ENTRY_BYTES);
 const digest = new Uint8Array(DIGEST_BYTES);
@@ -53,7 +58,8 @@ export class EventDigests {
     };
     write('entry', this.#digestOf(writeEntry(entry, event)));
     if (event.payload) write('payload', this.#digestOf(withoutSalt(event.payload)));
-    write('digest', event.eventDigest);
+    const tenantId = event.decodedHeader?.tenantId ?? UNKNOWN_TENANT;
+    write('digest', this.#digestOf(concat(Uint8Array.of(event.kind), tenantId, event.eventDigest)));
     this.versions.push(event.version);
     this.statuses.push(event.status);
     const { erasure } = event;

@@ -1,6 +1,7 @@
-// Compares every export with every later one, and keeps the gravest outcome of each event. An event
-// that is in several files counts once, so one removal reads as one in a year of monthly exports.
-import { comparePair, OUTCOMES, type Outcome, type PairRelation } from './compare-pair.ts';
+// Compares every earlier export with the newest, and keeps the gravest outcome of each event. An
+// event that is in several files counts once, so one removal reads as one in a year of monthly
+// exports. Two earlier files are only related to each other, so their order does not matter.
+import { nameEvents, OUTCOMES, relateFiles, type Outcome, type PairRelation } from './compare-pair.ts';
 import { joinVersions } from './event-digests.ts';
 import { type ReadExport } from './read-export.ts';
 
@@ -18,13 +19,14 @@ export interface FileOutcomes {
   readonly partners: Int32Array;
 }
 
-export interface ComparedPair extends PairRelation {
+export interface ComparedPair {
+  readonly relation: PairRelation;
   /** The indexes of the two files. */
   readonly older: number;
   readonly newer: number;
 }
 
-/** `files` are at most 256, and oldest first. */
+/** `files` are at most 256, with the newest last. */
 export function findOutcomes(files: readonly ReadExport[]) {
   const outcomes = files.map((file): FileOutcomes => ({
     file,
@@ -33,10 +35,8 @@ export function findOutcomes(files: readonly ReadExport[]) {
     partners: new Int32Array(file.events.count).fill(-1),
   }));
 
-  function compare(older: number, newer: number): ComparedPair {
-    const relation = comparePair(files[older]!, files[newer]!, (file, row, outcome, partner) => {
-      // Only the newest file has to cover all events.
-      if (outcome === 'not-compared' && newer < files.length - 1) return;
+  function keepOutcomes({ older, newer, relation }: ComparedPair): void {
+    nameEvents(files[older]!, files[newer]!, relation, (file, row, outcome, partner) => {
       const isOlder = file === files[older];
       const { gravities, others, partners } = outcomes[isOlder ? older : newer]!;
       const gravity = BY_GRAVITY.indexOf(outcome);
@@ -45,12 +45,13 @@ export function findOutcomes(files: readonly ReadExport[]) {
       others[row] = isOlder ? newer : older;
       partners[row] = partner;
     });
-    return { older, newer, ...relation };
   }
 
   const pairs: ComparedPair[] = [];
   for (let newer = 1; newer < files.length; newer++)
-    for (let older = 0; older < newer; older++) pairs.push(compare(older, newer));
+    for (let older = 0; older < newer; older++)
+      pairs.push({ older, newer, relation: relateFiles(files[older]!, files[newer]!) });
+  for (const pair of pairs) if (pair.newer === files.length - 1) keepOutcomes(pair);
   for (const { older, newer } of pairs) countOnce(outcomes[older]!, outcomes[newer]!);
   return { outcomes, pairs };
 }

@@ -19,7 +19,7 @@ const EVENTS_MAX = 20_000_000;
 
 export interface ExportSource {
   readonly name: string;
-  /** Reads the file from its start. Called a second time if the file has events to show. */
+  /** Reads the file from its start. Called again whenever its events are listed. */
   readonly read: () => ProofFile;
 }
 
@@ -180,18 +180,18 @@ function unconfirmed({ key }: Head): CheckResult {
   return { name: 'signature', status: 'incomplete', code: 'vkey-unknown', message };
 }
 
-/** Reads a file again, as far as needed to visit the events of these rows. */
-export async function rereadEvents(
+/** Reads a file again, as far as needed to yield the events of these rows, in the file's order. */
+export async function* rereadEvents(
   { source, context, head, events }: ReadExport,
-  rows: Iterable<number>,
-  visit: (row: number, event: VerifiedEvent) => void,
-): Promise<void> {
-  const missing = new Map([...rows].map((row) => [events.versions[row]!, row]));
+  ascendingRows: Uint32Array,
+): AsyncGenerator<readonly [row: number, event: VerifiedEvent], void> {
+  if (ascendingRows.length === 0) return;
+  let next = 0;
+  const found: [number, VerifiedEvent][] = [];
   function onEvents(page: readonly VerifiedEvent[]): void {
-    for (const event of page) {
-      const row = missing.get(event.version);
-      if (missing.delete(event.version)) visit(row!, event);
-    }
+    for (const event of page)
+      if (event.version === events.versions[ascendingRows[next]!])
+        found.push([ascendingRows[next++]!, event]);
   }
   const reader = openFile({ ...context, onEvents });
   let isSameTree: boolean | undefined;
@@ -200,7 +200,8 @@ export async function rereadEvents(
     isSameTree ??= startsProof(line) && readHeader(line).head.checkpoint === head.note;
     if (!isSameTree) break;
     reader.push(line);
-    if (missing.size === 0) return;
+    yield* found.splice(0);
+    if (next === ascendingRows.length) return;
   }
   throw usage(`${source.name} has changed while it was read`, { hint: 'Compare the files again.' });
 }

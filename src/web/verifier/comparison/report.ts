@@ -5,34 +5,48 @@ import { type ExportComparison } from '../../../verify/saved/exports/compare.ts'
 import { formatNumber, qualifyTitle, VERDICT_LABELS } from '../../console/format.ts';
 import { dateOf } from '../../../client/display/date-of.ts';
 import { eventsSection } from '../../report/html-events.ts';
-import { escape, factsSection, notCheckedSection, page } from '../../report/html-page.ts';
-import { describeComparison, type ComparisonText, type EventSection, type FileText } from './describe.ts';
+import { escape, factsSection, notCheckedSection, PAGE_END, pageStart } from '../../report/html-page.ts';
+import { describeComparison, oneLine, type EventSection, type FileText } from './describe.ts';
 
 const paragraph = (text: string): string => `<p>${escape(text)}</p>`;
 
-export function comparisonReport(comparison: ExportComparison, now: number): string {
+/** Yields the page in parts. It has every event that differs, and so can be larger than memory. */
+export async function* comparisonReport(
+  comparison: ExportComparison,
+  now: number,
+): AsyncGenerator<string, void> {
   const text = describeComparison(comparison);
+  const paragraphs = [
+    ...text.paragraphs,
+    `The person who made this comparison states that ${oneLine(comparison.order.at(-1)!)} is the newest export. The files cannot confirm that. Words such as "removed" and "inserted" depend on it; whether the files contradict each other does not.`,
+  ];
+  yield pageStart('Comparison of exports', now);
+  yield `<div class="verdict ${text.status}">${escape(qualifyTitle(text.status, text.title))}${paragraphs.map(paragraph).join('')}</div>\n`;
+  for (const section of text.sections) yield* differenceSection(section);
   const parts = [
-    `<div class="verdict ${text.status}">${escape(qualifyTitle(text.status, text.title))}${text.paragraphs.map(paragraph).join('')}</div>`,
-    ...text.sections.map(differenceSection),
     ...text.files.map(fileSection),
-    repeatSection(comparison, text),
+    repeatSection(comparison),
     notCheckedSection(text.limits),
     factsSection('This comparison', [
       ['Verdict', VERDICT_LABELS[text.status]],
       ['When', dateOf(now)],
     ]),
   ];
-  return page('Comparison of exports', now, parts.join('\n'));
+  yield parts.join('\n') + PAGE_END;
 }
 
-function differenceSection({ title, explanation, count, events }: EventSection): string {
-  const part = count > events.length ? ` ${formatNumber(events.length)} of them are listed.` : '';
-  const table = eventsSection(
-    events.map(({ event }) => event),
-    events.map(({ note }) => note),
-  );
-  return `<h2>${title}: ${formatNumber(count)}</h2>\n${paragraph(explanation + part)}\n${table}`;
+async function* differenceSection({
+  title,
+  explanation,
+  count,
+  readFrom,
+}: EventSection): AsyncGenerator<string, void> {
+  yield `<h2>${title}: ${formatNumber(count)}</h2>\n${paragraph(explanation)}\n`;
+  for await (const batch of readFrom(0))
+    yield eventsSection(
+      batch.map(({ event }) => event),
+      batch.map(({ note }) => note),
+    );
 }
 
 function fileSection({ name, summary, problems, facts }: FileText, at: number): string {
@@ -41,10 +55,8 @@ function fileSection({ name, summary, problems, facts }: FileText, at: number): 
 }
 
 /** The command names no unconfirmed or revoked key, which it would turn into a trusted one. */
-function repeatSection({ files, isReordered }: ExportComparison, text: ComparisonText): string {
-  const names = text.files.map(({ name }) => shellQuote(name.replace(/^-/, './-')));
-  // With the newest file last, the command would omit the warning and the later events.
-  if (isReordered) names.reverse();
+function repeatSection({ files, order }: ExportComparison): string {
+  const names = order.map((name) => shellQuote(oneLine(name).replace(/^-/, './-')));
   const keys = new Set(
     files
       .filter(({ isConfirmed }) => isConfirmed)
@@ -53,7 +65,7 @@ function repeatSection({ files, isReordered }: ExportComparison, text: Compariso
   const command = ['qed verify', ...names, ...[...keys].map((vkey) => `--trust ${shellQuote(vkey)}`)];
   return `<h2>Repeat this check</h2>
 <section>
-<p>Anyone can edit a report, so do not rely on this one. Ask for the files above, and confirm with an independent source that each public key is the operator's. Then drop the files into your own copy of verifier.html, or run this command. Neither needs a network.</p>
+<p>Anyone can edit a report, so do not rely on this one. Ask for the files above, and confirm with an independent source that each public key is the operator's. Then drop the files into your own copy of verifier.html, or run this command, which names the newest file last. Neither needs a network.</p>
 <pre>${escape(command.join(' '))}</pre>
 <p>If the operator has published a trust file, give that instead of its keys: it also says which keys are revoked, and what a recovery has lost.</p>
 </section>`;
