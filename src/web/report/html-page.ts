@@ -50,9 +50,10 @@ pre:last-child { margin-bottom: 0; }
 .changes { break-inside: auto; } .changes h3 { font-size: 1rem; margin: 1.4rem 0 .2rem; } .changes tr { break-inside: avoid; }
 .changes td, .changes th { text-align: left; vertical-align: top; font-size: .875rem; }
 .changes th:first-child { width: 25%; } .changes th:nth-child(2) { width: 17%; }
-.events { break-inside: auto; overflow-x: auto; } .events tbody { border-top: 1px solid var(--line); break-inside: avoid; }
+.events { break-inside: auto; } .events tbody { border-top: 1px solid var(--line); break-inside: avoid; }
 .events td, .events th { text-align: left; vertical-align: top; font-size: .875rem; border: 0; overflow-wrap: break-word; }
 .events td:last-child { overflow-wrap: anywhere; } .events td[colspan] { color: var(--soft); font-size: .75rem; padding-top: 0; }
+@media screen { .events { overflow-x: auto; } }
 @media print { body { background: none; } section, .verdict { break-inside: avoid; } }
 `;
 

@@ -121,16 +121,10 @@ export function FileFields({ chosen, onChange }: FileFieldsProps) {
     <>
       <h2>2. Files</h2>
       <p class="quiet">To compare exports, fill both places. To check one file by itself, use either.</p>
-      <div class="verifier-places">
-        <div>
-          <DropZone title="Earlier exports" multiple onFiles={addEarlier} />
-          <ul class="verifier-files">{earlier.map(item)}</ul>
-        </div>
-        <div>
-          <DropZone title="Newest export" multiple={false} onFiles={([file]) => setNewest(file)} />
-          <ul class="verifier-files">{newest && item(newest)}</ul>
-        </div>
-      </div>
+      <DropZone title="Earlier exports" multiple onFiles={addEarlier} />
+      <ul class="verifier-files">{earlier.map(item)}</ul>
+      <DropZone title="Newest export" multiple={false} onFiles={([file]) => setNewest(file)} />
+      <ul class="verifier-files">{newest && item(newest)}</ul>
     </>
   );
 }

@@ -22,7 +22,7 @@ export async function* comparisonReport(
   ];
   yield pageStart('Comparison of exports', now);
   yield `<div class="verdict ${text.status}">${escape(qualifyTitle(text.status, text.title))}${paragraphs.map(paragraph).join('')}</div>\n`;
-  for (const section of text.sections) yield* differenceSection(section);
+  for (const section of text.sections) if (section.events.length > 0) yield* differenceSection(section);
   const parts = [
     ...text.files.map(fileSection),
     repeatSection(comparison),
@@ -32,7 +32,10 @@ export async function* comparisonReport(
       ['When', dateOf(now)],
     ]),
   ];
-  yield parts.join('\n') + PAGE_END;
+  yield parts.join('\n');
+  // Background comes last, because a rebuilt log can have logged the whole trail again.
+  for (const section of text.sections) if (section.events.length === 0) yield* differenceSection(section);
+  yield PAGE_END;
 }
 
 async function* differenceSection({
