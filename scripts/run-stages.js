@@ -9,6 +9,8 @@ import process from 'node:process';
 import { STAGES } from './stages.js';
 
 const RESULTS = '.ci/results.json';
+/** These variables make tests use something else than what the commit builds or names. */
+const OVERRIDES = ['QED_TEST_IMAGE', 'EARLIER_BUILD'];
 
 const print = (line) => process.stdout.write(`${line}\n`);
 const git = (...args) => execFileSync('git', args, { encoding: 'utf8' }).trim();
@@ -38,14 +40,18 @@ function findCaveat(commit) {
   if (git('status', '--porcelain', '--untracked-files=normal') !== '')
     return 'the tree has uncommitted changes';
   if (process.env['REQUIRE_PREREQUISITES'] !== '1') return 'prerequisites were not required';
-  return undefined;
+  const override = OVERRIDES.find((name) => process.env[name]);
+  return override && `${override} is set`;
 }
 
 const counts = ({ result, caveat }) => result === 'PASS' && caveat === undefined;
 
+/** The latest of a step's attempts that has failed, was interrupted, or counts. */
+const decisive = (attempts) => attempts.findLast((attempt) => attempt.result !== 'PASS' || counts(attempt));
+
 /** The seed of a failed or interrupted attempt, unless a later pass counts. */
 function unresolvedSeed(attempts) {
-  const last = attempts.findLast((attempt) => attempt.result !== 'PASS' || counts(attempt));
+  const last = decisive(attempts);
   return last?.result === 'PASS' ? undefined : last?.seed;
 }
 
@@ -76,10 +82,10 @@ async function runStep({ attempts, commit, buildCaveat, newSeed }, stage, step) 
   const caveat = buildCaveat ?? findCaveat(commit);
   const earlier = attempts.filter((attempt) => attempt.step === step);
   const onCommit = earlier.filter((attempt) => attempt.commit === commit);
-  const passed = onCommit.find(counts);
-  if (passed && caveat === undefined) {
-    print(`SKIP ${stage}: ${commandOf(passed)} (has passed on this commit)`);
-    return passed;
+  const last = decisive(onCommit);
+  if (last?.result === 'PASS' && caveat === undefined) {
+    print(`SKIP ${stage}: ${commandOf(last)} (has passed on this commit)`);
+    return last;
   }
 
   const seed = step.includes('$SEED')
@@ -115,11 +121,14 @@ async function runStages(stages, newSeed) {
   }
   print(`\n${outcomes.map(describe).join('\n')}\n${summarizeRelease(run)}`);
   if (outcomes.some(({ result }) => result !== 'PASS')) process.exitCode = 1;
+  // Whoever requires the prerequisites is testing a release.
+  else if (process.env['REQUIRE_PREREQUISITES'] === '1' && !outcomes.every(counts)) process.exitCode = 2;
 }
 
 function summarizeRelease({ attempts, commit }) {
-  const passes = attempts.filter((attempt) => attempt.commit === commit && counts(attempt));
-  const hasPassed = (step) => passes.some((attempt) => attempt.step === step);
+  const onCommit = attempts.filter((attempt) => attempt.commit === commit);
+  const hasPassed = (step) =>
+    decisive(onCommit.filter((attempt) => attempt.step === step))?.result === 'PASS';
   const open = Object.keys(STAGES).filter((stage) => !STAGES[stage].steps.every(hasPassed));
   return open.length === 0
     ? `Every stage has passed on ${commit}.`
