@@ -4,6 +4,8 @@ import { type LabelRule } from '../../protocol/label-rules/rule.ts';
 const value = (name: string, pointer: string): LabelRule => ({ name, pointer, type: 'value' });
 const date = (pointer: string): LabelRule => ({ name: 'date', pointer, type: 'date' });
 
+export const ON_BEHALF_RULE = value('onBehalfOf.id', '/onBehalfOf/id');
+
 export const PRESET_NAMES = ['audit', 'cloudtrail', 'kubernetes', 'opentelemetry'] as const;
 
 export const PRESETS: Readonly<Record<(typeof PRESET_NAMES)[number], readonly LabelRule[]>> = {
@@ -12,7 +14,7 @@ export const PRESETS: Readonly<Record<(typeof PRESET_NAMES)[number], readonly La
     value('actor.id', '/actor/id'),
     value('action', '/action'),
     value('targets.id', '/targets/*/id'),
-    value('onBehalfOf.id', '/onBehalfOf/id'),
+    ON_BEHALF_RULE,
     date('/occurredAt'),
   ],
   cloudtrail: [

@@ -3,6 +3,7 @@ import { type Hash } from '../../crypto/hash.ts';
 import { deriveLabels, unindexedLabel, UNPARSED_LABEL } from '../../protocol/label-rules/derive.ts';
 import { type LabelRule } from '../../protocol/label-rules/rule.ts';
 import { labelDigest } from '../../protocol/labels.ts';
+import { ON_BEHALF_RULE } from './presets.ts';
 
 const SAMPLES = 5;
 
@@ -37,7 +38,8 @@ export async function previewRules(
   const warnings = counts.flatMap(({ name, pointer, matched, unindexed }) => {
     if (unindexed > 0)
       return `${name}=${pointer} yields too many values or an unreadable date in ${unindexed} of ${records} records`;
-    return matched === 0 ? `${name}=${pointer} matches nothing` : [];
+    // Most samples have no impersonation, and its rule must be in force before the first one.
+    return matched === 0 && pointer !== ON_BEHALF_RULE.pointer ? `${name}=${pointer} matches nothing` : [];
   });
   if (unparsed > 0) warnings.push(`${unparsed} of ${records} records are not JSON`);
   return { records, unparsed, rules: counts, samples, warnings };
