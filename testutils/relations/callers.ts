@@ -35,7 +35,7 @@ import { openVerifier, type VerifierOptions } from '../../src/verify/live/open-v
 import { openSnapshot } from '../../src/verify/snapshot-head.ts';
 import { trustKey, type TrustRoot } from '../../src/verify/trust.ts';
 import { type Caveat } from '../../src/verify/caveats.ts';
-import { continuesVisits } from '../../src/web/console/continuity.ts';
+import { continuesVisits } from '../../src/web/console/key-change/continuity.ts';
 import { filesOfLog } from '../fakes/memory-files.ts';
 import { memoryObjectStore } from '../fakes/memory-object-store.ts';
 import { signedTreeOf } from '../fixtures/log-source.ts';

@@ -182,7 +182,7 @@ export function checkViewerKey(
   return visits;
 }
 
-/** Makes `vkey` the only key that later links are compared with. The heads of other keys are kept. */
+/** Makes `vkey` the only key to compare later links with. The heads of other keys are kept. */
 export function acceptViewerKey(storage: BrowserStorage, address: string, vkey: string): void {
   try {
     storage.setItem(viewerKeyName(address), vkey);

@@ -22,7 +22,7 @@ export function useViewerQuery(
   const host = needsNames && names?.hasHost() ? names : undefined;
   async function load(signal: AbortSignal) {
     if (!isNeeded) return undefined;
-    /** After other errors, the search covers every role, or says that it lacks the list of names. */
+    /** After other errors, the search covers every role, or says that it lacks names. */
     function unlessFailed(error: unknown): undefined {
       if (signal.aborted || asQedError(error).kind === 'verification') throw error;
       return undefined;

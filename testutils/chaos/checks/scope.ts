@@ -29,7 +29,7 @@ export const SECURITY_CODE = [
   'src/trees/hyper/multiproof.ts',
   'src/trees/hyper/verify.ts',
   'src/verify',
-  'src/web/console/continuity.ts',
+  'src/web/console/key-change/continuity.ts',
 ];
 
 export const readSource = (file: string): string => readFileSync(join(ROOT, file), 'utf8');

@@ -1,10 +1,10 @@
-import { signedLog, type SignedLog } from '../../../testutils/fixtures/signed-log.ts';
-import { digestOf } from '../../../testutils/reference/balloon.ts';
-import { openSession } from '../../client/client.ts';
-import { decodeJson } from '../../crypto/encoding.ts';
-import { type LogCaller } from '../../verify/live/caller.ts';
+import { signedLog, type SignedLog } from '../../../../testutils/fixtures/signed-log.ts';
+import { digestOf } from '../../../../testutils/reference/balloon.ts';
+import { openSession } from '../../../client/client.ts';
+import { decodeJson } from '../../../crypto/encoding.ts';
+import { type LogCaller } from '../../../verify/live/caller.ts';
 import { continuesVisits } from './continuity.ts';
-import { createTemporaryHeadStore } from './trust.ts';
+import { createTemporaryHeadStore } from '../trust.ts';
 
 /** A log with one event for each letter. All keys have the same name. */
 const logOf = (letters: string, seed: number) =>

@@ -1,13 +1,13 @@
 // Decides whether the log under a viewer link's new key continues what the browser saw under
 // earlier keys. See "Comparing checkpoints" in the specification. A link has no trust file, so only
 // a consistency proof counts. No proof says who holds the new key.
-import { parseSignedSnapshot } from '../../protocol/proofs/proof.ts';
-import { headSource, latest } from '../../verify/live/accept-snapshot.ts';
-import { deadline, type VerifierSession } from '../../verify/live/session.ts';
-import { ONE_KEY, relateByProof } from '../../verify/relate.ts';
-import { headOf, openSnapshot } from '../../verify/snapshot-head.ts';
-import { parseTrust } from '../../verify/trust.ts';
-import { type EarlierVisit } from './trust.ts';
+import { parseSignedSnapshot } from '../../../protocol/proofs/proof.ts';
+import { headSource, latest } from '../../../verify/live/accept-snapshot.ts';
+import { deadline, type VerifierSession } from '../../../verify/live/session.ts';
+import { ONE_KEY, relateByProof } from '../../../verify/relate.ts';
+import { headOf, openSnapshot } from '../../../verify/snapshot-head.ts';
+import { parseTrust } from '../../../verify/trust.ts';
+import { type EarlierVisit } from '../trust.ts';
 
 /**
  * True if the log extends the head of every visit. Rejects if a head is invalid, or a proof is
