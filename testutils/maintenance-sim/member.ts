@@ -51,8 +51,8 @@ export interface Running {
 }
 
 const SEGMENT_LENGTH = 256;
-/** As in a real node, bulk appends then wait at a lag of one and a half segments. */
-const SCAN_RATE = SEGMENT_LENGTH / 2;
+/** As on four cores, bulk appends then wait at a lag of a quarter of a segment. */
+const SCAN_RATE = SEGMENT_LENGTH;
 const PUBLISH_MS = 1_000;
 const LATENCY_MS_MAX = 10;
 const SLOW_MS_MAX = 3_000;
@@ -73,7 +73,7 @@ export class Member {
   running: Running | undefined;
   isDiskSlow = false;
   /** Runs after a column job has read its events, and before its result is used. */
-  afterJob: ((name: JobName) => Promise<void>) | undefined;
+  afterJob: ((name: JobName, signal?: AbortSignal) => Promise<void>) | undefined;
   freeBytes = Infinity;
   /** After a crash, the node takes later events from the replicated log again. */
   durableSize = 0;
@@ -176,7 +176,7 @@ export class Member {
     const jobs = inlineJobs(files);
     const run: ColumnJobs['run'] = async (name, input, signal) => {
       const output = await jobs.run(name, input, signal);
-      await this.afterJob?.(name);
+      await this.afterJob?.(name, signal);
       return output;
     };
     return { ...jobs, scanRate: SCAN_RATE, run };

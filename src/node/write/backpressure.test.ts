@@ -1,4 +1,4 @@
-// Whole nodes in virtual time. A segment has 256 events, and the lag may be 384, or 32 if searched.
+// Whole nodes in virtual time. A segment has 256 events, and the lag may be 64.
 import { countOf } from '../../../testutils/fixtures/column-files.ts';
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import { payloadRequest } from '../../../testutils/fixtures/records.ts';
@@ -39,7 +39,8 @@ async function withNodes(length: number, test: (...members: Member[]) => Promise
 }
 
 const until = async (condition: () => boolean) => expect(await pollUntil(condition, 20_000)).toBe(true);
-const isBehind = ({ running }: Member) => running!.state.columns.builder.pressure().isBehind;
+const isBehind = ({ running }: Member) => running!.state.columns.builder.isBehind();
+const backlogOf = ({ running }: Member) => running!.state.columns.builder.backlog().map(({ first }) => first);
 const search = ({ running }: Member) => countOf(running!.state, '');
 
 /** Returns the milliseconds that it has waited for columns, according to the metric. */
@@ -49,6 +50,9 @@ async function append({ running }: Member, length: number, text = 'event'): Prom
   await running!.node.writer.add(payloadRequest(Array.from({ length }, (_, i) => `${text} ${i}`)));
   return Math.round(1_000 * ((await waited()) - before));
 }
+
+const addDigests = ({ running }: Member, count: number) =>
+  running!.node.writer.add({ key: undefined, eventDigests: seededRandom(count).bytes(32 * count) });
 
 /** No job whose name starts like this ends before the returned function is called. */
 function starve(member: Member, prefix = 'build'): () => void {
@@ -62,9 +66,11 @@ function starve(member: Member, prefix = 'build'): () => void {
 it('delays a bulk append beyond the limit of the lag, until the columns are built', () =>
   withNodes(1, async (node) => {
     const resume = starve(node);
-    expect([await append(node, 300), await append(node, 100)]).toEqual([0, 0]);
+    expect([await append(node, 50), await append(node, 50)]).toEqual([0, 0]);
     const { balloon } = node.running!.state;
     const { size } = balloon;
+    // An idle node notices the new events within a second.
+    await sleep(1_100);
     const waiting = append(node, 2_000);
     await sleep(700);
     expect(balloon.size).toBe(size);
@@ -135,7 +141,7 @@ it('waits again once builds succeed again', () =>
     expect(await append(node, 20)).toBe(10);
   }));
 
-it('builds at normal priority if the background builder is starved', () =>
+it('covers sealed segments with small files while their final ones take long', () =>
   withNodes(1, async (node) => {
     starve(node, 'buildSealed');
     await append(node, 600);
@@ -144,32 +150,73 @@ it('builds at normal priority if the background builder is starved', () =>
     expect(await search(node)).toBe(601);
   }));
 
-/** Starves these jobs. Returns the names of the builds that begin from now on. */
-function buildsStarving(node: Member, ...starved: string[]): string[] {
+/** Starves the builds that need an idle core. Returns the names of all jobs from now on. */
+function jobsOnBusyHost(node: Member): string[] {
   const names: string[] = [];
-  node.afterJob = async (name) => {
-    if (name.startsWith('build')) names.push(name);
-    if (starved.includes(name)) await sleep(FOREVER_MS);
+  node.afterJob = async (name, signal) => {
+    names.push(name);
+    if (name !== 'buildSealed') return;
+    await sleep(FOREVER_MS, signal);
+    signal?.throwIfAborted();
   };
   return names;
 }
 
-it('builds the segments of an import only once, although no core is idle', () =>
+/** Appends so slowly that small files cover each segment before it is sealed. */
+async function growTo(node: Member, size: number): Promise<void> {
+  const { balloon } = node.running!.state;
+  while (balloon.size < size) {
+    await append(node, Math.min(70, size - balloon.size));
+    await sleep(1_200);
+  }
+}
+
+it('leaves the first search nothing to scan in a sealed segment, although no core is idle', () =>
   withNodes(1, async (node) => {
-    const builds = buildsStarving(node, 'buildSealed');
-    await append(node, 255);
-    await sleep(10_000);
-    expect(node.running!.state.columns.builder.backlog()).toEqual([]);
-    expect(builds).toEqual(['buildSealedAtOnce']);
+    const jobs = jobsOnBusyHost(node);
+    await growTo(node, 256 + 1);
+    expect(new Set(jobs.splice(0))).toEqual(new Set(['buildPacked', 'buildSealed']));
+    await search(node);
+    expect(jobs.filter((name) => name === 'answerSealed')).toEqual([]);
   }));
 
-it('leaves the cores to searches during an import, and builds small files for them', () =>
+it('stops waiting for an idle core once two more segments are full', () =>
   withNodes(1, async (node) => {
+    const jobs = jobsOnBusyHost(node);
+    await growTo(node, 3 * 256 - 1);
+    expect([backlogOf(node), jobs.includes('buildSealedAtOnce')]).toEqual([[256, 0], false]);
+    for (let segments = 3; segments < 8; segments++) {
+      await growTo(node, segments * 256);
+      await sleep(2_000);
+      expect(backlogOf(node).filter((first) => first < (segments - 2) * 256)).toEqual([]);
+    }
+  }));
+
+it('replaces the small files of an import without a search or a further append', () =>
+  withNodes(1, async (node) => {
+    const resume = starve(node, 'buildSealed');
+    await growTo(node, 2 * 256);
+    expect(backlogOf(node)).toEqual([256, 0]);
+    resume();
+    await until(() => backlogOf(node).length === 0);
+    const jobs = jobsOnBusyHost(node);
     await search(node);
-    const builds = buildsStarving(node, 'buildSealed', 'buildPacked');
-    await append(node, 255);
-    await sleep(5_000);
-    expect(new Set(builds)).toEqual(new Set(['buildPacked', 'buildSealed']));
+    expect(jobs).toEqual(['answerColumns', 'answerColumns']);
+  }));
+
+it('looks for new events often during an import, and once a second when idle', () =>
+  withNodes(1, async (node) => {
+    const rounds = jest.spyOn(node.running!.state.columns.builder, 'buildLag');
+    const end = performance.now() + 5_000;
+    while (performance.now() < end) {
+      await append(node, 50);
+      await sleep(100);
+    }
+    expect(rounds.mock.calls.length).toBeGreaterThan(15);
+    await sleep(3_000);
+    rounds.mockClear();
+    await sleep(10_000);
+    expect(rounds.mock.calls.length).toBeLessThanOrEqual(10);
   }));
 
 it.each([
@@ -177,24 +224,29 @@ it.each([
   ['slow down', 2],
 ])('builds the newest events before any search once appends %s', (_, perSecond) =>
   withNodes(1, async (node) => {
-    await append(node, 130);
+    // Digests are quick to scan, so they stay below the limit of the lag.
+    await addDigests(node, 100);
+    await sleep(3_000);
+    const { files } = node.running!.state.columns;
+    const { bytes } = files;
+    await addDigests(node, 130);
+    expect(isBehind(node)).toBe(false);
     for (let second = 0; second < 4; second++) {
       if (perSecond > 0) await append(node, perSecond);
       await sleep(1_000);
     }
-    expect(node.running!.state.columns.files.bytes).toBeGreaterThan(0);
+    expect(files.bytes).toBeGreaterThan(bytes);
   }),
 );
 
-it('allows less lag for a while after a search', () =>
+it.each([false, true])('has one limit of the lag (searched: %s)', (isSearched) =>
   withNodes(1, async (node) => {
     starve(node);
-    await append(node, 100);
-    await search(node);
-    expect(await append(node, 50)).toBe(25);
-    await sleep(10_000);
-    expect(await append(node, 50)).toBe(0);
-  }));
+    await append(node, 50);
+    if (isSearched) await search(node);
+    expect([await append(node, 50), await append(node, 50)]).toEqual([0, 25]);
+  }),
+);
 
 it('allows fewer large events', () =>
   withNodes(1, async (node) => {
@@ -203,18 +255,16 @@ it('allows fewer large events', () =>
     await search(node);
     await sleep(11_000);
     starve(node);
-    await append(node, 100, large);
+    await append(node, 20, large);
     expect(isBehind(node)).toBe(true);
   }));
 
 it('allows more events without payloads', () =>
   withNodes(1, async (node) => {
-    const addDigests = (count: number) =>
-      node.running!.node.writer.add({ key: undefined, eventDigests: seededRandom(count).bytes(32 * count) });
-    await addDigests(300);
+    await addDigests(node, 300);
     await sleep(2_000);
     starve(node);
-    await addDigests(600);
+    await addDigests(node, 400);
     expect(isBehind(node)).toBe(false);
   }));
 
@@ -235,7 +285,7 @@ it.each<[string, Partial<Member>]>([
   }),
 );
 
-it('does not wait for the backlog of an earlier process, but builds it for searches', () =>
+it('does not wait for the backlog of an earlier process', () =>
   withNodes(1, async (node) => {
     starve(node);
     await append(node, 520);
@@ -244,30 +294,33 @@ it('does not wait for the backlog of an earlier process, but builds it for searc
     starve(node, 'buildSealed');
     await node.start();
     expect(await append(node, 20)).toBe(0);
-    await search(node);
-    await sleep(2_000);
-    const jobs = new Set<string>();
-    node.afterJob = (name) => Promise.resolve(void jobs.add(name));
-    expect(await search(node)).toBe(541);
-    expect([...jobs]).toEqual(['answerColumns']);
+    expect([await search(node), backlogOf(node)]).toEqual([541, [256, 0]]);
   }));
 
-it('works off the backlog of an earlier process without a search, although no core is idle', () =>
-  withNodes(1, async (node) => {
-    starve(node);
-    await append(node, 520);
-    await sleep(1_000);
-    await node.crash();
-    buildsStarving(node, 'buildSealed');
-    await node.start();
-    await sleep(10_000);
-    expect(node.running!.state.columns.builder.backlog()).toEqual([]);
-  }));
+it.each([false, true])(
+  'builds that backlog only once, although no core is idle (searched: %s)',
+  (isSearched) =>
+    withNodes(1, async (node) => {
+      starve(node);
+      await append(node, 520);
+      await sleep(1_000);
+      await node.crash();
+      const jobs = jobsOnBusyHost(node);
+      await node.start();
+      if (isSearched) await search(node);
+      await sleep(10_000);
+      expect(backlogOf(node)).toEqual([]);
+      expect(jobs.filter((name) => name.startsWith('build'))).toEqual([
+        'buildSealedAtOnce',
+        'buildSealedAtOnce',
+      ]);
+    }),
+);
 
 it.each(['has caught up', 'is down'])(
-  'waits for a searched peer, which still applies records, until it %s',
+  'waits for a slow peer, which still applies records, until it %s',
   (end) =>
-    withNodes(3, async (_leader, importer, searched) => {
+    withNodes(3, async (leader, importer, slow) => {
       /** The first request makes the importer ask its peers. */
       async function waitOfImport(): Promise<number> {
         await sleep(200);
@@ -275,14 +328,16 @@ it.each(['has caught up', 'is down'])(
         await sleep(200);
         return append(importer, 20);
       }
-      const resume = starve(searched);
-      await append(importer, 100);
+      const resume = starve(slow);
       expect(await waitOfImport()).toBe(0);
-      await search(searched);
+      await append(importer, 100);
+      await sleep(2_000);
       expect([await waitOfImport(), isBehind(importer)]).toEqual([10, false]);
       await sleep(300);
-      expect([await search(searched), isBehind(searched)]).toEqual([181, true]);
-      if (end === 'is down') await searched.crash();
+      expect([await search(slow), isBehind(slow)]).toEqual([181, true]);
+      // A scan starts a build, so that only the slow node has a lag.
+      for (const node of [leader, importer]) await search(node);
+      if (end === 'is down') await slow.crash();
       else resume();
       await sleep(500);
       expect(await waitOfImport()).toBe(0);

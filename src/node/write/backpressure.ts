@@ -36,7 +36,7 @@ export function createBackpressure(
   /** The number of waiting requests, for each writer that has any. */
   const requestsByWriter = new Map<string, number>();
 
-  const isNodeBehind = () => identity.keepsEvents && state.columns.builder.pressure().isBehind;
+  const isNodeBehind = () => identity.keepsEvents && state.columns.builder.isBehind();
 
   /** Returns the last response, and asks for the next: no append waits for a round trip. */
   function isPeerBehind(peer: Peer): boolean {

@@ -16,9 +16,9 @@ function withLag(
 ): Promise<void> {
   return withApi({ tenantRateMax, api: { access: administrators('root') } }, async (api) => {
     await untilUpgraded(api.node);
-    const pressure = jest.spyOn(api.state.columns.builder, 'pressure');
-    pressure.mockReturnValue({ isBehind: true, isUrgent: false });
-    await work(api, () => pressure.mockRestore());
+    const isBehind = jest.spyOn(api.state.columns.builder, 'isBehind');
+    isBehind.mockReturnValue(true);
+    await work(api, () => isBehind.mockRestore());
   });
 }
 
