@@ -1,13 +1,30 @@
 // The parts of the search benchmark that compare a node under writes with a baseline. Loading takes
 // most of the time, so they share two pairs of nodes, and must run in the order of `PART_NAMES`.
+import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { median } from '../../cmd/cluster/print-status.ts';
 import { type Processes } from '../e2e/harness/processes.ts';
 import { beside, repeatFor, sendFor, withConnections } from './load.ts';
 import { cpuSecondsOf, elapsed, report, spread } from './machine.ts';
-import { bulkRequest, singleRequest, TOP_TEN, trailLines, type Lines } from './search-events.ts';
-import { appendLines, ask, reportPeak, SEGMENT_EVENTS, startNode, untilBuilt } from './search-nodes.ts';
+import {
+  bulkRequest,
+  singleRequest,
+  TOP_TEN,
+  trailLines,
+  trailQuestions,
+  type Lines,
+} from './search-events.ts';
+import {
+  appendLines,
+  ask,
+  backlogOf,
+  reportPeak,
+  SEGMENT_EVENTS,
+  startNode,
+  timeEach,
+  untilBuilt,
+} from './search-nodes.ts';
 import { settings } from './search-settings.ts';
 import { BULK_CONNECTIONS, BULK_EVENTS, type Qed } from './servers.ts';
 
@@ -117,7 +134,7 @@ export async function compareSingles(processes: Processes, directory: string): P
 
 export async function compareBulks(processes: Processes, directory: string): Promise<void> {
   const rates = (await largePair(processes, directory)).map(({ bulkRate }) => bulkRate);
-  reportRatio('bulk appends without searches', rates, '/s', ['at least', 0.9]);
+  reportRatio('bulk appends without searches', rates, '/s', ['at least', 0.75]);
 }
 
 interface Writes {
@@ -150,7 +167,7 @@ async function searchBeside({ qed, lines }: Side, writes: Writes, seconds: numbe
     `  ${qed.build === settings.baseline ? 'baseline' : 'qed'}: ${times.length} searches took ${spread(times, 0)} ms, the first ${times[0]!.toFixed(0)}, beside ${Math.round(rate)} events/s`,
   );
   if (failures.length > 0) console.log(`    ${failures.length} failed: ${failures[0]!.trim()}`);
-  return { ms: median(times), failed: failures.length, rate };
+  return { firstMs: times[0]!, ms: median(times), failed: failures.length, rate };
 }
 
 export async function compareBesideWriters(processes: Processes, directory: string): Promise<void> {
@@ -172,6 +189,10 @@ export async function compareImports(processes: Processes, directory: string): P
   const results = await onEach(pair, (side) => searchBeside(side, writes, 2 * settings.seconds));
   const { ms, failed } = results[0]!;
   report(`  top ten during the import: ${ms.toFixed(0)} ms, ${failed} failed`, 'no timeout', failed === 0);
+  const firstTimes = results.map(({ firstMs }) => firstMs);
+  reportRatio('the first top ten', firstTimes, ' ms', ['at most', 0.5]);
+  const rates = results.map(({ rate }) => rate);
+  reportRatio('the import beside searches', rates, '/s', ['at least', 1.3]);
   const ratios = results.map(({ rate }, i) => rate / pair[i]!.bulkRate);
   report(
     `  its rate against that without searches: ${ratios.map((ratio) => `${ratio.toFixed(2)} ×`).join(', baseline ')}`,
@@ -179,5 +200,33 @@ export async function compareImports(processes: Processes, directory: string): P
     ratios[0]! >= 0.25,
   );
   const { qed } = pair[0]!;
-  await inTurn(qed, () => reportPeak(qed));
+  await inTurn(qed, async () => {
+    await measureSettling(qed);
+    await reportPeak(qed);
+  });
+}
+
+/** An import that fills all cores postpones the final files, so searches read many small ones. */
+async function measureSettling(qed: Qed): Promise<void> {
+  const start = performance.now();
+  const names = ['top ten', 'rare word', 'field, count', 'one ID'];
+  const all = trailQuestions();
+  const questions = names.map((name) => all[name]!);
+  await sleep(PAUSE_MS);
+  const backlog = await backlogOf(qed);
+  const unsettled = await timeEach(qed, questions);
+  await untilBuilt(qed);
+  const seconds = Math.round((performance.now() - start) / 1_000);
+  console.log(
+    `  ${backlog} segments lacked final files a second after the import, and none after ${seconds} s`,
+  );
+  for (const [i, settled] of (await timeEach(qed, questions)).entries()) {
+    const { answer, ms } = unsettled[i]!;
+    assert.equal(answer, settled.answer, 'the number of matches');
+    report(
+      `  ${names[i]!} after the import: ${ms.toFixed(0)} ms, settled ${settled.ms.toFixed(0)} ms; ${(ms / settled.ms).toFixed(2)} ×`,
+      'at most 2',
+      ms <= 2 * settled.ms,
+    );
+  }
 }

@@ -9,7 +9,7 @@
 //   single    single appends without searches, against --baseline
 //   writers   the top ten beside 32 single writers, against --baseline
 //   bulk      bulk appends without searches, against --baseline
-//   import    the top ten while that import goes on, and the rate that the import keeps
+//   import    the top ten while that import goes on, its rate, and searches until its files settle
 //   victoria  beside VictoriaLogs: each question warm and after a restart, import rate and disk
 //   recent    the last hour of a log, and of one four times as long
 //   text      lines of free text
