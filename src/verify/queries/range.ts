@@ -68,6 +68,7 @@ function pinnedPage(request: PageRequest, context: PinnedContext): Query<readonl
 export function* rangeQuery(
   { from, to, order }: InclusiveRange & Pick<PageRequest, 'order'>,
   context: PinnedContext,
+  pageSize = LIST_ENTRIES_MAX,
 ): Query<void, EventPage> {
   if (to > context.snapshot.version)
     throw new QedError('query-mismatch', `the snapshot ends before version ${to}`);
@@ -84,13 +85,13 @@ export function* rangeQuery(
       path: pinnedPath(requestAt(done + offset, limit), context),
     }));
   while (done < count) {
-    const request = requestAt(done, Math.min(LIST_ENTRIES_MAX, count - done));
-    // Predict only from the second page on, because many readers stop after the first.
+    const request = requestAt(done, Math.min(pageSize, count - done));
+    // Predict only full pages after the first, because other readers are likely to stop soon.
     const events = yield* pageQuery(
       pinnedPath(request, context),
       request,
       context,
-      done > 0 ? predict : undefined,
+      done > 0 && pageSize === LIST_ENTRIES_MAX ? predict : undefined,
     );
     yield { page: { events } };
     done += events.length;
