@@ -139,10 +139,10 @@ describeInBrowser((browserPath) => {
     expect(await rowCount(page)).toBe(0);
   });
 
-  it('takes rows, count, histogram, fields and top values of a large scope from the node', async () => {
+  it('takes the histogram, fields and top values of a large scope from the node', async () => {
     const errors = collectPageErrors(page, log.url);
     await searchConsole('tenant=');
-    await waitForVerdict(page, 'partial', /^51,001 events: counted by the node/);
+    await waitForVerdict(page, 'verified', /^51,001 events, the newest 100 verified/);
     await waitForText(page, /^Events per .* as counted by the node$/);
     await waitForText(page, "The node's count in 51,001 events, not verified");
     expect(await page.locator('.top-values span.quiet').allInnerTexts()).toEqual(['34,000', '17,000', '1']);
@@ -150,7 +150,7 @@ describeInBrowser((browserPath) => {
     await press(page, 'pod.name');
     await page.locator('.top-values').getByText('oldest').waitFor();
     await press(page, 'Include level:error');
-    await waitForVerdict(page, 'partial', /^17,000 events for level=error/);
+    await waitForVerdict(page, 'verified', /^17,000 events for level=error, .* the count is the node's/);
     await page.evaluate(`(async () => {
       while (!document.querySelector('[aria-rowindex="1101"]')) {
         document.querySelector('.rows').scrollTop += 500;
@@ -244,22 +244,20 @@ describeInBrowser((browserPath) => {
   });
 
   // This test comes last, because it doubles the log.
-  it('opens a large trail on its latest events, and the history of an object whole', async () => {
+  it('proves the total of a large trail or history, and charts only the latest events', async () => {
     const texts = Array.from({ length: 3_000 }, (_, i) => `read ${i}`);
     const labels = Array.from({ length: 3_000 }, () => ['doc:1']);
     for (let i = 0; i < 34; i++) await client.addBulk(texts, { tenant: 'big', labels });
     await page.goto((await client.createViewerToken({ tenant: 'big' })).link);
-    await waitForVerdict(page, 'partial', /^Latest \d\d,\d+ events/);
-    await waitForText(page, /^Recorded since /);
-    await press(page, 'Show all events');
-    await waitForVerdict(page, 'partial', /^102,000 events/);
+    await waitForVerdict(page, 'verified', /^102,000 events/);
     await page.goto('about:blank');
     await page.goto((await client.createViewerToken({ tenant: 'big', label: 'doc:1' })).link);
-    await waitForVerdict(page, 'partial', /^102,000 events/);
+    await waitForVerdict(page, 'verified', /^102,000 events/);
     await page.goto('about:blank');
     await searchConsole('');
-    await waitForVerdict(page, 'partial', /^Latest 100,000 events/);
-    await press(page, 'Show all events');
-    await waitForVerdict(page, 'partial', /^153,\d+ events/);
+    await waitForVerdict(page, 'verified', /^At least 100,000 events/);
+    await waitForText(page, /^The chart and the top values cover the events recorded since /);
+    await press(page, 'Chart all events');
+    await waitForVerdict(page, 'verified', /^153,\d+ events/);
   });
 });

@@ -16,6 +16,7 @@ import { LabelIndex } from '../../src/state/chains/label-index.ts';
 import { withShortPages } from '../adversarial/short-pages.ts';
 import { injectTransport } from '../fakes/inject-transport.ts';
 import { replaceMethod } from '../fakes/replace-method.ts';
+import { jobRunnerOf, type RunJob } from '../../src/web/explorer/worker/jobs.ts';
 import { postAs } from '../fixtures/api-client.ts';
 import { createBoundKey } from '../fixtures/bound-key.ts';
 import { NATIVE } from '../fixtures/signed-log.ts';
@@ -38,6 +39,8 @@ export interface FaultyLog {
   readonly tokenFor: (tenant: string | undefined, label: string | undefined) => Promise<string>;
   /** A new client, which knows nothing of earlier reads. */
   readonly connect: (options: Partial<ClientOptions>, hasShortPages?: boolean) => Client;
+  /** Connects as the worker of the web pages does. */
+  readonly connectWorker: (apiKey: string, hasShortPages: boolean) => RunJob;
 }
 
 export async function withFaultyLog(
@@ -59,9 +62,9 @@ export async function withFaultyLog(
     return plain(method, request.url, headers, request.body, signal);
   };
 
-  function connect(options: Partial<ClientOptions>, hasShortPages = false): Client {
+  function optionsOf(hasShortPages = false) {
     const connectedAt = Date.now();
-    return createClient({
+    return {
       endpoints: ['http://127.0.0.1'],
       trust: vkey,
       apiKey: ADMIN_KEY,
@@ -70,9 +73,12 @@ export async function withFaultyLog(
       transport: hasShortPages ? short : plain,
       // The clock runs, so that retries end. No payload expires within minutes of the reads.
       now: () => time + Date.now() - connectedAt,
-      ...options,
-    });
+    };
   }
+  const connect: FaultyLog['connect'] = (options, hasShortPages) =>
+    createClient({ ...optionsOf(hasShortPages), ...options });
+  const connectWorker: FaultyLog['connectWorker'] = (apiKey, hasShortPages) =>
+    jobRunnerOf({ ...optionsOf(hasShortPages), apiKey });
 
   try {
     // A writer that verifies its receipts would notice some faults, but not every writer does.
@@ -93,7 +99,17 @@ export async function withFaultyLog(
     const admin = connect({});
     const tenantKeys = new Map<string, TenantKey>();
     for (const tenant of history.tenants) tenantKeys.set(tenant, await admin.tenantKey(tenant));
-    await work({ history, fault, gone, vkey, boundKeys, tenantKeys, tokenFor: cachedTokens(admin), connect });
+    await work({
+      history,
+      fault,
+      gone,
+      vkey,
+      boundKeys,
+      tenantKeys,
+      tokenFor: cachedTokens(admin),
+      connect,
+      connectWorker,
+    });
   } finally {
     await api.close();
   }

@@ -168,6 +168,8 @@ function coverFor(one: Case, entry: Entry, difference: Difference): Caveat | und
     status !== 'verified' && ['quick search', 'saved search'].includes(question.method);
   // A file of inclusion proofs claims neither that its events match nor that it has their payloads.
   const isInclusionFile = answer.source === 'file' && status === 'partial';
+  // A quick search claims that its rows are authentic, and not that it knows every rule.
+  const isMisread = question.method === 'quick search' && fault.unlinked?.entry.type === 'rules';
   const covers: Record<Caveat, boolean> = {
     'relies on the index': isMisindexed && reliesOnIndex !== undefined,
     'holds are not checked': isWithheld && dutyFor(history, entry) === 'held' && omitsHolds,
@@ -175,7 +177,9 @@ function coverFor(one: Case, entry: Entry, difference: Difference): Caveat | und
     'the history is not complete': isUnlabelled && answer.source === 'log' && status !== 'verified',
     'rules may have missed events': isUnlabelled && omitsUnlabelled,
     'only inclusion is proven':
-      (isMissing || isInclusionFile) && (isGone || isWithheld || isMisindexed) && provesInclusionOnly,
+      (isMissing || isInclusionFile || isMisread) &&
+      (isGone || isWithheld || isMisindexed) &&
+      provesInclusionOnly,
     'some events could not be searched': isGone && !isUnlabelled && (answer.unknown ?? 0) > 0,
   };
   return CAVEATS.find((caveat) => covers[caveat]);

@@ -25,6 +25,7 @@ export const METHODS = [
   'saved labels',
   'list',
   'event',
+  'viewer',
 ] as const;
 
 export type Query =
@@ -60,16 +61,19 @@ export interface Question {
 const EVERYTHING: Query = { and: [] };
 
 const isSearch = ({ method }: Pick<Question, 'method'>): boolean =>
-  method.includes('search') || method === 'count';
+  method.includes('search') || method === 'count' || method === 'viewer';
 
 /** One question for each credential and method, and those whose answers claim the most. */
 export function drawQuestions(random: Random, log: FaultyLog): Question[] {
   const credentials = CREDENTIALS.filter((one) => one !== 'bound key' || log.history.tenants.length > 0);
+  const drawFor = (methods: readonly Question['method'][]) =>
+    credentials.flatMap((credential) =>
+      methods.map((method) => drawQuestion(random, log, { credential, method })),
+    );
   return [
-    ...credentials.flatMap((credential) =>
-      METHODS.map((method) => drawQuestion(random, log, { credential, method })),
-    ),
+    ...drawFor(METHODS.filter((method) => method !== 'viewer')),
     ...drawBoldQuestions(random, log),
+    ...drawFor(['viewer']),
   ];
 }
 
@@ -157,7 +161,8 @@ function drawQuestion(
   const canStop = method === 'search' || method === 'quick search' || method === 'find';
   return {
     ...common,
-    ...range,
+    // The pages list the newest first, and have no range of versions.
+    ...(method === 'viewer' ? { order: 'desc' } : range),
     ...(random.chance(0.25) && { period: { since, until: end - 1, time } }),
     ...(canStop && random.chance(0.2) && { limit: 1 + random.below(4) }),
   };

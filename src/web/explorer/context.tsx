@@ -9,7 +9,6 @@ import { type QuickStats } from '../../client/search/api.ts';
 import { type ViewerExport } from '../../client/viewer/messages.ts';
 import { type StatsRequest } from './quick.ts';
 import { type Names } from './names/names.ts';
-import { type Recent } from './recent.ts';
 import { type JobControl, type RunJob } from './worker/jobs.ts';
 
 export interface ExplorerState extends View {
@@ -18,8 +17,6 @@ export interface ExplorerState extends View {
   readonly runJob: RunJob;
   /** Requests unverified statistics of the view's range. Undefined unless the node has answered. */
   readonly askNode: ((request: StatsRequest, control: JobControl) => Promise<QuickStats>) | undefined;
-  /** Set if the view covers only the latest events. */
-  readonly recent: Recent | undefined;
   /** Unproven names for display. Undefined except in an embedded viewer. */
   readonly names: Names | undefined;
   /** Tells a viewer's host of each file with events that is saved. */

@@ -119,11 +119,9 @@ const PRESETS = [
 ] as const;
 
 export function TimeMenu() {
-  const { query, utc, recent } = useExplorer();
+  const { query, utc } = useExplorer();
   return (
-    <Menu title={recent ? 'Latest events' : describeRange(query.since, query.until, utc)}>
-      {(close) => <TimeForm close={close} />}
-    </Menu>
+    <Menu title={describeRange(query.since, query.until, utc)}>{(close) => <TimeForm close={close} />}</Menu>
   );
 }
 

@@ -31,7 +31,7 @@ export interface ExplorerQuery {
   readonly time: 'event' | 'log';
   /** The direction of a sort by time. Undefined is log order, newest first. */
   readonly sort?: 'asc' | 'desc' | undefined;
-  /** True if a view without filters covers all events, and not only the latest. */
+  /** True if the chart of a view without filters covers all events, and not only the latest. */
   readonly isWhole?: boolean | undefined;
 }
 

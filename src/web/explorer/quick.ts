@@ -12,10 +12,19 @@ import { EMPTY_TALLY } from '../../search/notes/note.ts';
 import { parseQuery, termsOf } from '../../search/parse.ts';
 import { type StatsParameters } from '../../search/wire.ts';
 import { type NodePage } from './comparison.ts';
-import { countTimes, mergeTimes, withinRange } from './histogram/buckets.ts';
+import { BUCKETS_MAX, countTimes, mergeTimes, withinRange } from './histogram/buckets.ts';
 import { isUnfiltered, searchOptionsOf, type ExplorerQuery } from './query.ts';
 import { findRecent, type Recent } from './recent.ts';
-import { NO_COUNTS, takePage, type Limits, type Move, type Results } from './results.ts';
+import {
+  LIMITS,
+  NO_COUNTS,
+  noLiveEvents,
+  takePage,
+  type Limits,
+  type Meter,
+  type Move,
+  type Results,
+} from './results.ts';
 import { totalOf } from '../../search/verify/unsearched.ts';
 
 interface Control extends Pick<SearchOptions, 'signal'> {
@@ -24,14 +33,12 @@ interface Control extends Pick<SearchOptions, 'signal'> {
 
 export interface QuickRequest extends Pick<SearchOptions, 'from' | 'to' | 'sort' | 'order' | 'limit'> {
   readonly query: ExplorerQuery;
-  /** If set, the job also finds the range of the latest events, with at most this many. */
-  readonly recentMax?: number;
 }
 
 export interface QuickPage extends NodePage {
   readonly events: readonly Match[];
   readonly status: QuickStatus;
-  readonly recent?: Recent | undefined;
+  readonly bytes: number;
 }
 
 export interface StatsRequest extends Pick<
@@ -39,11 +46,29 @@ export interface StatsRequest extends Pick<
   'from' | 'to' | 'by' | 'top' | 'buckets' | 'fields'
 > {
   readonly query: ExplorerQuery;
+  /** If set, the node counts at most `eventsMax` events, back from the version `newest`. */
+  readonly latest?: { readonly newest: number; readonly eventsMax: number } | undefined;
 }
 
-export function firstRequest(query: ExplorerQuery, { first, page, recent }: Limits): QuickRequest {
+export interface Stats extends QuickStats {
+  readonly recent?: Recent | undefined;
+}
+
+/** The node's first page continues below the rows of `above`. */
+export function firstRequest(
+  query: ExplorerQuery,
+  above: Results | undefined,
+  { first, page }: Limits,
+): QuickRequest {
   if (query.sort) return { query, sort: 'time', order: query.sort, limit: page };
-  return { query, limit: first, ...(isUnfiltered(query) && !query.isWhole && { recentMax: recent }) };
+  return { query, limit: first, to: above && above.rowsFrom - 1 };
+}
+
+/** The count and the histogram up to the version where Live takes over. */
+export function statsRequest(query: ExplorerQuery, { live, rows }: Results, limits: Limits): StatsRequest {
+  const newest = Math.min(live.after, rows[0]?.version ?? Infinity);
+  const latest = isUnfiltered(query) && !query.isWhole ? { newest, eventsMax: limits.recent } : undefined;
+  return { query, to: live.after, buckets: BUCKETS_MAX, latest };
 }
 
 export function moveRequest(
@@ -60,8 +85,9 @@ export function moveRequest(
 /** Throws `search-unsupported` if only the complete search can answer. */
 export async function readQuick(
   client: ReadClient,
-  { query, recentMax, ...bounds }: QuickRequest,
-  { signal }: Control = {},
+  { query, ...bounds }: QuickRequest,
+  { signal }: Control,
+  received: Meter,
 ): Promise<QuickPage> {
   const stop = new AbortController();
   signal?.addEventListener('abort', () => stop.abort());
@@ -70,29 +96,34 @@ export async function readQuick(
     ...bounds,
     signal: stop.signal,
     // At its deadline, the node returns a short page. Its rows are shown at once.
-    onProgress: ({ matches }) => (matches > 0 && !query.sort ? stop.abort() : undefined),
+    onProgress: ({ matches }) => {
+      if (matches > 0 && (!query.sort || received() >= LIMITS.unaskedBytes)) stop.abort();
+    },
   });
   const { events, isCut } = await takePage(search);
   const { status } = search;
   const isLast = !isCut && status.cursor === undefined;
-  if (isLast || recentMax === undefined) return { events, isLast, status };
-  const rows = events.map(({ version }) => version);
-  return { events, isLast, status, recent: await findRecent(client, query, rows, recentMax, signal) };
+  return { events, isLast, status, bytes: received() };
 }
 
-export function readStats(
+/** True if a page has few rows because they are large. */
+export const isCutShort = ({ events, isLast, bytes }: QuickPage, limits: Limits): boolean =>
+  !isLast && events.length < limits.first && bytes >= limits.unaskedBytes;
+
+export async function readStats(
   client: ReadClient,
-  { query, from, to, ...wanted }: StatsRequest,
+  { query, from, to, latest, ...wanted }: StatsRequest,
   { signal, onProgress }: Control = {},
-): Promise<QuickStats> {
+): Promise<Stats> {
+  const recent = latest && (await findRecent(client, query, latest.newest, latest.eventsMax, signal));
   const search = client.quickSearch(query.text, {
     ...searchOptionsOf(query),
-    from,
+    from: recent?.from ?? from,
     to,
     signal,
     onProgress: ({ counting, matches }) => counting && onProgress?.({ ...counting, matches }),
   });
-  return search.stats(wanted);
+  return { ...(await search.stats(wanted)), recent };
 }
 
 /**
@@ -109,19 +140,23 @@ export function isUseful({ text }: ExplorerQuery, { events, status }: QuickPage)
 /** The first page as a window over the whole range. Its totals count only what `live` steps add. */
 export function quickResults(
   query: ExplorerQuery,
-  { events, status, recent }: QuickPage,
+  { events, status }: QuickPage,
+  above: Results | undefined,
   headTime: number,
 ): Results {
-  const { searched, rules, hints, verdict, notes, snapshotVersion: to } = status;
+  const { searched, rules, hints, verdict, notes } = status;
+  const to = above?.to ?? status.snapshotVersion;
   return {
-    rows: events,
-    start: 0,
-    skipped: 0,
+    rows: [...(above?.rows ?? []), ...events],
+    start: above?.start ?? 0,
+    skipped: above?.skipped ?? 0,
     rowsFrom: query.sort ? 0 : searched.from,
     ...NO_COUNTS,
-    from: recent?.from ?? 0,
+    from: 0,
     to,
     read: 0,
+    bytes: 0,
+    live: noLiveEvents(to),
     times: countTimes([]),
     tally: EMPTY_TALLY,
     rules,
@@ -130,19 +165,30 @@ export function quickResults(
     isBehind: false,
     upTo: headTime,
     verdict,
-    quick: { isCounted: false, notes },
+    listing: 'quick',
+    nodeNotes: notes,
   };
 }
 
-/** Adds the node's totals for display. Without them, the rows so far are a lower bound. */
-export function withStats(query: ExplorerQuery, results: Results, stats: QuickStats | undefined): Results {
-  if (!stats) return { ...results, count: results.skipped + results.rows.length, times: countTimes([]) };
-  const { count, histogram, status } = stats;
+/** A quick result for display. Without the node's totals, the rows so far are a lower bound. */
+export function withStats(query: ExplorerQuery, results: Results, stats: Stats | undefined): Results {
+  const count = results.skipped + results.rows.length;
+  if (!stats) return { ...results, count, times: countTimes([]) };
+  const unknown = results.unknown + totalOf(stats.status.unsearched);
+  return withNodeFigures(query, { ...results, count, unknown }, stats);
+}
+
+/** Replaces the count, the histogram and the notes with those of the node. */
+export function withNodeFigures(query: ExplorerQuery, results: Results, stats: Stats): Results {
+  const { count, histogram, status, recent } = stats;
+  const { live } = results;
   return {
     ...results,
-    count: results.count + count,
-    unknown: results.unknown + totalOf(status.unsearched),
-    times: histogram ? mergeTimes(results.times, withinRange(histogram, query)) : results.times,
-    quick: { isCounted: true, notes: status.notes },
+    count: Math.max(results.count, live.count + count),
+    countedBy: 'node',
+    times: histogram ? mergeTimes(live.times, withinRange(histogram, query)) : live.times,
+    isChartedByNode: true,
+    nodeNotes: status.notes,
+    recent,
   };
 }

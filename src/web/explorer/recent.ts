@@ -1,6 +1,6 @@
-// The range of the first screen. A view without any filter covers only the latest events, so that
-// opening a large log costs no more than opening a small one. The range is one of versions, not of
-// time: neither an import of old events nor a quiet month leaves it empty.
+// The range of the first screen's chart. Without any filter, the node counts only the latest
+// events, so that opening a large log costs it no more than a small one. The range is one of
+// versions, not of time: neither an import of old events nor a quiet month leaves it empty.
 import { type ReadClient } from '../../client/client.ts';
 import { searchOptionsOf, type ExplorerQuery } from './query.ts';
 
@@ -18,17 +18,15 @@ export interface Recent {
 
 /**
  * Finds the range with at most `eventsMax` of the scope's latest events. Undefined if the scope has
- * no more than that. The range includes `rows`, the versions of the first page, newest first.
+ * no more than that. `to` is the version of the newest.
  */
 export async function findRecent(
   client: ReadClient,
   query: ExplorerQuery,
-  rows: readonly number[],
+  to: number,
   eventsMax: number,
   signal: AbortSignal | undefined,
 ): Promise<Recent | undefined> {
-  const to = rows[0] ?? 0;
-  const oldestRow = rows.at(-1) ?? 0;
   if (to < eventsMax) return undefined;
   const options = { ...searchOptionsOf(query), to, signal };
   let span = query.tenant === undefined ? eventsMax : to + 1;
@@ -38,7 +36,7 @@ export async function findRecent(
     if (count <= eventsMax) break;
     span = Math.ceil((span * AIM * eventsMax) / count);
   }
-  const from = Math.min(to + 1 - span, oldestRow);
+  const from = to + 1 - span;
   if (from === 0) return undefined;
   for await (const { time } of client.quickSearch('', { ...options, from, order: 'asc', limit: 1 }))
     return { from, loggedAt: time };

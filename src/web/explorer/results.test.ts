@@ -19,7 +19,9 @@ const ALL_EVENTS = parseView(new URLSearchParams()).query;
 
 const LIMITS = {
   recent: Infinity,
-  unasked: 0,
+  unaskedBytes: 0,
+  wholeBytes: 0,
+  eventBytes: 1,
   first: 0,
   step: 12,
   page: 4,
@@ -67,7 +69,13 @@ function load(
   const notes: Partial<SearchStatus> = { tally: EMPTY_TALLY, rules: [] };
   const status = { ...notes, matches: found.length, unknown, read, searched, next, verdict } as SearchStatus;
   const times = countTimes(found.map(({ searchTime }) => searchTime));
-  return addPage(before, { events: limit === undefined ? [] : found, times, status }, step, 5_000, LIMITS);
+  return addPage(
+    before,
+    { events: limit === undefined ? [] : found, times, status, bytes: read },
+    step,
+    5_000,
+    LIMITS,
+  );
 }
 
 it.each(seedList(2))('holds a bounded window without gaps while the log grows (seed %i)', (seed) => {
@@ -122,7 +130,7 @@ it('claims only what is proven', () => {
     answer: 'At least 10 events',
     badge: 'Partly verified',
     caveats: [
-      'Other events may be missing.',
+      'These events are authentic. The rest have not been checked yet.',
       '2 events with erased or missing details could not be searched.',
     ],
   });
@@ -154,7 +162,12 @@ it.each(['asc', 'desc'] as const)(
     ] as const) {
       const status = { ...load(log, undefined, 'scan').scan, matches: part.length };
       const client = { search: () => Object.assign(Readable.from(part), { status }) } as unknown as Client;
-      const page = await readPage(client, pageRequest({ ...ALL_EVENTS, sort }, results, step, LIMITS));
+      const page = await readPage(
+        client,
+        pageRequest({ ...ALL_EVENTS, sort }, results, step, LIMITS),
+        {},
+        () => 0,
+      );
       results = addPage(results, page, step, 0, LIMITS);
       expect(hasOlder(results)).toBe(false);
     }

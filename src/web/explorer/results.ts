@@ -24,11 +24,18 @@ import { type Recent } from './recent.ts';
 export const LIMITS = {
   /** Number of events that one step of a scan reads. The page is updated after each step. */
   step: 10_000,
-  /** Maximum number of events that a complete search reads without being asked to. */
-  unasked: 50_000,
-  /** Maximum number of events that a view without filters covers, until the reader widens it. */
+  /**
+   * The bytes that a search, or a further page of it, may download without being asked to. The
+   * response that reaches this limit is the last.
+   */
+  unaskedBytes: 1_400_000,
+  /** A search that downloads at most this much in all does not stop at its first page. */
+  wholeBytes: 700_000,
+  /** The assumed size of an event with its proof, until a search has measured its own. */
+  eventBytes: 1_500,
+  /** Maximum number of events that the node charts in a view without filters, unless asked to. */
   recent: 100_000,
-  /** Number of rows in the node's first page, which is short so that it arrives soon. */
+  /** Number of rows in the first page, which is short so that it arrives soon. */
   first: 100,
   page: 500,
   pageBytes: 8 * 2 ** 20,
@@ -75,6 +82,10 @@ export interface Results extends ProvenCount {
   readonly rules: SearchStatus['rules'];
   /** The number of events that the scan has read. */
   readonly read: number;
+  /** The bytes that the scan has downloaded. */
+  readonly bytes: number;
+  /** The part of the totals that `live` steps have added, and the last version before them. */
+  readonly live: { readonly after: number; readonly count: number; readonly times: TimeCounts };
   /** The status of the scan's latest step. Totals are lower bounds while it has a `next`. */
   readonly scan: Pick<SearchStatus, 'next' | 'read' | 'total' | 'isScopeEmpty' | 'hints'>;
   /** True if the last `live` step did not reach the end of the log. */
@@ -89,14 +100,24 @@ export interface Results extends ProvenCount {
    * least.
    */
   readonly verdict: ClientVerdict;
-  /** Set if the results cover only the latest events of the scope. */
+  /** Set if the node's figures cover only the latest events of the scope. */
   readonly recent?: Recent | undefined;
-  /** Set if this is the node's answer: the rows may have gaps, and the totals are not proven. */
-  readonly quick?: {
-    /** False while the count includes only the rows loaded so far. */
-    readonly isCounted: boolean;
-    readonly notes: readonly ShownNote[];
-  };
+  /**
+   * Set while the search is unfinished, if older rows can be loaded all the same.
+   *
+   * - `quick`: the rows are the node's answer, and may have gaps.
+   * - `newest`: no match is missing from the newest down to the last row.
+   * - `short`: the same, but the rows do not fill the first page.
+   */
+  readonly listing?: 'quick' | 'newest' | 'short';
+  /** Who has counted beyond the scan. A chain proves its total, and the node does not. */
+  readonly countedBy?: 'chain' | 'node' | undefined;
+  /** True if `times` is the node's histogram. */
+  readonly isChartedByNode?: boolean;
+  /** The node's notes, which replace those of an unfinished scan. */
+  readonly nodeNotes?: readonly ShownNote[];
+  /** True if the last page has stopped at its limit, so that the next waits for the reader. */
+  readonly isCut?: boolean;
 }
 
 interface Top {
@@ -110,9 +131,21 @@ export interface PageRequest {
   readonly options: SearchOptions;
   /** If set, the job reads all matches, and keeps the first by time. */
   readonly top?: Top;
+  /** The job ends with the response that reaches this many bytes. */
+  readonly bytesMax?: number;
+  /** If true, the job also proves the number of all matches, where a single chain has them. */
+  readonly wantsTotal?: boolean;
 }
 
+/** The number of all matches, which the positions in a chain prove. */
+export type Total = Pick<SearchStatus, 'matches' | 'verdict'>;
+
+/** Returns the bytes that a job has downloaded so far. */
+export type Meter = () => number;
+
 export interface Page {
+  readonly bytes: number;
+  readonly total?: Total | undefined;
   /** The matches, in the order of the request. */
   readonly events: readonly Match[];
   readonly times: TimeCounts;
@@ -131,34 +164,33 @@ export const NO_COUNTS = {
   unreadMatches: 0,
 };
 
-export const hasOlder = ({ rows, skipped, count, rowsFrom, from, quick }: Results): boolean =>
-  rowsFrom > from && (quick !== undefined || skipped + rows.length < count);
+export const noLiveEvents = (after: number): Results['live'] => ({ after, count: 0, times: countTimes([]) });
+
+export const hasOlder = ({ rows, skipped, count, rowsFrom, from, listing }: Results): boolean =>
+  rowsFrom > from && (listing !== undefined || skipped + rows.length < count);
 
 /** True if the whole log is proven to have only system events, such as those of its setup. */
 export function awaitsFirstEvent(query: ExplorerQuery, results: Results | undefined): boolean {
   if (!results || query.text !== '' || hasRange(query)) return false;
-  const { count, unknown, scan, quick, verdict } = results;
+  const { count, unknown, scan, verdict } = results;
   const isWholeLog = query.tenant === undefined && query.viewerScope === undefined;
-  return isWholeLog && count + unknown === 0 && !scan.next && !quick && verdict.status === 'verified';
+  return isWholeLog && count + unknown === 0 && !scan.next && verdict.status === 'verified';
 }
 
 /** True if something that should have been verified was not. */
 export const isGap = ({ status }: Pick<ClientVerdict, 'status'>): boolean =>
   status !== 'verified' && status !== 'partial';
 
-/**
- * With `listed`, the scan starts at the end of these versions, and lists every match in them. With
- * `recent`, it ends at the start of that range.
- */
+/** With `listed`, the scan starts at the end of these versions, and lists every match in them. */
 export function pageRequest(
-  { listed, recent, ...query }: ExplorerQuery & { readonly listed?: Versions } & Pick<Results, 'recent'>,
+  { listed, ...query }: ExplorerQuery & { readonly listed?: Versions },
   results: Results | undefined,
   step: Step,
   limits = LIMITS,
 ): PageRequest {
   const { page: limit, step: budget } = limits;
   function bounds(): SearchOptions {
-    if (!results) return { limit, budget, from: recent?.from, to: listed?.to };
+    if (!results) return { limit, budget, to: listed?.to };
     const { rows, rowsFrom, from, to, count, scan } = results;
     const isListed = !hasOlder(results) && (count < limit || from > (listed?.from ?? Infinity));
     switch (step) {
@@ -180,10 +212,41 @@ export function pageRequest(
 
 export async function readPage(
   client: ReadClient,
-  { text, options, top }: PageRequest,
-  control: Pick<SearchOptions, 'signal' | 'onProgress'> = {},
+  request: PageRequest,
+  { signal, onProgress }: Pick<SearchOptions, 'signal' | 'onProgress'>,
+  received: Meter,
 ): Promise<Page> {
-  const search = client.search(text, { ...options, ...control });
+  const { text, options, bytesMax = Infinity, wantsTotal } = request;
+  const stop = new AbortController();
+  signal?.addEventListener('abort', () => stop.abort());
+  const search = client.search(text, {
+    ...options,
+    signal: stop.signal,
+    onProgress(status) {
+      onProgress?.(status);
+      if (status.read > 0 && received() >= bytesMax) stop.abort();
+    },
+  });
+  const page = await readMatches(search, request);
+  const { next, searched, read } = page.status;
+  const isOpen = wantsTotal && next && read > 0;
+  const total = isOpen ? await proveTotal(client, text, { ...options, to: searched.to, signal }) : undefined;
+  return { ...page, total, bytes: received() };
+}
+
+/** Without a budget to read events, a count finishes only if a single chain has the matches. */
+async function proveTotal(
+  client: ReadClient,
+  text: string,
+  options: SearchOptions,
+): Promise<Total | undefined> {
+  const search = client.search(text, { ...options, limit: undefined, budget: 0, notes: false });
+  const matches = await search.count();
+  const { next, verdict } = search.status;
+  return next ? undefined : { matches, verdict };
+}
+
+async function readMatches(search: Search, { options, top }: PageRequest): Promise<Omit<Page, 'bytes'>> {
   const { time = 'event' } = options;
   if (!top && options.limit === undefined)
     return { events: [], times: await search.histogram(BUCKETS_MAX), status: search.status };
@@ -210,7 +273,11 @@ function chartOf(events: readonly Match[], time: ExplorerQuery['time']): TimeCou
   return countTimes(charted.map(({ searchTime }) => searchTime));
 }
 
-async function readSorted(search: Search, top: Top, time: ExplorerQuery['time']): Promise<Page> {
+async function readSorted(
+  search: Search,
+  top: Top,
+  time: ExplorerQuery['time'],
+): Promise<Omit<Page, 'bytes'>> {
   const first = new TopByTime<Match>(top.order, top.limit, LIMITS.bytes);
   const histogram = new Histogram(BUCKETS_MAX);
   let placed = 0;
@@ -234,7 +301,7 @@ export function addPage(
   headTime: number,
   limits = LIMITS,
 ): Results {
-  const { events, times, status, top } = page;
+  const { events, times, status, top, bytes } = page;
   const { matches, read, searched, next, tally, rules, rulesChangedAt } = status;
   if (!before) {
     const window = { rows: events, start: 0, skipped: 0, rowsFrom: top ? 0 : searched.from };
@@ -246,6 +313,8 @@ export function addPage(
       rules,
       rulesChangedAt,
       read,
+      bytes,
+      live: noLiveEvents(searched.to),
     };
     return { ...window, ...totals, scan: status, isBehind: false, upTo: headTime, verdict: status.verdict };
   }
@@ -269,6 +338,7 @@ export function addPage(
       ...totals,
       from: Math.min(before.from, searched.from),
       read: before.read + read,
+      bytes: before.bytes + bytes,
       scan: status,
     };
   }
@@ -279,6 +349,7 @@ export function addPage(
         : prepend(results, events, limits))),
     ...totals,
     to: Math.max(before.to, searched.to),
+    live: { ...before.live, count: before.live.count + matches, times: mergeTimes(before.live.times, times) },
     isBehind: next !== undefined,
     upTo: next ? before.upTo : headTime,
   };

@@ -1,21 +1,20 @@
 // The node's answer and the complete search after it, against a node that lies or changes.
-import { administrators, clientOf, postAs } from '../../../testutils/fixtures/api-client.ts';
+import { administrators, clientOf, clientOptionsOf, postAs } from '../../../testutils/fixtures/api-client.ts';
+import { openSearch } from '../../../testutils/fixtures/explorer-run.ts';
 import { openTestApi, type TestApi } from '../../../testutils/fixtures/test-node.ts';
 import { QedError, type ErrorCode } from '../../base/errors.ts';
 import { type Client } from '../../client/client.ts';
 import { barsOf } from './histogram/buckets.ts';
 import { parseView } from './query.ts';
-import { hasOlder, LIMITS } from './results.ts';
-import { SearchRun } from './search-run.ts';
-import { resultsOf, scanOf } from './search-state.ts';
-import { type Input } from './search-step.ts';
-import { summarize } from './summary.ts';
-import { JOBS, type RunJob } from './worker/jobs.ts';
+import { type QuickPage, type QuickRequest, type Stats, type StatsRequest } from './quick.ts';
+import { LIMITS } from './results.ts';
+import { scanOf } from './search-state.ts';
+import { jobRunnerOf, type RunJob } from './worker/jobs.ts';
 
 /** Versions 0, 3, 6 and 9 match. */
 const EVENTS = Array.from({ length: 12 }, (_, i) => `${i % 3 === 0 ? 'denied' : 'allowed'} item${i}x`);
 /** The log is too large for the complete search to start by itself. */
-const SMALL = { ...LIMITS, unasked: 5, first: 1, step: 4, page: 2 };
+const SMALL = { ...LIMITS, unaskedBytes: 1, first: 1, step: 4, page: 2 };
 
 let api: TestApi;
 let client: Client;
@@ -32,65 +31,29 @@ const erase = (from: number, to = from) =>
   postAs(api, 'k', '/erasures', { ranges: [[from, to]], reason: 'r' });
 const declining = (code: ErrorCode) => () => Promise.reject(new QedError(code, 'declined'));
 
+interface Jobs {
+  readonly readQuick?: (request: QuickRequest) => Promise<QuickPage>;
+  readonly readStats?: (request: StatsRequest) => Promise<Stats>;
+}
+
+const honest: RunJob = (...job) => jobRunnerOf({ ...clientOptionsOf(api), apiKey: 'k' })(...job);
+
 /** The node answers a narrower query, and proves its rows correctly. */
-const omitting = (version: number): Partial<typeof JOBS> => ({
-  readQuick: (from, { query, ...rest }) =>
-    JOBS.readQuick(from, { ...rest, query: { ...query, text: `${query.text} -item${version}x` } }),
+const omitting = (version: number): Jobs => ({
+  readQuick: ({ query, ...rest }) =>
+    honest('readQuick', { ...rest, query: { ...query, text: `${query.text} -item${version}x` } }),
 });
 
-/** Runs the search of a view as the page does, until it is paused or done. */
-async function open(view = 'q=denied', jobs: Partial<typeof JOBS> = {}, limits = SMALL) {
-  const { query } = parseView(new URLSearchParams(view));
-  const runJob: RunJob = (name, input, control = {}) =>
-    ({ ...JOBS, ...jobs })[name](client, input as never, control) as never;
-  const statuses: string[] = [];
-  const results = () => resultsOf(run.state)!;
-  const summary = () => summarize(query, results(), run.state.error, true, 0);
-  let onChange = (): void => undefined;
-  const run: SearchRun = new SearchRun(
-    runJob,
-    query,
-    () => {
-      if (statuses.at(-1) !== summary().status) statuses.push(summary().status);
-      onChange();
-    },
-    limits,
-  );
-  /** Resolves when no request is in flight. The search pauses after reading `readMax` events. */
-  function send(input: Input, readMax = Infinity): Promise<void> {
-    return new Promise((resolve) => {
-      onChange = () => {
-        const { state, read } = scanOf(run.state);
-        if (state === 'running' && read >= readMax) run.send({ type: 'pause' });
-        else if (!run.state.searching && !run.state.loading) resolve();
-      };
-      run.send(input);
-      onChange();
-    });
-  }
-  await send({ type: 'follow', head: await head(), isLive: false });
-  return {
-    run,
-    query,
-    statuses,
-    results,
-    summary,
-    send,
-    versions: () => results().rows.map(({ version }) => version),
-    scrollToEnd: async () => {
-      while (hasOlder(results()) && !run.state.error) await send({ type: 'move', move: 'older' });
-    },
-    complete: async () => {
-      await send({ type: 'resume' });
-      return summary();
-    },
-  };
+async function open(view = 'q=denied', jobs: Jobs = {}, limits = SMALL) {
+  const runJob: RunJob = (name, input, control) =>
+    (jobs[name as keyof Jobs]?.(input as never) ?? honest(name, input, control)) as never;
+  return openSearch(runJob, parseView(new URLSearchParams(view)).query, await head(), limits);
 }
 
 it.each([
   ['q=denied', '4 events for denied', [9, 6, 3, 0]],
   ['q=NOT allowed', '4 events for NOT allowed', [9, 6, 3, 0]],
-  ['', '12 events', [...EVENTS.keys()].reverse()],
+  ['q=item*', '12 events for item*', [...EVENTS.keys()].reverse()],
 ])(
   'counts and pages "%s" on the node, and is verified only by the complete search',
   async (view, title, all) => {
@@ -108,11 +71,11 @@ it.each([
 );
 
 it('starts a short complete search by itself', async () => {
-  expect((await open('q=label:result:d')).summary().status).toBe('verified');
+  expect((await open('q=denied', {}, LIMITS)).summary().status).toBe('verified');
 });
 
-it('pages back to rows that it has evicted', async () => {
-  const { run, results, send, versions, scrollToEnd, complete } = await open('', {}, { ...SMALL, rows: 4 });
+it.each(['', 'q=item*'])('pages back to rows of "%s" that it has evicted', async (view) => {
+  const { run, results, send, versions, scrollToEnd, complete } = await open(view, {}, { ...SMALL, rows: 4 });
   await scrollToEnd();
   expect(versions()).toEqual([3, 2, 1, 0]);
   while (results().skipped > 0 && !run.state.error) await send({ type: 'move', move: 'newer' });
@@ -177,7 +140,7 @@ it('accepts appends and erasures between the two searches, and explains the coun
 
 it('counts what the node cannot search, and accepts erased events that match by label', async () => {
   await erase(3, 4);
-  const { run, summary, scrollToEnd, complete } = await open('q=result=d');
+  const { run, summary, scrollToEnd, complete } = await open('q=result=d&sort=desc');
   expect(summary().title).toBe('3 events for result=d');
   expect(summary().text).toMatch(/; 2 events with missing data could not be searched$/);
   await scrollToEnd();
@@ -187,12 +150,13 @@ it('counts what the node cannot search, and accepts erased events that match by 
 
 it('lists a large scope without payloads, in which the node finds nothing', async () => {
   await erase(0, 11);
-  expect((await open('')).versions()).toEqual([11, 10]);
+  const { versions, summary } = await open('', {}, { ...LIMITS, first: 2, wholeBytes: 0 });
+  expect([versions().slice(0, 2), summary().title]).toEqual([[11, 10], '12 events']);
 });
 
 it('accepts a match that a new rule has made', async () => {
   await client.add({ user: { name: 'ann' } });
-  const { summary, complete } = await open('q=actor=ann');
+  const { summary, complete } = await open('q=actor=ann&sort=desc');
   expect(summary().title).toBe('0 events for actor=ann');
   await postAs(api, 'k', '/rules', { rules: [{ name: 'actor', pointer: '/user/name', type: 'value' }] });
   expect(await complete()).toMatchObject({ status: 'verified', title: '1 event for actor=ann' });
@@ -201,7 +165,7 @@ it('accepts a match that a new rule has made', async () => {
 it('replaces false statistics, and warns without failing', async () => {
   const histogram = { widthMs: 0, buckets: [9e15, -9e15, 1e12].map((start) => ({ start, count: 1 })) };
   const { run, results, query, complete } = await open('q=denied&since=2001-01-01', {
-    readStats: async (...args) => ({ ...(await JOBS.readStats(...args)), count: 7, histogram }),
+    readStats: async (...args) => ({ ...(await honest('readStats', ...args)), count: 7, histogram }),
   });
   expect(barsOf(results().times, query).buckets.length).toBeLessThan(100);
   expect(await complete()).toMatchObject({ status: 'verified', title: '4 events for denied' });
@@ -252,7 +216,7 @@ it('shows a gap beside the quick rows, and after the complete search', async () 
 });
 
 describe('the first screen', () => {
-  const RECENT = { ...SMALL, unasked: 10, recent: 10, first: 2, page: 4 };
+  const RECENT = { ...SMALL, recent: 10, first: 2, page: 4 };
   /** Imports old events, alternately into the tenants "a" and "b". */
   async function fill(batches: number): Promise<void> {
     for (let i = 0; i < batches; i++)
@@ -264,17 +228,10 @@ describe('the first screen', () => {
 
   it.each(['', 'tenant=a'])('of "%s" costs the same in a log four times as large', async (view) => {
     async function eventsVisited(): Promise<number> {
-      let counted = 0;
-      const readStats: typeof JOBS.readStats = async (...args) => {
-        const stats = await JOBS.readStats(...args);
-        counted += stats.count;
-        return stats;
-      };
-      const { run, summary } = await open(view, { readStats }, RECENT);
-      expect(summary()).toMatchObject({ status: 'verified', title: `Latest ${counted} events` });
-      expect(summary().text).toContain(`from version ${run.state.recent!.from} `);
-      expect([counted > RECENT.recent / 2, run.state.remark]).toEqual([true, undefined]);
-      return Math.max(counted, scanOf(run.state).read);
+      const { results, summary } = await open(view, {}, RECENT);
+      const counted = results().times.buckets.reduce((sum, { count }) => sum + count, 0);
+      expect([summary().status, counted > RECENT.recent / 2]).toEqual(['verified', true]);
+      return Math.max(counted, results().read);
     }
     await fill(10);
     expect(await eventsVisited()).toBeLessThanOrEqual(RECENT.recent);
@@ -282,10 +239,15 @@ describe('the first screen', () => {
     expect(await eventsVisited()).toBeLessThanOrEqual(RECENT.recent);
   });
 
-  it('lists the rows of its range and no others', async () => {
-    const { scrollToEnd, versions } = await open('', {}, { ...RECENT, unasked: 1 });
+  it('lists the rows below the range of its chart', async () => {
+    const { scrollToEnd, versions, run } = await open('', {}, RECENT);
     await scrollToEnd();
-    expect(versions()).toEqual([11, 10, 9, 8, 7, 6, 5, 4, 3, 2]);
+    expect([versions(), run.state.remark]).toEqual([[...EVENTS.keys()].reverse(), undefined]);
+  });
+
+  it('does not take the count of that range for the total', async () => {
+    await fill(10);
+    expect((await open('', {}, RECENT)).summary().title).toBe('At least 10 events');
   });
 
   it.each([
@@ -303,6 +265,8 @@ describe('the first screen', () => {
   it('shows the last events of a tenant that has long been quiet', async () => {
     await fill(10);
     await client.addBulk(Array.from({ length: 50 }, (_, i) => `other ${i}`));
-    expect((await open('tenant=a', {}, RECENT)).summary().title).toMatch(/^Latest ([6-9]|10) events$/);
+    const { count, times } = (await open('tenant=a', {}, RECENT)).results();
+    expect(count).toBe(15);
+    expect(times.buckets[0]!.count).toBeGreaterThan(RECENT.recent / 2);
   });
 });

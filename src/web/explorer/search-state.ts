@@ -1,17 +1,29 @@
-// The states of one query's search, from the node's first rows to the end of the complete search,
-// and what the page shows in each. search-step.ts has the transitions.
+// The states of one query's search, and what the page shows in each. search-step.ts has the
+// transitions.
 //
-//   rows → stats → plan → compare → done     with the node's quick result
-//   rows → scan → done                       without one
+//   scan → done                              chains prove the rows, one page at a time
+//   rows → stats → plan → compare → done     the node answers first: words, or an order by time
+//
+// A scan that finds too few matches within its bytes continues with `rows`. The second path joins
+// `scan` if the node has no answer, or once the rows that it has sent are proven.
 import { type QedError } from '../../base/errors.ts';
-import { type QuickStats } from '../../client/search/api.ts';
 import { type Snapshot } from '../../protocol/proofs/proof.ts';
+import { parseQuery } from '../../search/parse.ts';
+import { labelClauses } from '../../search/plan.ts';
 import { type ClientVerdict } from '../../verify/checks.ts';
 import { type Claim, type Remark } from './comparison.ts';
+import { readQuery } from './query-text.ts';
 import { type ExplorerQuery } from './query.ts';
-import { withStats, type QuickRequest, type StatsRequest } from './quick.ts';
-import { type Recent } from './recent.ts';
-import { addVerdict, isGap, type Limits, type Move, type PageRequest, type Results } from './results.ts';
+import { withNodeFigures, withStats, type QuickRequest, type Stats, type StatsRequest } from './quick.ts';
+import {
+  addVerdict,
+  isGap,
+  type Limits,
+  type Move,
+  type PageRequest,
+  type Results,
+  type Total,
+} from './results.ts';
 import { type Progress } from './worker/jobs.ts';
 
 /** Assumed speed of the complete search, until it has measured its own. */
@@ -28,15 +40,27 @@ export interface Quick {
   readonly head: Head;
   readonly results: Results;
   /** Undefined until the node has counted, and if it declines to. */
-  readonly stats: QuickStats | undefined;
+  readonly stats: Stats | undefined;
+  /** The bytes that are left for the complete search, unless the reader asks for it. */
+  readonly bytesLeft: number;
   /** What the node's pages assert, for comparison with the complete search. */
   readonly claims: readonly Claim[];
 }
 
+/** The complete search lists the rows itself, and rests once it has a page of them. */
+export interface ScanPhase {
+  readonly name: 'scan';
+  readonly complete: Results | undefined;
+  /** The number of matches that the current page still lacks. */
+  readonly lacking: number;
+  readonly total?: Total | undefined;
+  readonly stats: Stats | 'unasked' | 'declined';
+}
+
 /** A phase with `quick` shows that, and so is never verified. */
 export type Phase =
-  /** The node is asked for its first rows. */
-  | { readonly name: 'rows' }
+  /** The node is asked for its first rows, below those that a scan has proven. */
+  | { readonly name: 'rows'; readonly above?: Results }
   /** The node is asked for its totals. */
   | { readonly name: 'stats'; readonly quick: Quick }
   /** The complete search is sized, to decide whether it starts by itself. */
@@ -49,8 +73,7 @@ export type Phase =
       /** Maximum number of events that the complete search reads, or 0 in a small log. */
       readonly planned: number;
     }
-  /** The complete search runs alone, because the node gave no useful answer. */
-  | { readonly name: 'scan'; readonly complete: Results | undefined }
+  | ScanPhase
   /** The complete search has read every version. */
   | { readonly name: 'done'; readonly complete: Results };
 
@@ -94,14 +117,12 @@ export interface SearchState {
   readonly query: ExplorerQuery;
   readonly limits: Limits;
   readonly phase: Phase;
-  /** Set with the node's first rows, if the search covers only the latest events. */
-  readonly recent: Recent | undefined;
 
   /** The newest head. No request starts without one. */
   readonly head: Head | undefined;
   /** True if the reader follows new events. */
   readonly isLive: boolean;
-  /** The search is paused once it has read this many events. */
+  /** The search is paused once it has downloaded this many bytes. Stop sets it to 0. */
   readonly budget: number;
 
   /** The request that advances the phase. */
@@ -119,7 +140,7 @@ export interface SearchState {
 
   /** Why the node gave no answer, or how its count differed. */
   readonly remark: Remark | undefined;
-  /** True once the node has returned rows, so that it can be asked for more statistics. */
+  /** True once the node can be asked for more statistics. */
   readonly hasNodeAnswer: boolean;
   /** The default columns. They are chosen once, so that they do not move while the user scrolls. */
   readonly columns: readonly string[] | undefined;
@@ -129,7 +150,7 @@ export interface SearchState {
 
 export interface Scan {
   readonly state: 'running' | 'paused' | 'done';
-  /** The search that runs or is paused. Undefined if the node has no answer. */
+  /** The search that runs or is paused. Undefined while a scan fills its page. */
   readonly kind?: 'quick' | 'complete' | undefined;
   readonly read: number;
   readonly total: number;
@@ -137,15 +158,24 @@ export interface Scan {
   readonly remainingMs: number;
 }
 
+/** True for a query of exact values in log order. Only its search shows if they are indexed. */
+function mayHaveChains({ text, sort }: ExplorerQuery): boolean {
+  return !sort && !readQuery(text).problem && labelClauses(parseQuery(text)) !== undefined;
+}
+
+/** In an order by time, any unread match may belong on the first page. */
+export function startScan({ sort }: ExplorerQuery, { first }: Limits, stats: ScanPhase['stats']): ScanPhase {
+  return { name: 'scan', complete: undefined, lacking: sort ? Infinity : first, stats };
+}
+
 export function initialState(query: ExplorerQuery, limits: Limits): SearchState {
   return {
     query,
     limits,
-    phase: { name: 'rows' },
-    recent: undefined,
+    phase: mayHaveChains(query) ? startScan(query, limits, 'unasked') : { name: 'rows' },
     head: undefined,
     isLive: false,
-    budget: limits.unasked,
+    budget: limits.unaskedBytes,
     searching: undefined,
     loading: undefined,
     nextId: 0,
@@ -164,26 +194,64 @@ export const completeOf = (phase: Phase): Results | undefined =>
   'complete' in phase ? phase.complete : undefined;
 
 /** The results whose rows are on the screen. */
-export const windowOf = (phase: Phase): Results | undefined =>
-  'quick' in phase ? phase.quick.results : completeOf(phase);
-
-/** What the page shows, and derives the badge from. A gap in any read replaces the verdict. */
-export function resultsOf({ query, phase, gap, recent }: SearchState): Results | undefined {
-  const complete = completeOf(phase);
-  const shown = 'quick' in phase ? withStats(query, phase.quick.results, phase.quick.stats) : complete;
-  const firstGap = [complete?.verdict, gap].find((verdict) => verdict && isGap(verdict));
-  const results = shown && firstGap ? addVerdict(shown, firstGap) : shown;
-  return results && recent ? { ...results, recent } : results;
+export function windowOf(phase: Phase): Results | undefined {
+  if (phase.name === 'rows') return phase.above;
+  return 'quick' in phase ? phase.quick.results : phase.complete;
 }
 
-export const isPaused = ({ phase, budget }: SearchState): boolean => (completeOf(phase)?.read ?? 0) >= budget;
+/** What the page shows, and derives the badge from. A gap in any read replaces the verdict. */
+export function resultsOf(state: SearchState): Results | undefined {
+  const shown = shownOf(state);
+  const firstGap = [completeOf(state.phase)?.verdict, state.gap].find((verdict) => verdict && isGap(verdict));
+  return shown && firstGap ? addVerdict(shown, firstGap) : shown;
+}
+
+function shownOf(state: SearchState): Results | undefined {
+  const { query, phase, limits } = state;
+  if ('quick' in phase) return withStats(query, phase.quick.results, phase.quick.stats);
+  if (phase.name !== 'scan' || !phase.complete?.count || query.sort) return windowOf(phase);
+  const { complete, lacking, total, stats } = phase;
+  const listing = complete.count < limits.first ? 'short' : 'newest';
+  const listed: Results = { ...complete, listing, from: 0, isCut: lacking > 0 && isPaused(state) };
+  // The node does not count events without a payload, of which a log of digests consists.
+  const hasFigures = typeof stats === 'object' && stats.count + complete.live.count >= complete.count;
+  const results = hasFigures ? withNodeFigures(query, listed, stats) : listed;
+  if (!total) return results;
+  // A count has checked no payload, so its verdict is shown only if it adds something.
+  const isWeaker = total.verdict.status !== 'verified' || !results.verdict.reliesOnIndex;
+  const checked = isWeaker ? addVerdict(results, total.verdict) : results;
+  return { ...checked, count: total.matches + complete.live.count, countedBy: 'chain' };
+}
+
+export const bytesLeft = ({ phase, budget }: SearchState): number => budget - (completeOf(phase)?.bytes ?? 0);
+
+export const isPaused = (state: SearchState): boolean => bytesLeft(state) <= 0;
+
+/** The average download for each event that the scan has read. */
+export const bytesPerEvent = (complete: Results | undefined, limits: Limits): number =>
+  complete?.read ? complete.bytes / complete.read : limits.eventBytes;
+
+/** What a scan does next: fill the page, check the rest, have the node count, or nothing. */
+export function workOf(state: SearchState, phase: ScanPhase): 'page' | 'rest' | 'stats' | undefined {
+  const { query, limits, budget } = state;
+  const { complete, lacking, total, stats } = phase;
+  if (!complete) return 'page';
+  if (!isPaused(state)) {
+    if (lacking > 0) return 'page';
+    const rest = (complete.scan.total - complete.scan.read) * bytesPerEvent(complete, limits);
+    if (budget === Infinity || complete.bytes + rest <= limits.wholeBytes) return 'rest';
+  }
+  // The viewer has no histogram, so it needs nothing beside a proven total.
+  return stats === 'unasked' && !(total && query.viewerScope) ? 'stats' : undefined;
+}
 
 const KINDS = {
   rows: 'quick',
   stats: 'quick',
   plan: 'complete',
   compare: 'complete',
-  scan: undefined,
+  page: undefined,
+  rest: 'complete',
 } as const;
 
 export function scanOf(state: SearchState): Scan {
@@ -198,9 +266,12 @@ export function scanOf(state: SearchState): Scan {
   };
   // The time of a short step is mostly latency.
   const rate = read < limits.step ? EVENTS_PER_MS : read / scanMs;
+  const work = phase.name === 'scan' ? workOf(state, phase) : phase.name;
+  const isRunning = phase.name === 'scan' ? work !== undefined && state.budget > 0 : !isPaused(state);
+  const activity = { state: isRunning ? 'running' : 'paused', kind: KINDS[work ?? 'rest'] } as const;
+  if (work === 'stats') return { ...activity, read: 0, total: 0, ...searching?.progress, remainingMs: 0 };
   return {
-    state: isPaused(state) ? 'paused' : 'running',
-    kind: KINDS[phase.name],
+    ...activity,
     read: read + readInStep,
     total: read + left,
     remainingMs: (left - readInStep) / rate,

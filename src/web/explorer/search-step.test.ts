@@ -29,7 +29,7 @@ function quickPage(versions: readonly number[], from = 0, to = 9) {
     notes: [],
     verdict: { ...VERIFIED, status: 'partial' },
   };
-  return { events: rowsOf(versions), isLast: from === 0, status };
+  return { events: rowsOf(versions), isLast: from === 0, status, bytes: 0 };
 }
 
 const stats = (count: number) => ({ count, status: quickPage([]).status });
@@ -49,7 +49,7 @@ function page(versions: readonly number[], from = 0, to = 9, changes = {}) {
     verdict: VERIFIED,
     ...changes,
   };
-  return { events: rowsOf(versions), times: countTimes([]), status };
+  return { events: rowsOf(versions), times: countTimes([]), status, bytes: status.read };
 }
 
 /** Holds a search's state. Each function returns the actions of its input, as text. */
@@ -118,7 +118,7 @@ describe('phases', () => {
     [5, ['step'], 'running'],
     [6, [], 'paused'],
   ])('plans a large log, and starts a search of %i events only if it is short', (total, actions, scan) => {
-    const { state, follow, respond } = search({ ...LIMITS, unasked: 5 });
+    const { state, follow, respond } = search({ ...LIMITS, unaskedBytes: 5, eventBytes: 3 });
     follow();
     respond(quickPage([7, 3]));
     expect(respond(stats(2))).toEqual(['plan']);
@@ -127,7 +127,7 @@ describe('phases', () => {
   });
 
   it('pauses a scan without a quick result at its budget, and continues on request', () => {
-    const { status, send, respond } = scanning({ ...LIMITS, unasked: 5 });
+    const { status, send, respond } = scanning({ ...LIMITS, unaskedBytes: 5, eventBytes: 3 });
     expect([respond(page([7], 5, 9, { next: { to: 4 } })), status()]).toEqual([[], 'partial']);
     expect(send({ type: 'resume' })).toEqual(['step']);
     expect([respond(page([3], 0, 4)), status()]).toEqual([[], 'verified']);
@@ -185,7 +185,7 @@ describe('pausing and cancelling', () => {
     follow();
     expect([send({ type: 'pause' }), send({ type: 'resume' })]).toEqual([['abort rows'], []]);
     expect(reject('bug', state().searching, true)).toEqual(['rows']);
-    expect(state().budget).toBe(LIMITS.unasked);
+    expect(state().budget).toBe(LIMITS.unaskedBytes);
   });
 
   it('aborts both requests when it is cancelled, and starts no other', () => {

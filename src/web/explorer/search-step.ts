@@ -5,9 +5,16 @@ import { defaultColumns } from '../../client/display/columns.ts';
 import { type ClientVerdict } from '../../verify/checks.ts';
 import { sentence } from '../console/format.ts';
 import { claimOf, compareCounts, contradicts, rejectOmission, type Remark } from './comparison.ts';
-import { BUCKETS_MAX } from './histogram/buckets.ts';
 import { searchOptionsOf, type ExplorerQuery } from './query.ts';
-import { firstRequest, isUseful, moveRequest, quickResults, type QuickPage } from './quick.ts';
+import {
+  firstRequest,
+  isCutShort,
+  isUseful,
+  moveRequest,
+  quickResults,
+  statsRequest,
+  type QuickPage,
+} from './quick.ts';
 import {
   addPage,
   addVerdict,
@@ -16,19 +23,26 @@ import {
   isGap,
   moveWindow,
   pageRequest,
+  type Limits,
   type Move,
   type Page,
   type PageRequest,
   type Results,
 } from './results.ts';
 import {
+  bytesLeft,
+  bytesPerEvent,
   completeOf,
   isPaused,
+  scanOf,
+  startScan,
   windowOf,
+  workOf,
   type Head,
   type Phase,
   type Quick,
   type Request,
+  type ScanPhase,
   type SearchState,
   type Task,
 } from './search-state.ts';
@@ -37,6 +51,8 @@ import { type JobResult, type Progress } from './worker/jobs.ts';
 
 /** Maximum number of the node's pages to compare with the complete search. */
 const CLAIMS_MAX = 200;
+/** The smallest events take this share of the assumed size. */
+const SMALL_EVENT_SHARE = 1 / 3;
 
 export type Input =
   /** The page has verified a newer head, or the reader has switched Live on or off. */
@@ -102,7 +118,7 @@ function withoutRequest(state: SearchState, id: number): SearchState {
 // Inputs
 
 function apply(state: SearchState, input: Input, now: number): SearchState {
-  const { phase, searching, limits } = state;
+  const { searching, limits } = state;
   switch (input.type) {
     case 'follow':
       return { ...state, head: input.head, isLive: input.isLive };
@@ -111,8 +127,8 @@ function apply(state: SearchState, input: Input, now: number): SearchState {
     case 'pause':
       return { ...state, budget: 0 };
     case 'resume':
-      // To continue a quick search is not to ask for a long complete one.
-      return { ...state, budget: 'complete' in phase ? Infinity : limits.unasked };
+      // To continue a count or the first page is not to ask for a long complete search.
+      return { ...state, budget: isCheckOffered(state) ? Infinity : limits.unaskedBytes };
     case 'retry':
       return state.error?.kind === 'unavailable' ? { ...state, error: undefined } : state;
     case 'cancel':
@@ -129,6 +145,9 @@ function apply(state: SearchState, input: Input, now: number): SearchState {
       return onError(state, input);
   }
 }
+
+const isCheckOffered = (state: SearchState): boolean =>
+  'complete' in state.phase && scanOf(state).kind === 'complete';
 
 function addGap(state: SearchState, verdict: ClientVerdict): SearchState {
   return isGap(verdict) && !state.gap && windowOf(state.phase) ? { ...state, gap: verdict } : state;
@@ -152,6 +171,8 @@ function onError(
     return { ...withoutQuick(state), remark: remarkOf(error) };
   if (error.kind === 'caller' && request.type === 'stats' && state.phase.name === 'stats')
     return { ...afterStats(state, state.phase.quick), remark: remarkOf(error) };
+  if (error.kind === 'caller' && request.type === 'stats' && state.phase.name === 'scan')
+    return { ...state, phase: { ...state.phase, stats: 'declined' }, remark: remarkOf(error) };
   return fail(state, error);
 }
 
@@ -192,6 +213,10 @@ function addResponse(state: SearchState, response: Response, now: number): Searc
     const results = addVerdict(phase.quick.results, response.value.status.verdict);
     return afterStats(state, { ...phase.quick, results, stats: response.value });
   }
+  if (response.type === 'stats' && phase.name === 'scan') {
+    const stats = response.value;
+    return addGap({ ...state, phase: { ...phase, stats }, hasNodeAnswer: true }, stats.status.verdict);
+  }
   if (response.type === 'plan' && phase.name === 'plan')
     return startComparison(state, phase.quick, response.value.status.total);
   if (response.type === 'step') {
@@ -209,7 +234,10 @@ function addResponse(state: SearchState, response: Response, now: number): Searc
   }
   if (response.type === 'quick-rows' && 'quick' in phase) {
     const { events, status } = response.value;
-    const checked = addVerdict(phase.quick.results, status.verdict);
+    const checked = {
+      ...addVerdict(phase.quick.results, status.verdict),
+      isCut: response.step === 'older' && isCutShort(response.value, limits),
+    };
     const results = moveWindow(checked, response.step, events, status.searched, limits);
     return {
       ...state,
@@ -230,18 +258,19 @@ function addResponse(state: SearchState, response: Response, now: number): Searc
 
 // Changes of phase
 
-function addFirstRows(state: SearchState, page: QuickPage, head: Head): SearchState {
-  const { query } = state;
+function addFirstRows(state: SearchState, page: QuickPage, newest: Head): SearchState {
+  const { query, limits } = state;
   if (!isUseful(query, page)) return withoutQuick(state);
-  const results = quickResults(query, page, head.time);
-  const quick = addClaim({ to: results.to, head, results, stats: undefined, claims: [] }, page, query);
-  return {
-    ...state,
-    phase: { name: 'stats', quick },
-    recent: page.recent,
-    seen: head.version,
-    hasNodeAnswer: true,
-  };
+  const above = windowOf(state.phase);
+  const head = above ? { version: Math.min(state.seen, above.to), time: above.upTo } : newest;
+  const results = { ...quickResults(query, page, above, head.time), isCut: isCutShort(page, limits) };
+  const left = above ? 0 : limits.unaskedBytes - page.bytes;
+  const quick = addClaim(
+    { to: results.to, head, results, stats: undefined, bytesLeft: left, claims: [] },
+    page,
+    query,
+  );
+  return { ...state, phase: { name: 'stats', quick }, seen: head.version, hasNodeAnswer: true };
 }
 
 function addClaim(quick: Quick, page: QuickPage, { sort }: ExplorerQuery): Quick {
@@ -250,19 +279,24 @@ function addClaim(quick: Quick, page: QuickPage, { sort }: ExplorerQuery): Quick
 }
 
 function withoutQuick(state: SearchState): SearchState {
-  return { ...state, phase: { name: 'scan', complete: undefined } };
+  const { query, limits, phase } = state;
+  return { ...state, phase: { ...startScan(query, limits, 'declined'), complete: windowOf(phase) } };
 }
 
 /** In a small log, every complete search is short, and so needs no plan. */
 function afterStats(state: SearchState, quick: Quick): SearchState {
-  return quick.to < state.limits.unasked
+  return quick.to * state.limits.eventBytes < quick.bytesLeft
     ? startComparison(state, quick, 0)
     : { ...state, phase: { name: 'plan', quick } };
 }
 
-/** A short complete search starts by itself, and a long one waits for the reader. */
+/** The complete search starts by itself if its bytes may suffice to prove the node's rows. */
 function startComparison(state: SearchState, quick: Quick, planned: number): SearchState {
-  const budget = planned > state.limits.unasked ? 0 : Infinity;
+  const { query, limits } = state;
+  const { to, results, stats } = quick;
+  const share = query.sort ? 1 : limits.first / Math.max(limits.first, stats?.count ?? 0);
+  const events = Math.min(planned * share, to + 1 - results.rowsFrom);
+  const budget = events * limits.eventBytes * SMALL_EVENT_SHARE > quick.bytesLeft ? 0 : quick.bytesLeft;
   return { ...state, budget, phase: { name: 'compare', quick, complete: undefined, planned } };
 }
 
@@ -273,22 +307,55 @@ function scannedSoFar(phase: Phase): Results | undefined {
 }
 
 function addScanStep(state: SearchState, page: Page, head: Head): SearchState {
+  const { query, limits } = state;
   const before = scannedSoFar(state.phase);
-  const complete = addPage(before, page, 'scan', head.time, state.limits);
-  const phase: Phase = { name: complete.scan.next ? 'scan' : 'done', complete };
-  return { ...state, phase, seen: before ? state.seen : head.version };
+  const scan = state.phase.name === 'scan' ? state.phase : startScan(query, limits, 'unasked');
+  const complete = addPage(before, page, 'scan', head.time, limits);
+  const lacking = Math.max(0, scan.lacking - page.status.matches);
+  const phase = { ...scan, complete, lacking, total: scan.total ?? page.total };
+  const next = { ...state, phase, seen: before ? state.seen : head.version };
+  if (!complete.scan.next) return finish(next, complete, scan.stats);
+  if (!needsNodeRows(next, phase, page)) return next;
+  return addGap({ ...next, phase: { name: 'rows', above: complete }, loading: undefined }, complete.verdict);
 }
 
-/** The only way from a quick result to a proven one: nothing is left to read or to compare. */
+/** True if the page has spent its bytes on other events. The node cannot help with large matches. */
+function needsNodeRows(state: SearchState, { lacking, stats }: ScanPhase, { status }: Page): boolean {
+  const isSpent = lacking > 0 && state.budget > 0 && isPaused(state);
+  return isSpent && status.matches < status.read && stats !== 'declined' && !state.query.sort;
+}
+
+function finish(state: SearchState, complete: Results, stats: ScanPhase['stats']): SearchState {
+  const done: SearchState = { ...state, phase: { name: 'done', complete } };
+  if (stats === 'declined') return done;
+  const isComparable = stats !== 'unasked' && !stats.recent && complete.live.count === 0;
+  return { ...done, hasNodeAnswer: true, remark: isComparable ? compareCounts(stats, complete) : undefined };
+}
+
+/** True if an unasked search has listed a page, and every version that the node's rows span. */
+function coversQuickRows({ query, limits, budget }: SearchState, quick: Quick, complete: Results): boolean {
+  if (query.sort || budget !== quick.bytesLeft) return false;
+  return complete.count >= limits.first && complete.rowsFrom <= quick.results.rowsFrom;
+}
+
+/**
+ * The only way from a quick result to a proven one: the complete search has read everything, or at
+ * least the node's rows, and nothing is left to compare.
+ */
 function finishComparison(state: SearchState, now: number): SearchState {
   const { phase } = state;
   if (phase.name !== 'compare' || !phase.complete || state.searching || state.error) return state;
-  if (comparisonStep(state, phase) ?? recheck(state, phase, now)) return state;
   const { quick, complete } = phase;
+  const isProven = complete.scan.next
+    ? coversQuickRows(state, quick, complete)
+    : !comparisonStep(state, phase);
+  if (!isProven || recheck(state, phase, now)) return state;
+  const stats = quick.stats ?? 'declined';
+  const proven: SearchState = complete.scan.next
+    ? { ...state, phase: { name: 'scan', complete, lacking: 0, stats } }
+    : finish({ ...state, remark: undefined }, complete, stats);
   return {
-    ...state,
-    phase: { name: 'done', complete },
-    remark: quick.stats && compareCounts(quick.stats, complete),
+    ...proven,
     // Rows that were loaded for the quick result, live ones included, are dropped with it.
     loading: undefined,
     seen: quick.head.version,
@@ -322,51 +389,72 @@ const hasGrown = ({ head, seen }: SearchState): boolean => head !== undefined &&
 
 function searchTask(state: SearchState, now: number): Task | undefined {
   const { phase, query, limits } = state;
-  const from = state.recent?.from;
-  if (phase.name === 'done') return isUnused(phase.complete) && hasGrown(state) ? scanStep(state) : undefined;
-  if (isPaused(state)) return undefined;
+  if (phase.name === 'done')
+    return isUnused(phase.complete) && hasGrown(state) ? scanStep(state, 'page') : undefined;
+  if (state.budget === 0) return undefined;
   switch (phase.name) {
     case 'rows':
-      return { type: 'rows', job: 'readQuick', input: firstRequest(query, limits) };
+      return { type: 'rows', job: 'readQuick', input: firstRequest(query, phase.above, limits) };
     case 'stats':
-      return {
-        type: 'stats',
-        job: 'readStats',
-        input: { query, from, to: phase.quick.to, buckets: BUCKETS_MAX },
-      };
+      return statsTask(state, phase.quick.results);
     case 'plan':
       return {
         type: 'plan',
         job: 'readPage',
-        input: sideRequest(query, { from, to: phase.quick.to, limit: 0 }),
+        input: sideRequest(query, { to: phase.quick.to, limit: 0, budget: 0 }),
       };
     case 'compare':
-      return recheck(state, phase, now) ?? comparisonStep(state, phase);
-    case 'scan':
-      return scanStep(state);
+      return recheck(state, phase, now) ?? (isPaused(state) ? undefined : comparisonStep(state, phase));
+    case 'scan': {
+      const work = workOf(state, phase);
+      return work === 'stats' ? statsTask(state, phase.complete!) : work && scanStep(state, work);
+    }
   }
 }
 
-function scanStep({ query, phase, limits }: SearchState): Task {
-  const input = pageRequest(query, scannedSoFar(phase), 'scan', limits);
+function statsTask({ query, limits }: SearchState, results: Results): Task {
+  return { type: 'stats', job: 'readStats', input: statsRequest(query, results, limits) };
+}
+
+function scanStep(state: SearchState, work: 'page' | 'rest'): Task {
+  const { query, phase, limits } = state;
+  const complete = scannedSoFar(phase);
+  const listed = work === 'page' && complete && { listed: { from: 0, to: complete.to } };
+  const request = pageRequest(
+    { ...query, ...listed },
+    complete,
+    'scan',
+    stepLimits(state, limits.wholeBytes),
+  );
+  const input = { ...request, bytesMax: bytesLeft(state), wantsTotal: !complete && !query.sort };
   return { type: 'step', job: 'readPage', input, step: 'scan' };
 }
 
+/**
+ * The limits of a step. Unless the reader has asked for it, a step ends with the first page, and
+ * reads only the events that `bytesMax` and the budget are likely to pay for.
+ */
+function stepLimits(state: SearchState, bytesMax = Infinity): Limits {
+  const { query, phase, limits, budget } = state;
+  if (budget === Infinity) return limits;
+  const complete = completeOf(phase);
+  const events = Math.ceil(Math.min(bytesMax, bytesLeft(state)) / bytesPerEvent(complete, limits));
+  const isFirstPage = !query.sort && (complete?.count ?? 0) < limits.first;
+  return {
+    ...limits,
+    step: Math.min(limits.step, Math.max(limits.first, events)),
+    page: isFirstPage ? limits.first : limits.page,
+  };
+}
+
 /** Behind a quick result, the complete search also lists the range of the node's rows. */
-function comparisonStep(
-  { query, limits, recent }: SearchState,
-  { quick, complete }: PhaseOf<'compare'>,
-): Task | undefined {
+function comparisonStep(state: SearchState, { quick, complete }: PhaseOf<'compare'>): Task | undefined {
   const listed = { from: Math.min(...quick.claims.map(({ from }) => from)), to: quick.to };
   const isCounted = complete !== undefined && !complete.scan.next;
   if (isCounted && !(hasOlder(complete) && complete.rowsFrom > listed.from)) return undefined;
   const step = isCounted ? 'older' : 'scan';
-  return {
-    type: 'step',
-    job: 'readPage',
-    input: pageRequest({ ...query, listed, recent }, complete, step, limits),
-    step,
-  };
+  const request = pageRequest({ ...state.query, listed }, complete, step, stepLimits(state));
+  return { type: 'step', job: 'readPage', input: { ...request, bytesMax: bytesLeft(state) }, step };
 }
 
 /** A proven row can be older than the claim that denies it, so it is read again to decide. */
@@ -393,7 +481,7 @@ function sideRequest(query: ExplorerQuery, bounds: PageRequest['options']): Page
 function liveTask(state: SearchState): Task | undefined {
   const { query, phase, limits, isLive } = state;
   const shown = windowOf(phase);
-  if (!shown || shown.skipped > 0 || isUnused(shown)) return undefined;
+  if (!shown || phase.name === 'rows' || shown.skipped > 0 || isUnused(shown)) return undefined;
   const isFollowing = isLive || awaitsFirstEvent(query, shown);
   if (!isFollowing || !(shown.isBehind || hasGrown(state))) return undefined;
   return {
@@ -409,10 +497,20 @@ function startMove(state: SearchState, move: Move, now: number): SearchState {
   const { query, phase, limits, loading } = state;
   const shown = windowOf(phase);
   const isMoving = loading !== undefined && !(loading.type === 'proven-rows' && loading.step === 'live');
-  if (!shown || isMoving || !(move === 'older' ? hasOlder(shown) : shown.skipped > 0)) return state;
+  if (!shown || isMoving || phase.name === 'rows') return state;
+  if (phase.name === 'scan' && move === 'older' && !hasOlder(shown)) return startPage(state, phase, shown);
+  if (!(move === 'older' ? hasOlder(shown) : shown.skipped > 0)) return state;
   const task: Task =
     'quick' in phase
       ? { type: 'quick-rows', job: 'readQuick', input: moveRequest(query, shown, move, limits), step: move }
       : { type: 'proven-rows', job: 'readPage', input: pageRequest(query, shown, move, limits), step: move };
   return start(state, 'loading', task, now);
+}
+
+/** Extends a scan by a page, with bytes of its own. The node's count starts again afterwards. */
+function startPage(state: SearchState, phase: ScanPhase, { bytes }: Results): SearchState {
+  const { query, limits, searching, head, error } = state;
+  if (query.sort || searching?.type === 'step' || !head || error) return state;
+  const budget = bytes + limits.unaskedBytes;
+  return { ...state, phase: { ...phase, lacking: limits.first }, budget, searching: undefined };
 }

@@ -24,13 +24,13 @@ interface Props {
 export function TopValues({ results, field }: Props) {
   const { runJob, askNode, query } = useExplorer();
   const { name } = field;
-  const { from, to, quick } = results;
+  const { from, to, listing } = results;
   // `label` stands for whole labels, which no search counts. A field that only a rule gives to
   // older events is not among those of the rows.
   const isInRows = !results.scan.next && sampleOf(results) === results.count && field.events > 0;
   const needsCount = name !== 'label' && !isInRows;
   const [isAsked, setAsked] = useState(false);
-  const isShort = !results.scan.next && Math.max(results.read, results.count) <= LIMITS.unasked;
+  const isShort = !results.scan.next && results.unreadMatches === 0 && results.bytes <= LIMITS.unaskedBytes;
   const wantsProof = needsCount && (isAsked || isShort);
 
   const [counting, setCounting] = useState<Progress>();
@@ -41,7 +41,7 @@ export function TopValues({ results, field }: Props) {
       asksNode
         ? askNode?.({ query, to, by: [name], top: TOP_VALUES }, { signal, onProgress: setCounting })
         : undefined,
-    [asksNode],
+    [asksNode, askNode !== undefined],
   );
   // Counting reads the searched versions again. Collapsing the field cancels the count.
   const [counted, setCounted] = useState(0);
@@ -99,7 +99,7 @@ export function TopValues({ results, field }: Props) {
         <p>The node could not count all in time. Narrow the time range.</p>
       )}
       {wantsProof && <p>Verifying: {formatCount(counted, 'event')} so far</p>}
-      {needsCount && !wantsProof && !quick && (
+      {needsCount && !wantsProof && !listing && (
         <p>
           <button type="button" class="link" onClick={() => setAsked(true)}>
             {top ? 'Verify' : 'Count'} all {formatNumber(results.count)}

@@ -12,10 +12,10 @@ import { useExplorer } from '../context.tsx';
 let wantsFocus = false;
 
 export function Histogram({ results }: { readonly results: Results }) {
-  const { times, scan, verdict, quick } = results;
+  const { times, scan, verdict, isChartedByNode } = results;
   const { query, utc, search } = useExplorer();
   const { buckets, step } = barsOf(times, query);
-  const isPartial = (!quick && scan.next !== undefined) || isGap(verdict);
+  const isPartial = (!isChartedByNode && scan.next !== undefined) || isGap(verdict);
   const [selection, setSelection] = useState<readonly [anchor: number, cursor: number]>();
   // Pointer events can arrive faster than renders.
   const dragStart = useRef<number | undefined>(undefined);
@@ -73,7 +73,7 @@ export function Histogram({ results }: { readonly results: Results }) {
         <span class="ellipsis">
           {selection
             ? selected
-            : `Events per ${describeStep(step)}, peak ${formatNumber(highest)}${isPartial ? ' so far' : ''}${quick ? ', as counted by the node' : ''}`}
+            : `Events per ${describeStep(step)}, peak ${formatNumber(highest)}${isPartial ? ' so far' : ''}${isChartedByNode ? ', as counted by the node' : ''}`}
         </span>
         <span class="histogram-hint">Drag to zoom</span>
         <span class="histogram-keys" id="histogram-keys">
@@ -124,11 +124,11 @@ export function Histogram({ results }: { readonly results: Results }) {
 }
 
 /** Warns of undated events, whose import would otherwise look like a burst of activity. */
-function UndatedWarning({ rows, count, quick, scan, undated: counted }: Results) {
+function UndatedWarning({ rows, count, listing, scan, undated: counted }: Results) {
   const sample = rows.slice(0, SAMPLE_ROWS);
   const sampled = useMemo(() => sample.filter(isUndated).length, [rows[0], sample.length]);
-  const undated = quick ? sampled : counted;
-  const isLowerBound = quick ? sample.length < count : scan.next !== undefined;
+  const undated = listing === 'quick' ? sampled : counted;
+  const isLowerBound = listing === 'quick' ? sample.length < count : scan.next !== undefined;
   if (undated === 0) return null;
   return (
     <p class="histogram-warning">

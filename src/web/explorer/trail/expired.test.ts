@@ -47,19 +47,20 @@ it('hides nothing above a kept event, without proof, or with the earliest first'
   expect(foldExpired(resultsOf('px'), 'asc')).toBeUndefined();
 });
 
-it.each([
-  { count: 4 },
-  { quick: {} },
-  { recent: {} },
-  { scan: { next: {} } },
-  { verdict: { status: 'partial', notChecked: [] } },
-])('speaks only for the loaded rows with %j', (change) => {
-  expect(foldExpired(resultsOf('pxx', change), undefined)?.line).toMatch(/^2 older events have expired/);
-});
+it.each([{ count: 4 }, { scan: { next: {} } }, { verdict: { status: 'partial', notChecked: [] } }])(
+  'speaks only for the loaded rows with %j',
+  (change) => {
+    expect(foldExpired(resultsOf('pxx', change), undefined)?.line).toMatch(/^2 older events have expired/);
+  },
+);
 
 it('looks for kept events behind a bounded number of expired ones', () => {
   const loadsMore = (expired: number) =>
     hasOlder(foldExpired(resultsOf('x'.repeat(expired), { count: 1e6, rowsFrom: 9 }), undefined)!.results);
   expect(loadsMore(HIDDEN_MAX - 1)).toBe(true);
   expect(loadsMore(HIDDEN_MAX)).toBe(false);
+});
+
+it('loads no further page of an unfinished search unasked', () => {
+  expect(foldExpired(resultsOf('pxx', { scan: { next: {} } }), undefined)?.results.isCut).toBe(true);
 });

@@ -1,6 +1,7 @@
 // The operations that may read many events, and therefore run in the worker.
-import { type ReadClient } from '../../../client/client.ts';
+import { createReadClient, type ClientOptions, type ReadClient } from '../../../client/client.ts';
 import { type SearchStatus } from '../../../client/search/api.ts';
+import { type Transport } from '../../../client/transport/transport.ts';
 import { exportCsv, exportVerifiable } from '../export/exports.ts';
 import { readTrailRows } from '../export/trail-csv.ts';
 import { TOP_VALUES } from '../../../client/display/columns.ts';
@@ -24,7 +25,7 @@ async function countValues(
   return { ...counts, values: counts.values.slice(0, TOP_VALUES), status: search.status };
 }
 
-export const JOBS = {
+const JOBS = {
   readQuick,
   readStats,
   readPage,
@@ -43,3 +44,19 @@ export type RunJob = <Name extends JobName>(
   input: Parameters<(typeof JOBS)[Name]>[1],
   control?: JobControl,
 ) => Promise<JobResult<Name>>;
+
+/** Runs each job with a client of its own, which counts the bytes that the job downloads. */
+export function jobRunnerOf(options: ClientOptions & { readonly transport: Transport }): RunJob {
+  return (name, input, control = {}) => {
+    let bytes = 0;
+    const transport: Transport = async (method, url, headers, body, signal) => {
+      // A search that has been stopped still asks for its next page.
+      signal.throwIfAborted();
+      const response = await options.transport(method, url, headers, body, signal);
+      bytes += response.bytes.length;
+      return response;
+    };
+    const client = createReadClient({ ...options, discover: false, allowIncomplete: true, transport });
+    return JOBS[name](client, input as never, control, () => bytes) as never;
+  };
+}

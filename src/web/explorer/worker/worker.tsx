@@ -3,12 +3,12 @@
 // Each job has its own client, which uses the page's transport and head store. It therefore sends
 // renewed tokens, and accepts only snapshots that extend what the page has verified.
 import { QedError } from '../../../base/errors.ts';
-import { createReadClient, type ClientOptions } from '../../../client/client.ts';
+import { type ClientOptions } from '../../../client/client.ts';
 import { fetchTransport, type Transport } from '../../../client/transport/transport.ts';
 import { checkUnchanged, type HeadStore } from '../../../verify/live/verified-head.ts';
 import { type SignedSnapshotJson } from '../../../protocol/proofs/proof.ts';
 import { type Evidence } from '../../../verify/evidence/evidence.ts';
-import { JOBS, type JobControl, type JobName, type Progress, type RunJob } from './jobs.ts';
+import { jobRunnerOf, type JobControl, type JobName, type Progress, type RunJob } from './jobs.ts';
 import { connectPort } from './rpc.ts';
 import { createWorker } from '../../console/start-worker.tsx';
 
@@ -49,15 +49,13 @@ function serveJob(port: MessagePort) {
   };
 
   function run(options: PlainOptions, name: JobName, input: unknown): Promise<unknown> {
-    const client = createReadClient({
+    const runJob = jobRunnerOf({
       ...options,
-      discover: false,
-      allowIncomplete: true,
       transport,
       headStore,
       onEvidence: (evidence) => void page('onEvidence', evidence),
     });
-    return JOBS[name](client, input as never, {
+    return runJob(name, input as never, {
       signal: stop.signal,
       onProgress: ({ read, total, matches }) => void page('onProgress', { read, total, matches }),
     });
