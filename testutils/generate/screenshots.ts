@@ -113,7 +113,10 @@ async function open(url: string, width = 1280, height = 800): Promise<Page> {
 
 async function search(page: Page, view: string): Promise<void> {
   await page.goto(new URL(`#/?${view}`, page.url()).href);
-  await waitForVerdict(page, 'verified', /^[\d,]+ events for/);
+  await page.locator('.statement', { hasText: /^[\d,]+ events for/ }).waitFor({ state: 'attached' });
+  await page.locator('.scan[data-state=running]').waitFor({ state: 'detached' });
+  for (const button of await page.getByRole('button', { name: 'Run complete search' }).all()) await button.click();
+  await waitForVerdict(page, 'verified', /^[\d,]+ events for .* all verified/);
 }
 
 async function openEvent(page: Page): Promise<void> {
