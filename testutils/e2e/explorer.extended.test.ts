@@ -19,6 +19,7 @@ import {
   describeInBrowser,
   findA11yViolations,
   openProof,
+  searchCompletely,
   waitForText,
   waitForVerdict,
 } from './pages.ts';
@@ -178,7 +179,7 @@ describeInBrowser((browserPath) => {
     await waitForVerdict(
       page,
       'verified',
-      /^600 events, the newest 500 verified, none missing in .* up to .* UTC(;|$)/,
+      /^600 events, the newest 100 verified, none missing in .* up to .* UTC(;|$)/,
     );
     await page.locator('.histogram').waitFor();
     await page.getByRole('checkbox').last().focus();
@@ -187,16 +188,16 @@ describeInBrowser((browserPath) => {
     await keys('ArrowDown');
     await focusedRow(598);
     await keys('End');
-    await focusedRow(100);
-    await waitForVerdict(page, 'verified', /all verified/);
+    await focusedRow(500);
+    await waitForVerdict(page, 'verified', /(all|the newest [2-5]\d\d) verified/);
     await keys('ArrowDown');
-    await focusedRow(99);
+    await focusedRow(499);
     await keys('Enter');
     await page.locator('.detail-badge').waitFor();
     await page.locator('#detail-title:focus').waitFor();
     expect(await findA11yViolations(page)).toEqual([]);
     await keys('Escape');
-    await focusedRow(99);
+    await focusedRow(499);
 
     await keys('/');
     await page.keyboard.type('priy');
@@ -263,7 +264,7 @@ describeInBrowser((browserPath) => {
     }
 
     it('shows no success on the first page, on a later page, or in live tail', async () => {
-      const last = await fill(name, 1_100);
+      const last = await fill(name, 1_600);
       await intercept(page, last - 5, edit);
       await openSignedIn(`tenant=${name}`);
       await expectNoSuccess();
@@ -271,13 +272,13 @@ describeInBrowser((browserPath) => {
 
       await page.unrouteAll({ behavior: 'ignoreErrors' });
       await press(page, 'Refresh');
-      await waitForVerdict(page, 'verified', /^1,100 events, the newest 500/);
-      await intercept(page, last - 600, edit);
+      await waitForVerdict(page, 'verified', /^1,600 events, the newest 100 /);
+      await intercept(page, last - 200, edit);
       await scrollTo(page, 1e6);
       await expectNoSuccess();
       if (status === 'incomplete') {
         // An honest page does not restore the success.
-        await scrollUntil(page, 1e6, last - 1_099);
+        await scrollUntil(page, 1e6, last - 1_599);
         await expectNoSuccess();
       }
 
@@ -285,9 +286,9 @@ describeInBrowser((browserPath) => {
       await intercept(page, last + 2, edit);
       await press(page, 'Refresh');
       await press(page, 'Live');
-      await waitForVerdict(page, 'verified', /^1,100 events/);
+      await waitForVerdict(page, 'verified', /^1,600 events/);
       await client.add('honest', { tenant: name });
-      await waitForVerdict(page, 'verified', /^1,101 events, the newest 501/);
+      await waitForVerdict(page, 'verified', /^1,601 events, the newest 101/);
       expect((await versionsOf(page))[0]).toBe(last + 1);
       await client.add('attacked', { tenant: name });
       await expectNoSuccess();
@@ -314,7 +315,7 @@ describeInBrowser((browserPath) => {
 
     it('withdraws the success if only the detail panel or an export is affected', async () => {
       await openSignedIn();
-      await waitForVerdict(page, 'verified', /^600 events/);
+      await searchCompletely(page, /^600 events/);
       await waitForText(page, 'Counted in 600 events');
       await intercept(page, 598, edit);
       await press(page, 'open event 598');
@@ -323,7 +324,7 @@ describeInBrowser((browserPath) => {
       await page.unrouteAll({ behavior: 'ignoreErrors' });
       await page.goto('about:blank');
       await openSignedIn();
-      await waitForVerdict(page, 'verified', /^600 events/);
+      await searchCompletely(page, /^600 events/);
       await waitForText(page, 'Counted in 600 events');
       await intercept(page, 100, edit);
       await press(page, 'Export');
@@ -334,6 +335,7 @@ describeInBrowser((browserPath) => {
 
   it('marks text, counts and excludes values, and shows surrounding events', async () => {
     await openSignedIn();
+    await searchCompletely(page, /^600 events/);
     await waitForText(page, 'Counted in 600 events');
     const top = page.locator('.top-values li', { hasText: /^deploy\d+$/ });
     expect(await top.locator('.quiet').innerText()).toBe(String(countOf('actor:deploy')));
@@ -370,9 +372,13 @@ describeInBrowser((browserPath) => {
     await openSignedIn('tenant=windows');
     await firstTime('2021-05-18 14:59:00');
     await press(page, /^Time$/);
+    await waitForVerdict(page, 'partial', /^1,200 events/);
+    await searchCompletely(page, /^1,200 events/);
     await waitForVerdict(page, 'verified', /^1,200 events, the latest 500 verified/);
     await firstTime('2021-05-18 19:59:00');
     await press(page, /^Time$/);
+    await waitForVerdict(page, 'partial', /^1,200 events/);
+    await searchCompletely(page, /^1,200 events/);
     await waitForVerdict(page, 'verified', /^1,200 events, the earliest 500 verified/);
     expect((await versionsOf(page)).slice(0, 3)).toEqual(versions.slice(300, 303));
     await press(page, /^UTC$/);
@@ -385,7 +391,7 @@ describeInBrowser((browserPath) => {
     const term = await page.locator('.pair').first().innerText();
     expect(term).toBe(String.raw`process.path="C:\\Program Files\\tool 0.exe"`);
     await search(page, term);
-    await waitForVerdict(page, 'verified', /^12 events/);
+    await searchCompletely(page, /^12 events/);
     await press(page, /open event/);
     expect(await page.locator('.detail-fields').innerText()).toContain('exited.\n\nSubject:\n\tAccount');
     expect(errors).toEqual([]);

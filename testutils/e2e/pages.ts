@@ -66,6 +66,15 @@ export function waitForVerdict(page: Pick<Page, 'locator'>, status: string, hasT
     .waitFor({ state: 'attached' });
 }
 
+/** Waits for the console's answer, and for its complete search, which it starts if that waits. */
+export async function searchCompletely(page: Page, hasText: RegExp): Promise<void> {
+  await page.locator('.statement', { hasText }).waitFor({ state: 'attached' });
+  await page.locator('.scan[data-state=running]').waitFor({ state: 'detached' });
+  for (const button of await page.locator('.scan button').all()) await button.click();
+  await page.locator('.scan').waitFor({ state: 'detached' });
+  await waitForVerdict(page, 'verified', hasText);
+}
+
 /** Waits until the text is visible. */
 export const waitForText = (page: Page, text: string | RegExp) => page.getByText(text).first().waitFor();
 

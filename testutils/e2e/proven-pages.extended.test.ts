@@ -105,7 +105,7 @@ describeInBrowser((browserPath) => {
     await open();
     await page.getByRole('combobox').fill('rare');
     await page.keyboard.press('Enter');
-    await waitForText(page, 'have not been checked yet');
+    await waitForText(page, 'has not run yet');
     await waitForVerdict(page, 'partial', /^5 events/);
     await page.getByRole('button', { name: 'Check all events' }).click();
     await waitForVerdict(page, 'verified', /^5 events for rare, all verified/);

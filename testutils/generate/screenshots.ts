@@ -7,7 +7,7 @@ import { parseTrace } from '../../src/consensus/trace/format.ts';
 import { readConsole } from '../../src/server/console-routes.ts';
 import { findBrowser, startBrowser } from '../e2e/browser.ts';
 import { withProcesses, type Processes } from '../e2e/harness/processes.ts';
-import { waitForVerdict } from '../e2e/pages.ts';
+import { searchCompletely } from '../e2e/pages.ts';
 import { runQed } from '../fixtures/run-client.ts';
 import { API_KEY, withTestServer, type TestServer } from '../fixtures/test-server.ts';
 import { ROOT } from '../project/sources.ts';
@@ -113,10 +113,7 @@ async function open(url: string, width = 1280, height = 800): Promise<Page> {
 
 async function search(page: Page, view: string): Promise<void> {
   await page.goto(new URL(`#/?${view}`, page.url()).href);
-  await page.locator('.statement', { hasText: /^[\d,]+ events for/ }).waitFor({ state: 'attached' });
-  await page.locator('.scan[data-state=running]').waitFor({ state: 'detached' });
-  for (const button of await page.getByRole('button', { name: 'Run complete search' }).all()) await button.click();
-  await waitForVerdict(page, 'verified', /^[\d,]+ events for .* all verified/);
+  await searchCompletely(page, /^[\d,]+ events for/);
 }
 
 async function openEvent(page: Page): Promise<void> {

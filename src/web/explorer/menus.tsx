@@ -1,6 +1,6 @@
 // Popovers, and the explorer's menus: tenant and time range.
 import { type ComponentChildren } from 'preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { fieldOf, onSubmit } from '../console/components.tsx';
 import { useQuery } from '../console/hooks.tsx';
 import { type Scope } from './query.ts';
@@ -23,7 +23,8 @@ interface MenuProps {
 export function usePopover(news?: object) {
   const root = useRef<HTMLDivElement>(null);
   const [isOpen, setOpen] = useState(false);
-  useEffect(() => news && setOpen(true), [news]);
+  // A later effect could open the menu again after the reader has closed it.
+  useLayoutEffect(() => news && setOpen(true), [news]);
   useEffect(() => {
     if (!isOpen) return undefined;
     const stop = new AbortController();

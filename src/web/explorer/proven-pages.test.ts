@@ -58,13 +58,13 @@ async function open(view: string, tenant: string | null = 'acme') {
   };
   const page = await openSearch(jobRunnerOf({ ...options, apiKey, transport }), query, await head(), LIMITS);
   function line(): string {
-    const { answer, badge, extent } = plainVerdict(
+    const { answer, aside, badge, extent } = plainVerdict(
       page.summary().status,
       page.results(),
       page.run.state.error,
       false,
     );
-    return [answer, badge, extent ?? []].flat().join(' | ');
+    return [aside ? `${answer} ${aside}` : answer, badge, extent ?? []].flat().join(' | ');
   }
   const numbers = () => page.results().rows.map(({ text }) => (JSON.parse(text!) as { i: number }).i);
   return { ...page, line, numbers, bytes: () => bytes };
@@ -91,6 +91,10 @@ it.each(['', 'q=end=yes', 'q=common action=step1'])('proves a page of "%s" acros
     true,
   ]);
   expect(bytes()).toBeLessThan(800_000);
+});
+
+it("searches a small tenant whole with an operator's key, whatever the others have logged", async () => {
+  expect((await open('tenant=small&q=rare', null)).line()).toBe('1 event | Verified');
 });
 
 it('checks a trail whole if it fits', async () => {

@@ -401,7 +401,7 @@ function searchTask(state: SearchState, now: number): Task | undefined {
       return {
         type: 'plan',
         job: 'readPage',
-        input: sideRequest(query, { to: phase.quick.to, limit: 0, budget: 0 }),
+        input: sideRequest(query, { to: phase.quick.to, limit: 0, budget: stepLimits(state).step }),
       };
     case 'compare':
       return recheck(state, phase, now) ?? (isPaused(state) ? undefined : comparisonStep(state, phase));
