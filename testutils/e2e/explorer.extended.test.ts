@@ -323,10 +323,11 @@ describeInBrowser((browserPath) => {
 
       await page.unrouteAll({ behavior: 'ignoreErrors' });
       await page.goto('about:blank');
-      await openSignedIn();
-      await searchCompletely(page, /^600 events/);
-      await waitForText(page, 'Counted in 600 events');
-      await intercept(page, 100, edit);
+      // A scan takes older events from blocks, which the proxy does not edit.
+      const last = await fill(`saved-${name}`, 3);
+      await openSignedIn(`tenant=saved-${name}`);
+      await waitForVerdict(page, 'verified', /^3 events/);
+      await intercept(page, last - 1, edit);
       await press(page, 'Export');
       await press(page, /^CSV/);
       await expectNoSuccess();
