@@ -1,6 +1,6 @@
 // `npm run bench viewer`: in Chromium, what the viewer downloads and how long it takes until its
 // verdict, for tenants of several sizes. Options: --events (several times), --runs, and
-// --directory, which keeps the logs for the next run. With --runs 0, it only generates them.
+// --directory, which keeps the logs for the next run. --only time or --only bytes runs one part.
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -22,6 +22,7 @@ const { values } = parseArgs({
   options: {
     events: { type: 'string', multiple: true, default: ['3000', '50000', '1000000'] },
     runs: { type: 'string', default: '7' },
+    only: { type: 'string' },
     directory: { type: 'string' },
   },
 });
@@ -198,7 +199,7 @@ async function timeVisit(browser: Browser, { link }: Trail): Promise<number> {
   return ms;
 }
 
-async function measure(browser: Browser, trails: readonly Trail[]): Promise<void> {
+async function measureTimes(browser: Browser, trails: readonly Trail[]): Promise<void> {
   const times = trails.map((): number[] => []);
   // Alternating the logs cancels drift. The first round is a warm-up.
   for (let run = 0; run <= runs; run++)
@@ -210,6 +211,11 @@ async function measure(browser: Browser, trails: readonly Trail[]): Promise<void
       `${size} events: verified after ${spread(counted[i]!, 0)} ms, ratio ${ratio} (target: at most 1.5)`,
     );
   }
+}
+
+async function measure(browser: Browser, trails: readonly Trail[]): Promise<void> {
+  if (values.only !== 'bytes') await measureTimes(browser, trails);
+  if (values.only === 'time') return;
   for (const trail of trails) {
     console.log(`${trail.size} events (targets: 1 MB, and 2 MB for a word)`);
     for (const step of STEPS) await measureBytes(browser, trail, step);
@@ -221,7 +227,6 @@ await withProcesses(async (processes, directory) => {
   const trails: Trail[] = [];
   for (const size of values.events)
     trails.push(await openTrail(processes, values.directory ?? directory, Number(size)));
-  if (runs === 0) return;
   const browser = await startBrowser(findBrowser() ?? assert.fail('set CHROME_PATH or install chromium'));
   await measure(browser, trails).finally(() => browser.close());
 });
