@@ -151,7 +151,7 @@ const STEPS: readonly Step[] = [
   { name: 'a word in 1 of 1,000', act: (page) => search(page, 'chargeback') },
 ];
 
-/** Returns a function that waits until the page is idle, and takes the bytes since its last call. */
+/** Returns a function that waits for an idle page, and takes the bytes since its last call. */
 function meter(page: Page): () => Promise<number> {
   const sizes: Promise<number>[] = [];
   page.on('request', (request) => {

@@ -319,7 +319,7 @@ function addScanStep(state: SearchState, page: Page, head: Head): SearchState {
   return addGap({ ...next, phase: { name: 'rows', above: complete }, loading: undefined }, complete.verdict);
 }
 
-/** True if the page has spent its bytes on other events. The node cannot help with large matches. */
+/** True if the page has spent its bytes on other events. Large matches need no quick search. */
 function needsNodeRows(state: SearchState, { lacking, stats }: ScanPhase, { status }: Page): boolean {
   const isSpent = lacking > 0 && state.budget > 0 && isPaused(state);
   return isSpent && status.matches < status.read && stats !== 'declined' && !state.query.sort;
