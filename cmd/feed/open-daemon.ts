@@ -104,7 +104,7 @@ async function openOne(flags: Flags, context: ProcessContext, runtime: Runtime):
   const scope = { time, system, strict, ...tenantOrAll(isDefault ? null : undefined) };
   const onSearched = caveatReporter(runtime.logger);
   const list = {
-    valid: [{ id: NAME, name: NAME, stream: '', revision: '', start, destination }],
+    valid: [{ id: NAME, name: NAME, stream: '', revision: '', start, pace: 'stream' as const, destination }],
     invalid: [],
   };
   return new FeedDaemon<FeedEntry>({

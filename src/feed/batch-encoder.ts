@@ -11,6 +11,9 @@ const PAUSE_FACTOR = 4;
 
 export interface Batch {
   readonly events: readonly Uint8Array[];
+  /** The versions of the first and the last event, if there is any. */
+  readonly first: number;
+  readonly last: number;
   /** The number of candidates before the first match. */
   readonly skipped: number;
   /** The number of candidates that the batch covers. */
@@ -57,5 +60,12 @@ export async function encodeBatch(
     covered++;
   }
   if (last && checkpoint !== delivered) events[events.length - 1] = encode(last, checkpoint);
-  return { events, skipped, covered, checkpoint };
+  return {
+    events,
+    first: candidates[skipped]?.version ?? -1,
+    last: last?.version ?? -1,
+    skipped,
+    covered,
+    checkpoint,
+  };
 }

@@ -230,12 +230,17 @@ export class FeedDaemon<E extends FeedEntry> implements Daemon {
       logThrottled(logger, 'warn', 'a destination has failed, and is retried; GET /feeds says which and why');
   }
 
-  async #deliver({ feed: { entry }, items }: Send<E, Candidate>, signal: AbortSignal): Promise<Outcome> {
+  async #deliver(
+    { feed: { entry }, items, freshUntil }: Send<E, Candidate>,
+    signal: AbortSignal,
+  ): Promise<Outcome> {
     const { post, ownsDestination, logger } = this.#options;
-    const batch = await encodeBatch(items, entry.destination.protocol, this.#checkpoints.get(entry), signal);
+    // Each object of a bucket can be verified without the others.
+    const delivered = entry.pace === 'bucket' ? undefined : this.#checkpoints.get(entry);
+    const batch = await encodeBatch(items, entry.destination.protocol, delivered, signal);
     const sent = batch.events.length;
     const { refusal, warning } =
-      sent > 0 && !signal.aborted ? await post(entry.destination, batch.events, signal) : {};
+      sent > 0 && !signal.aborted ? await post(entry.destination, { ...batch, freshUntil }, signal) : {};
     if (refusal) return { done: batch.skipped, sent, refusal };
     if (warning !== undefined && ownsDestination) logThrottled(logger, 'warn', warning);
     this.#checkpoints.set(entry, batch.checkpoint);

@@ -100,6 +100,7 @@ function readEntry(json: unknown): ListedFeed {
     stream: digestOf([name, tenant, start]),
     revision: digestOf(data),
     start,
+    pace: 'stream',
     name,
     tenant,
     destination,

@@ -23,7 +23,11 @@ async function withDestination<Result>(
   const events = [Uint8Array.of(0), Uint8Array.of(0)];
   try {
     return await work((format) =>
-      post(readDestination(url, headers, format), events, new AbortController().signal),
+      post(
+        readDestination(url, headers, format),
+        { events, first: 0, last: 1, checkpoint: undefined, freshUntil: Infinity },
+        new AbortController().signal,
+      ),
     );
   } finally {
     await close();

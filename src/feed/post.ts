@@ -13,7 +13,7 @@ import { checkProxyFor } from '../http/proxy-settings.ts';
 import { ndjsonLine } from './ndjson.ts';
 import { OTLP } from './otlp.ts';
 import { type Protocol } from './protocol.ts';
-import { type Refusal } from './schedule.ts';
+import { EXPIRED, type Refusal } from './schedule.ts';
 
 /** A mistaken Retry-After must not stall a feed for days. */
 const RETRY_AFTER_MS_MAX = 3_600_000;
@@ -83,9 +83,21 @@ export interface Answer {
   readonly warning?: string;
 }
 
+/** The content of one request. */
+export interface Delivery {
+  readonly events: readonly Uint8Array[];
+  /** The versions of the first and the last event. */
+  readonly first: number;
+  readonly last: number;
+  /** The checkpoint that covers the events. */
+  readonly checkpoint: string | undefined;
+  /** The request must not start after this time. The answer is then `EXPIRED`. */
+  readonly freshUntil: number;
+}
+
 export interface Poster {
   /** Makes one attempt with the encoded events. Never rejects, and waits for no other request. */
-  readonly post: (to: Destination, events: readonly Uint8Array[], signal: AbortSignal) => Promise<Answer>;
+  readonly post: (to: Destination, delivery: Delivery, signal: AbortSignal) => Promise<Answer>;
   readonly close: () => Promise<void>;
 }
 
@@ -95,8 +107,9 @@ export function createPoster(
 ): Poster {
   // Customers share hosts, so a limit per host would let some feeds block the others.
   const { transport, close } = createOutbound({ ...options, read: readStart, connections: 0 });
-  const post: Poster['post'] = (to, events, signal) =>
+  const post: Poster['post'] = (to, { events, freshUntil }, signal) =>
     withTimeout(timeoutMs, signal, async (timeout) => {
+      if (Date.now() > freshUntil) return { refusal: EXPIRED };
       const headers = { 'content-type': to.protocol.contentType, ...to.headers };
       try {
         return answerOf(

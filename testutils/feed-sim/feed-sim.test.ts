@@ -91,7 +91,7 @@ it('waits for as long as a destination asks, and does nothing after a failed ver
   const items = [{ version: 0, time: 0, bytes: 1 }];
   const refusal = { kind: 'throttled', message: '', retryAfterMs: 90_000 } as const;
   schedule.answered(
-    { kind: 'send', feed: [...schedule.feeds.values()][0]!, items },
+    { kind: 'send', feed: [...schedule.feeds.values()][0]!, items, freshUntil: 0 },
     { done: 0, sent: 1, refusal },
     0,
   );
