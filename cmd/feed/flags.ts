@@ -8,7 +8,7 @@ import { options as searchOptions } from '../search/flags.ts';
 export const PORT = 18500;
 
 const oneFeed = inGroup('One feed:', {
-  post: { type: 'string', describe: 'URL that receives the events, in batches' },
+  post: { type: 'string', describe: 'HTTP URL or s3://bucket/prefix that receives the events, in batches' },
   cursor: { type: 'string', describe: 'File that records delivery; if it exists, resume from it' },
   header: { ...listOption, describe: 'Header of each request: "Name: value", or @FILE with one per line' },
   format: {

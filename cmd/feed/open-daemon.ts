@@ -9,11 +9,12 @@ import { openSession } from '../../src/client/client.ts';
 import { tenantOrAll } from '../../src/client/read-scope.ts';
 import { type SearchStatus } from '../../src/client/search/api.ts';
 import { guardAddresses } from '../../src/feed/address-guard.ts';
+import { isBucketUrl, resolveOwnBucket } from '../../src/feed/bucket/settings.ts';
 import { openCursor, type Cursor } from '../../src/feed/cursor.ts';
 import { FeedDaemon, type Daemon } from '../../src/feed/daemon.ts';
 import { type FeedEntry } from '../../src/feed/list.ts';
 import { isListUrl, openListReader } from '../../src/feed/list-reader.ts';
-import { createPoster, readDestination } from '../../src/feed/post.ts';
+import { bucketDestination, createPoster, readDestination, type Destination } from '../../src/feed/post.ts';
 import { type Start } from '../../src/feed/schedule.ts';
 import { searchSource } from '../../src/feed/search-source.ts';
 import { withSignal } from '../../src/feed/source.ts';
@@ -52,10 +53,7 @@ async function openList(flags: Flags, context: ProcessContext, runtime: Runtime)
     });
   checkProxyFor(['http://destination.invalid', 'https://destination.invalid']);
   const timeoutMs = readSeconds(flags.timeout, '--timeout');
-  const { post, close } = createPoster(timeoutMs, {
-    resolve: guardAddresses(splitList(flags['allow-network'])),
-  });
-  context.defer(close);
+  const guard = guardAddresses(splitList(flags['allow-network']));
   await lock(directory, context, () => {
     makeDirectorySync(directory);
     return join(directory, 'lock');
@@ -67,6 +65,8 @@ async function openList(flags: Flags, context: ProcessContext, runtime: Runtime)
     throw usage('a list requires an API key that is not bound to a tenant', {
       hint: 'Create one with: qed key create feed --scope read',
     });
+  const { post, close } = createPoster(timeoutMs, { trust, logger: runtime.logger, resolve: guard });
+  context.defer(close);
   const reader = openListReader(location, flags['feed-secret'], timeoutMs);
   context.defer(reader.close);
   const source = new TenantSource(session, runtime.stop.signal);
@@ -86,9 +86,7 @@ async function openOne(flags: Flags, context: ProcessContext, runtime: Runtime):
     throw usage('--tenant cannot be combined with --default-tenant');
   const query = readQuery(queryOf(flags));
   const start = readStart(flags.since, context.now());
-  const destination = readDestination(flags.post!, readHeaders(flags.header), flags.format ?? 'ndjson');
-  const { post, close } = createPoster(readSeconds(flags.timeout, '--timeout'));
-  context.defer(close);
+  const destination = await destinationOf(flags);
   await lock(`the cursor ${flags.cursor}`, context, () => `${flags.cursor}.lock`);
   const cursor = openCursor(flags.cursor!);
   const { client, session, trust } = await connectTo(flags, context, cursor, runtime);
@@ -101,10 +99,15 @@ async function openOne(flags: Flags, context: ProcessContext, runtime: Runtime):
   });
   if (next === undefined && typeof start === 'number') await checkVersions(client, { from: start }, context);
 
+  const { post, close } = createPoster(readSeconds(flags.timeout, '--timeout'), {
+    trust,
+    logger: runtime.logger,
+  });
+  context.defer(close);
   const scope = { time, system, strict, ...tenantOrAll(isDefault ? null : undefined) };
   const onSearched = caveatReporter(runtime.logger);
   const list = {
-    valid: [{ id: NAME, name: NAME, stream: '', revision: '', start, pace: 'stream' as const, destination }],
+    valid: [{ id: NAME, name: NAME, stream: '', revision: '', start, pace: destination.kind, destination }],
     invalid: [],
   };
   return new FeedDaemon<FeedEntry>({
@@ -153,6 +156,13 @@ async function lock(subject: string, context: ProcessContext, prepare: () => str
       hint: 'Stop that process first. Two would deliver every event twice.',
     });
   context.defer(unlock);
+}
+
+async function destinationOf({ post = '', header, format = 'ndjson' }: Flags): Promise<Destination> {
+  const headers = readHeaders(header);
+  return isBucketUrl(post)
+    ? bucketDestination(await resolveOwnBucket(post), headers, format)
+    : readDestination(post, headers, format);
 }
 
 function readStart(since: string | undefined, now: number): Start {

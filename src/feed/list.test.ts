@@ -23,7 +23,7 @@ it.each([
   const { valid, invalid } = parse({ ...ENTRY, name: 'b', ...change }, { ...ENTRY, query: null });
   expect(valid).toMatchObject([{ name: 'a' }]);
   expect(invalid[0]!.problem).toContain(problem);
-  expect(JSON.stringify(invalid)).not.toContain('secret');
+  expect(JSON.stringify(invalid)).not.toMatch(/secret(?!AccessKey)/);
 });
 
 it('accepts a URL and a token that were pasted with white space around them', () => {

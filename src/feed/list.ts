@@ -8,7 +8,8 @@ import { decodeJson, encodeHex } from '../crypto/encoding.ts';
 import { nativeDigest } from '../crypto/hash-node.ts';
 import { isTenantName } from '../protocol/tenant.ts';
 import { type SearchRequest } from '../search/verify/source.ts';
-import { FORMATS, readDestination, type Destination } from './post.ts';
+import { BUCKET_EXPECTED, bucketSchema, isBucketUrl, readCustomerBucket } from './bucket/settings.ts';
+import { bucketDestination, FORMATS, readDestination, type Destination } from './post.ts';
 import { type Entry } from './schedule.ts';
 
 export const FEEDS_MAX = 10_000;
@@ -47,16 +48,18 @@ const entrySchema = z.strictObject({
   headers: z.record(z.string(), z.string()).nullish(),
   format: z.enum(FORMATS).nullish(),
   start: z.union([z.enum(['beginning', 'now']), z.int().min(0), z.iso.datetime({ offset: true })]).nullish(),
+  ...bucketSchema.shape,
 });
 
 const EXPECTED: Readonly<Record<string, string>> = {
   name: '1 to 100 letters, digits, ".", "_" or "-"',
   tenant: 'the name of a tenant',
-  url: 'an HTTP or HTTPS URL',
+  url: 'an HTTP, HTTPS or s3:// URL',
   query: 'text',
   headers: 'an object whose values are text',
   format: '"ndjson" or "otlp"',
   start: '"beginning", "now", a version, or a time such as 2026-03-01T12:00:00Z',
+  ...BUCKET_EXPECTED,
 };
 
 /** Saved positions have only digests, so that no name outlives its entry on the disk. */
@@ -79,6 +82,10 @@ export function parseList(bytes: Uint8Array): FeedList<ListedFeed> {
       invalid.set(name, { id: given && digestOf(given), name, problem: error.message });
     }
   }
+  for (const { id, name } of sharingExternalIds([...valid.values()])) {
+    valid.delete(name);
+    invalid.set(name, { id, name, problem: '"externalId" must be unique to the tenant' });
+  }
   return { valid: [...valid.values()], invalid: [...invalid.values()] };
 }
 
@@ -89,23 +96,48 @@ function readEntry(json: unknown): ListedFeed {
     if (member in EXPECTED) throw usage(`"${member}" must be ${EXPECTED[member]}`);
     throw usage(`an entry must be an object with no members but ${Object.keys(EXPECTED).join(', ')}`);
   }
-  const { name, tenant, url, query, format } = data;
-  const destination = readDestination(url, Object.entries(data.headers ?? {}), format ?? 'ndjson');
-  // A proxy could route by these headers, past the check of the address.
-  if (Object.keys(destination.headers).some((header) => /^(?:host$|proxy-)/.test(header)))
-    throw usage('cannot set the header Host, or a header for a proxy');
+  const { name, tenant, query } = data;
+  const destination = destinationOf(data);
   const start = readStart(data.start ?? 'beginning');
   return {
     id: digestOf(name),
     stream: digestOf([name, tenant, start]),
     revision: digestOf(data),
     start,
-    pace: 'stream',
+    pace: destination.kind,
     name,
     tenant,
     destination,
     request: readRequest(query ?? '', { notes: false }, 0),
   };
+}
+
+function destinationOf(entry: z.infer<typeof entrySchema>): Destination {
+  const headers = Object.entries(entry.headers ?? {});
+  const format = entry.format ?? 'ndjson';
+  if (isBucketUrl(entry.url)) return bucketDestination(readCustomerBucket(entry.url, entry), headers, format);
+  const destination = readDestination(entry.url, headers, format);
+  // An application may give every entry the external ID of its tenant.
+  const stray = Object.keys(BUCKET_EXPECTED).find(
+    (member) => member !== 'externalId' && fieldOf(entry, member),
+  );
+  if (stray) throw usage(`"${stray}" requires a URL of the form s3://bucket/prefix`);
+  // A proxy could route by these headers, past the check of the address.
+  if (Object.keys(destination.headers).some((header) => /^(?:host$|proxy-)/.test(header)))
+    throw usage('cannot set the header Host, or a header for a proxy');
+  return destination;
+}
+
+/** Tenants with the same external ID could name each other's roles. */
+function sharingExternalIds(feeds: readonly ListedFeed[]): readonly ListedFeed[] {
+  const withRole = feeds.flatMap((feed) => {
+    const { destination: to } = feed;
+    return to.kind === 'bucket' && to.access.kind === 'role' ? [{ feed, id: to.access.externalId }] : [];
+  });
+  const tenants = new Map<string, Set<string>>();
+  for (const { feed, id } of withRole)
+    tenants.set(id, (tenants.get(id) ?? new Set<string>()).add(feed.tenant));
+  return withRole.filter(({ id }) => tenants.get(id)!.size > 1).map(({ feed }) => feed);
 }
 
 function readStart(start: string | number): Entry['start'] {

@@ -1,7 +1,11 @@
 import { once } from 'node:events';
 import { createServer, type OutgoingHttpHeaders, type RequestListener } from 'node:http';
+import { loggerTo } from '../../testutils/fixtures/silent-logger.ts';
+import { FIRST_TRUST } from '../../testutils/relations/cases.ts';
 import { boundPort } from '../base/address.ts';
 import { createPoster, FORMATS, readDestination, type Answer } from './post.ts';
+
+const OPTIONS = { trust: FIRST_TRUST, logger: loggerTo(() => undefined) };
 
 type Format = (typeof FORMATS)[number];
 
@@ -19,7 +23,7 @@ async function withDestination<Result>(
     ['X-Pin', '4711'],
     ['X-Login', `Basic ${btoa('siem:hunter2')}`],
   ] as const;
-  const { post, close } = createPoster(timeoutMs);
+  const { post, close } = createPoster(timeoutMs, OPTIONS);
   const events = [Uint8Array.of(0), Uint8Array.of(0)];
   try {
     return await work((format) =>
@@ -144,3 +148,54 @@ it.each(['<html>Sign in</html>', hex('0a 07 08 01')])(
     expect(await answerTo('otlp', 200, body)).toMatchObject(refusal('permanent', 'no OTLP response'));
   },
 );
+
+it.each([
+  ['informational responses', '', 'HTTP/1.1 102 \r\n\r\n'],
+  ['blank lines', '', '\r\n'],
+  ['a chunk size', 'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n', '0'],
+])('stops reading a megabyte of %s', async (_, start, part) => {
+  const flood: RequestListener = ({ socket }) => socket.write(start + part.repeat(1e6 / part.length));
+  expect(await withDestination(flood, (post) => post('ndjson'), 5_000)).toMatchObject(
+    refusal('transient', 'too long'),
+  );
+});
+
+it('limits each response of a connection separately', () => {
+  const sockets = new Set<unknown>();
+  return withDestination(
+    ({ socket }, response) => {
+      sockets.add(socket);
+      response.end(Buffer.alloc(60_000));
+    },
+    async (post) => {
+      for (let count = 0; count < 20; count++) expect(await post('ndjson')).toEqual({});
+      expect(sockets.size).toBeLessThan(4);
+    },
+  );
+});
+
+it('sends nothing if the events expire while it connects', async () => {
+  const listener = jest.fn<void, Parameters<RequestListener>>((_, response) => response.end());
+  const server = createServer(listener);
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const now = jest.spyOn(Date, 'now').mockReturnValue(1);
+  function resolve(): Promise<string[]> {
+    return new Promise((done) =>
+      setTimeout(() => {
+        now.mockReturnValue(3);
+        done(['127.0.0.1']);
+      }, 10),
+    );
+  }
+  const { post, close } = createPoster(20_000, { ...OPTIONS, resolve, env: {} });
+  const answer = await post(
+    readDestination(`http://siem.test:${boundPort(server)}`, [], 'ndjson'),
+    { events: [Uint8Array.of(0)], first: 0, last: 0, checkpoint: undefined, freshUntil: 2 },
+    new AbortController().signal,
+  );
+  now.mockRestore();
+  await close();
+  server.close().closeAllConnections();
+  expect(answer).toMatchObject(refusal('expired'));
+  expect(listener).not.toHaveBeenCalled();
+});

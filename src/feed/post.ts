@@ -6,10 +6,20 @@ import { withTimeout } from '../base/clock.ts';
 import { hasCode, PROXY_FAILED, PROXY_REFUSED, reasonOf, usage } from '../base/errors.ts';
 import { type HttpResponse } from '../base/http/http-client.ts';
 import { fieldOf } from '../base/json.ts';
+import { type Logger } from '../base/logger.ts';
 import { isTransientStatus } from '../base/retry.ts';
 import { concatAll, encodeUtf8 } from '../crypto/encoding.ts';
-import { createOutbound, type OutboundOptions } from '../http/outbound.ts';
+import {
+  createOutbound,
+  LateRequestError,
+  ResponseFloodError,
+  type OutboundOptions,
+} from '../http/outbound.ts';
 import { checkProxyFor } from '../http/proxy-settings.ts';
+import { type TrustRoot } from '../verify/trust.ts';
+import { CredentialSource } from './bucket/credential-source.ts';
+import { type FeedBucket } from './bucket/settings.ts';
+import { errorCodeIn, explainCode, generationOf, uploadRequest, type HttpRequest } from './bucket/upload.ts';
 import { ndjsonLine } from './ndjson.ts';
 import { OTLP } from './otlp.ts';
 import { type Protocol } from './protocol.ts';
@@ -18,11 +28,18 @@ import { EXPIRED, type Refusal } from './schedule.ts';
 /** A mistaken Retry-After must not stall a feed for days. */
 const RETRY_AFTER_MS_MAX = 3_600_000;
 const RESPONSE_BYTES_MAX = 64 * 1024;
+/** The limit for all bytes of a response leaves room for its headers, and for reading ahead. */
+const SOCKET_BYTES_MAX = 3 * RESPONSE_BYTES_MAX;
 const REASON_CHARS_MAX = 300;
 /** The limit for the URL and the headers together. */
 const DESTINATION_CHARS_MAX = 16_384;
 /** A response that has this many consecutive characters of a secret is not quoted. */
 const SECRET_PART_CHARS = 8;
+/** The errors of S3 whose HTTP status would suggest another kind. */
+const S3_KINDS = new Map<string | undefined, Refusal['kind']>([
+  ['SlowDown', 'throttled'],
+  ['RequestTimeout', 'transient'],
+]);
 
 export const FORMATS = ['ndjson', 'otlp'] as const;
 
@@ -34,7 +51,15 @@ export const NDJSON: Protocol = {
   readAcknowledgement: () => ({ rejected: 0, reason: '' }),
 };
 
-export interface Destination {
+export type Destination = HttpDestination | BucketDestination;
+
+export interface BucketDestination extends FeedBucket {
+  readonly kind: 'bucket';
+  readonly protocol: Protocol;
+}
+
+export interface HttpDestination {
+  readonly kind: 'stream';
   readonly url: string;
   /** The names are in lower case. */
   readonly headers: Readonly<Record<string, string>>;
@@ -47,17 +72,28 @@ export function readDestination(
   url: string,
   headers: readonly Header[],
   format: (typeof FORMATS)[number],
-): Destination {
+): HttpDestination {
   if (!/^https?:\/\//.test(url) || !URL.canParse(url))
-    throw usage('the destination is not an HTTP or HTTPS URL');
+    throw usage('the destination is not an HTTP, HTTPS or s3:// URL');
   if (url.length + headers.flat().join('').length > DESTINATION_CHARS_MAX)
     throw usage(`the URL and the headers exceed ${DESTINATION_CHARS_MAX} characters`);
   checkProxyFor([url]);
   return {
+    kind: 'stream',
     url,
     headers: Object.fromEntries(headers.map(readHeader)),
     protocol: format === 'otlp' ? OTLP : NDJSON,
   };
+}
+
+export function bucketDestination(
+  bucket: FeedBucket,
+  headers: readonly Header[],
+  format: (typeof FORMATS)[number],
+): BucketDestination {
+  if (headers.length > 0 || format !== 'ndjson')
+    throw usage('a bucket takes no headers, and only the format ndjson');
+  return { kind: 'bucket', ...bucket, protocol: NDJSON };
 }
 
 function readHeader([name, value]: Header, index: number): Header {
@@ -101,47 +137,110 @@ export interface Poster {
   readonly close: () => Promise<void>;
 }
 
-export function createPoster(
-  timeoutMs: number,
-  options: Pick<OutboundOptions, 'resolve' | 'env'> = {},
-): Poster {
+export interface PosterOptions extends Pick<OutboundOptions, 'resolve' | 'env'> {
+  readonly trust: TrustRoot;
+  readonly logger: Logger;
+}
+
+export function createPoster(timeoutMs: number, { trust, logger, ...options }: PosterOptions): Poster {
   // Customers share hosts, so a limit per host would let some feeds block the others.
-  const { transport, close } = createOutbound({ ...options, read: readStart, connections: 0 });
-  const post: Poster['post'] = (to, { events, freshUntil }, signal) =>
-    withTimeout(timeoutMs, signal, async (timeout) => {
-      if (Date.now() > freshUntil) return { refusal: EXPIRED };
-      const headers = { 'content-type': to.protocol.contentType, ...to.headers };
+  const outbound = createOutbound({
+    ...options,
+    read: readStart,
+    socketBytesMax: SOCKET_BYTES_MAX,
+    connections: 0,
+  });
+  const credentials = new CredentialSource(timeoutMs, logger);
+
+  function send(
+    { method, url, headers, body }: HttpRequest,
+    freshUntil: number,
+    signal: AbortSignal,
+    reader: ResponseReader,
+  ): Promise<Answer> {
+    return withTimeout(timeoutMs, signal, async (timeout) => {
       try {
-        return answerOf(
-          to,
-          events.length,
-          await transport('POST', to.url, headers, to.protocol.join(events), timeout),
-        );
+        return reader.answer(await outbound.transport(method, url, headers, body, timeout, freshUntil));
       } catch (error) {
+        if (error instanceof LateRequestError) return { refusal: EXPIRED };
+        if (error instanceof ResponseFloodError)
+          return refuse('transient', 'sent a response that is too long');
         if (timeout.aborted) return refuse('transient', `did not respond within ${timeoutMs / 1000} s`);
         if (hasCode(error, 'forbidden')) return refuse('permanent', `is not allowed: ${reasonOf(error)}`);
         // The customers of a list are not to learn the address of the operator's proxy.
         if (options.resolve && [PROXY_FAILED, PROXY_REFUSED].includes(String(fieldOf(error, 'code'))))
           return refuse('transient', 'cannot be reached through the proxy');
-        return refuse('transient', `cannot be reached${quote(to, reasonOf(error))}`);
+        return refuse('transient', `cannot be reached${quote(reader.secrets, reasonOf(error))}`);
       }
     });
-  return { post, close };
+  }
+
+  async function upload(to: BucketDestination, delivery: Delivery, signal: AbortSignal): Promise<Answer> {
+    const { events, first, last, checkpoint, freshUntil } = delivery;
+    const grant = await credentials.get(to.access, signal);
+    if ('refusal' in grant) return grant;
+    const object = {
+      generation: generationOf(trust, checkpoint),
+      first,
+      last,
+      lines: to.protocol.join(events),
+    };
+    const request = await uploadRequest(to, grant.credentials, object);
+    const answer = await send(request, freshUntil, signal, {
+      answer: answerOfBucket,
+      secrets: { url: to.url, headers: {} },
+    });
+    if (answer.refusal?.kind === 'permanent') credentials.refused(to.access);
+    return answer;
+  }
+
+  return {
+    async post(to, delivery, signal) {
+      const { events, freshUntil } = delivery;
+      if (Date.now() > freshUntil) return { refusal: EXPIRED };
+      if (to.kind === 'bucket') return upload(to, delivery, signal);
+      const headers = { 'content-type': to.protocol.contentType, ...to.headers };
+      const request = { method: 'POST', url: to.url, headers, body: to.protocol.join(events) } as const;
+      return send(request, freshUntil, signal, {
+        answer: (response) => answerOf(to, events.length, response),
+        secrets: to,
+      });
+    },
+    async close() {
+      await Promise.all([outbound.close(), credentials.close()]);
+    },
+  };
+}
+
+interface ResponseReader {
+  readonly answer: (response: HttpResponse) => Answer;
+  /** The text that no message may repeat. */
+  readonly secrets: Pick<HttpDestination, 'url' | 'headers'>;
 }
 
 function refuse(kind: Refusal['kind'], predicate: string, waitMs = 0): Answer {
   return { refusal: { kind, message: `The destination ${predicate}`, retryAfterMs: waitMs } };
 }
 
-function answerOf(to: Destination, count: number, { status, headers, bytes }: HttpResponse): Answer {
+const statusName = (status: number): string => `${status} ${STATUS_CODES[status] ?? ''}`.trim();
+
+function answerOfBucket({ status, headers, bytes }: HttpResponse): Answer {
+  // A web server at a mistaken endpoint could acknowledge every upload, and store none.
+  if (status === 200)
+    return headers?.['etag'] ? {} : refuse('permanent', 'sent no ETag. Check that the endpoint is an S3 API');
+  const code = errorCodeIn(bytes);
+  const kind = S3_KINDS.get(code) ?? kindOf(status, NDJSON);
+  return refuse(kind, `returned ${statusName(status)}${explainCode(code)}`, retryAfterMs(headers));
+}
+
+function answerOf(to: HttpDestination, count: number, { status, headers, bytes }: HttpResponse): Answer {
   const { protocol } = to;
   if (status < 200 || status >= 300) {
     const reason =
       status < 400
         ? ', and redirects are not followed'
         : quote(to, protocol.readError?.(bytes) ?? new TextDecoder().decode(bytes));
-    const name = `${status} ${STATUS_CODES[status] ?? ''}`.trim();
-    return refuse(kindOf(status, protocol), `returned ${name}${reason}`, retryAfterMs(headers));
+    return refuse(kindOf(status, protocol), `returned ${statusName(status)}${reason}`, retryAfterMs(headers));
   }
   const acknowledgement = protocol.readAcknowledgement(bytes);
   if (!acknowledgement)
@@ -161,7 +260,7 @@ function kindOf(status: number, protocol: Protocol): Refusal['kind'] {
 }
 
 /** Returns a colon and the start of the text, or nothing if it repeats part of a secret. */
-function quote({ url, headers }: Destination, text: string): string {
+function quote({ url, headers }: ResponseReader['secrets'], text: string): string {
   const { username, password, pathname, search } = new URL(url);
   const login =
     username + password === '' ? '' : Buffer.from(unescape(`${username}:${password}`)).toString('base64');

@@ -5,6 +5,7 @@
 // used: that reconnects forever if a proxy drops a CONNECT, and its errors do not name the proxy.
 import { rootCertificates } from 'node:tls';
 import { isIP, Socket, type LookupFunction } from 'node:net';
+import { Readable } from 'node:stream';
 import { createSecureContext } from 'node:tls';
 import type { buildConnector, Dispatcher } from 'undici';
 import { PROXY_FAILED, PROXY_REFUSED, QedError, reasonOf } from '../base/errors.ts';
@@ -27,6 +28,11 @@ export interface OutboundOptions {
   readonly idleTimeoutMs?: number;
   /** Consumes a response body. Default: up to 4 MiB, beyond which it throws `server-failed`. */
   readonly read?: (body: AsyncIterable<unknown>, url: string) => Promise<Uint8Array>;
+  /**
+   * Closes a connection that receives more after one request. Unlike `read`, this limit includes
+   * informational responses, chunk framing and whatever follows the response. Default: no limit.
+   */
+  readonly socketBytesMax?: number;
   /** The variables that configure proxies. Default: the process environment. */
   readonly env?: Environment | undefined;
   /**
@@ -36,12 +42,20 @@ export interface OutboundOptions {
   readonly resolve?: Resolve | undefined;
 }
 
+/** A request with a body fails with `LateRequestError` if it has no connection by `startBy`. */
+type TimedTransport = (...request: [...Parameters<Transport>, startBy?: number]) => ReturnType<Transport>;
+
+/** No byte of the request has been sent. */
+export class LateRequestError extends Error {}
+
+export class ResponseFloodError extends Error {}
+
 export interface Outbound {
   /**
    * Resolves for every status, and never follows redirects. Rejects as soon as the signal aborts.
    * No error contains the credentials of the proxy.
    */
-  readonly transport: Transport;
+  readonly transport: TimedTransport;
   /** Fails pending and later requests. Idle connections do not keep the process alive. */
   readonly close: () => Promise<void>;
 }
@@ -54,13 +68,20 @@ export function createOutbound(options: OutboundOptions = {}): Outbound {
   let pools: Promise<Pools> | undefined;
   let isClosed = false;
 
-  const send: Transport = async (method, target, given, body, signal) => {
+  const send: TimedTransport = async (method, target, given, body, signal, startBy) => {
     if (isClosed) throw new Error('the HTTP client is closed');
     const url = new URL(target);
     const proxy = selectProxy(url);
     const { request } = await (pools ??= openPools(options));
     const headers = { ...basicAuthorization(url), ...given };
-    const response = await request(url, proxy, { method, headers, body: body ?? null, signal });
+    const content =
+      body && startBy !== undefined
+        ? {
+            headers: { ...headers, 'content-length': String(body.length) },
+            body: Readable.from(unlessLate(body, startBy)),
+          }
+        : { headers, body: body ?? null };
+    const response = await request(url, proxy, { method, ...content, signal });
     return {
       status: response.statusCode,
       headers: flatHeaders(response.headers),
@@ -70,12 +91,12 @@ export function createOutbound(options: OutboundOptions = {}): Outbound {
 
   return {
     // undici notices an abort only once it has a connection.
-    transport: (method, url, headers, body, signal) =>
+    transport: (method, url, headers, body, signal, startBy) =>
       new Promise((resolve, reject) => {
         signal.throwIfAborted();
         const abort = (): void => reject(new Error('the request was aborted'));
         signal.addEventListener('abort', abort);
-        void send(method, url, headers, body, signal)
+        void send(method, url, headers, body, signal, startBy)
           .then(resolve, reject)
           .finally(() => signal.removeEventListener('abort', abort));
       }),
@@ -84,6 +105,34 @@ export function createOutbound(options: OutboundOptions = {}): Outbound {
       await (await pools)?.destroy();
     },
   };
+}
+
+/** undici reads a body once it has a connection, and writes the headers with the first part. */
+function* unlessLate(body: Uint8Array, startBy: number): Generator<Uint8Array> {
+  if (Date.now() > startBy) throw new LateRequestError('the request could not be started in time');
+  yield body;
+}
+
+/** Limits what each socket receives between two of its writes. */
+function limitReads(
+  connect: buildConnector.connector,
+  bytesMax: number | undefined,
+): buildConnector.connector {
+  if (bytesMax === undefined) return connect;
+  return (address, callback) =>
+    connect(address, (...result) => {
+      callback(...result);
+      const [, socket] = result;
+      let written = 0;
+      let received = 0;
+      // A paused socket reports the parts that undici reads, and does not start to flow.
+      socket?.pause().on('data', ({ length }: Buffer) => {
+        received = length + (socket.bytesWritten === written ? received : 0);
+        written = socket.bytesWritten;
+        if (received > bytesMax)
+          socket.destroy(new ResponseFloodError(`the response exceeds ${bytesMax} bytes`));
+      });
+    });
 }
 
 interface Request extends Pick<Dispatcher.RequestOptions, 'method' | 'body' | 'signal'> {
@@ -105,17 +154,20 @@ async function openPools({
   insecure,
   idleTimeoutMs = 0,
   resolve,
+  socketBytesMax,
 }: OutboundOptions): Promise<Pools> {
   const { default: undici } = await import('undici');
   const limits = { connections, headersTimeout: idleTimeoutMs, bodyTimeout: idleTimeoutMs };
   // Given `ca` itself, each connection would parse all certificates again, and keep a copy.
   const secureContext = ca === undefined ? undefined : createSecureContext({ ca });
-  const toServer = undici.buildConnector({
+  const connector = (options: buildConnector.BuildOptions) =>
+    limitReads(undici.buildConnector(options), socketBytesMax);
+  const toServer = connector({
     secureContext,
     rejectUnauthorized: insecure !== true,
     ...(resolve && { lookup: lookupWith(resolve) }),
   });
-  const toProxy = undici.buildConnector({});
+  const toProxy = connector({});
   const direct = new undici.Agent({ ...limits, connect: toServer });
   const proxies = new undici.Agent({
     ...limits,

@@ -1,15 +1,13 @@
 // Signs, sends and retries S3 requests, and explains their failures.
-import { AwsV4Signer } from 'aws4fetch';
-import { subtle } from 'node:crypto';
 import { setTimeout as wait } from 'node:timers/promises';
 import { connectionHint, QedError, reasonOf } from '../../base/errors.ts';
 import { readLimited } from '../../base/http/read-limited.ts';
 import { backoffMs, isTransientStatus } from '../../base/retry.ts';
-import { encodeHex } from '../../crypto/encoding.ts';
 import { createOutbound } from '../../http/outbound.ts';
 import { checkProxyFor } from '../../http/proxy-settings.ts';
 import { OBJECT_BYTES_MAX } from './object-store.ts';
 import { type Bucket } from './s3-credentials.ts';
+import { bucketUrl, signedHeaders } from './s3-request.ts';
 import { parseRoot, textOf } from './s3-xml.ts';
 
 export interface S3Request {
@@ -43,7 +41,6 @@ const TRIES = 4;
 const BACKOFF = { initialMs: 200, maxMs: 2_000 };
 const CONNECTIONS = 64;
 const TIMEOUT_MS = 30_000;
-const EMPTY_SHA256 = 'e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855';
 
 const WRONG_REGION = 'Set AWS_REGION to the region of the bucket.';
 /** By error code, or else by status. */
@@ -66,7 +63,7 @@ const HINTS = new Map<string | number | undefined, string>([
 
 export function createS3Client({ bucket, prefix, region, endpoint, credentials }: Bucket): S3Client {
   const name = `s3://${bucket}${prefix === '' ? '' : `/${prefix}`}`;
-  const base = endpoint === undefined ? awsUrl(bucket, region) : `${endpoint}/${bucket}`;
+  const base = bucketUrl(bucket, region, endpoint);
   checkProxyFor([base]);
   const tooLarge = (url: string) =>
     new QedError(
@@ -86,19 +83,7 @@ export function createS3Client({ bucket, prefix, region, endpoint, credentials }
     const keys = await credentials();
     if (!keys) return headers;
     if (cache.size > 1) cache.clear();
-    // WebCrypto hashes outside the calling thread.
-    const sum = body ? encodeHex(new Uint8Array(await subtle.digest('SHA-256', body))) : EMPTY_SHA256;
-    const signed = await new AwsV4Signer({
-      ...keys,
-      method,
-      url: url.href,
-      headers: { ...headers, 'x-amz-content-sha256': sum },
-      service: 's3',
-      region,
-      allHeaders: true,
-      cache,
-    }).sign();
-    return Object.fromEntries(signed.headers);
+    return signedHeaders({ service: 's3', region, method, url: url.href, headers, body }, keys, cache);
   }
 
   async function sendOnce(request: S3Request): Promise<S3Response> {
@@ -160,10 +145,4 @@ function isTransient({ status, code }: Pick<S3Response, 'status' | 'code'>): boo
 /** Messages repeat the code, so other text is ignored. */
 function errorCodeIn(bytes: Uint8Array): string | undefined {
   return textOf(parseRoot(bytes), 'Code')?.match(/^[\w.]{1,80}$/)?.[0];
-}
-
-/** Bucket names with dots do not match AWS's wildcard certificates, so they use path-style URLs. */
-function awsUrl(bucket: string, region: string): string {
-  const host = `s3.${region}.amazonaws.com`;
-  return bucket.includes('.') ? `https://${host}/${bucket}` : `https://${bucket}.${host}`;
 }

@@ -7,6 +7,7 @@ import { isLoopbackUrl, trimTrailingSlashes } from '../../base/address.ts';
 import { parseDuration } from '../../base/duration.ts';
 import { createOutbound } from '../../http/outbound.ts';
 import { type LockClass } from './object-store.ts';
+import { parseS3Url, type Credentials } from './s3-request.ts';
 
 export interface Bucket {
   readonly bucket: string;
@@ -23,13 +24,11 @@ export interface Bucket {
   readonly credentials: () => Promise<Credentials | undefined>;
 }
 
-export interface Credentials {
-  readonly accessKeyId: string;
-  readonly secretAccessKey: string;
-  readonly sessionToken?: string;
+/** What the process needs to assume a role. */
+export interface AwsIdentity extends Pick<Bucket, 'region' | 'credentials'> {
+  readonly stsUrl: string;
 }
 
-const BUCKET = /^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/;
 const KMS_KEY = /^[\w:/.-]{1,2048}$/;
 
 /** If one of these is set, a failed lookup is an error and never falls back to anonymous access. */
@@ -48,27 +47,31 @@ const CREDENTIALS_TIMEOUT_MS = 30_000;
 
 /** Resolves `s3://bucket/prefix` using the process environment and the files in ~/.aws. */
 export async function resolveBucket(url: string): Promise<Bucket> {
-  const [, bucket = '', path = '', query = ''] = /^s3:\/\/([^/?]*)(?:\/([^?]*))?(\?.*)?$/.exec(url) ?? [];
-  const prefix = trimTrailingSlashes(path);
-  if (!BUCKET.test(bucket) || !/^[A-Za-z0-9._/-]*$/.test(prefix) || /(^|\/)(\/|\.{1,2}(\/|$))/.test(prefix))
+  const location = parseS3Url(url);
+  if (!location)
     throw usage(`invalid S3 URL ${JSON.stringify(url.slice(0, 200))}`, {
       hint: 'Use s3://bucket/prefix, with letters, digits, dots, dashes and underscores.',
     });
+  const { bucket, prefix, query } = location;
   const parameters = parseParameters(query);
+  const { region, endpoint } = await readSettings('S3');
+  const credentials = credentialProvider(url, region);
+  return { bucket, prefix, ...parameters, region, endpoint, credentials };
+}
+
+/** Resolves the identity of the process. Errors say that it was needed for `purpose`. */
+export async function resolveIdentity(purpose: string): Promise<AwsIdentity> {
+  const { region, endpoint = `https://sts.${region}.amazonaws.com` } = await readSettings('STS');
+  return { region, stsUrl: `${endpoint}/`, credentials: credentialProvider(purpose, region) };
+}
+
+async function readSettings(service: 'S3' | 'STS'): Promise<Pick<Bucket, 'region' | 'endpoint'>> {
   const { env } = process;
   const profile = (await parseKnownFiles({}))[getProfileName({})] ?? {};
-  const endpoint = env['AWS_ENDPOINT_URL_S3'] ?? env['AWS_ENDPOINT_URL'] ?? profile['endpoint_url'];
-  if (endpoint !== undefined) checkEndpoint(endpoint);
+  const endpoint = env[`AWS_ENDPOINT_URL_${service}`] ?? env['AWS_ENDPOINT_URL'] ?? profile['endpoint_url'];
+  if (endpoint !== undefined) checkEndpoint(service, endpoint);
   const region = env['AWS_REGION'] ?? env['AWS_DEFAULT_REGION'] ?? profile['region'] ?? 'us-east-1';
-  const credentials = credentialProvider(url, region);
-  return {
-    bucket,
-    prefix,
-    ...parameters,
-    region,
-    endpoint: endpoint && trimTrailingSlashes(endpoint),
-    credentials,
-  };
+  return { region, endpoint: endpoint && trimTrailingSlashes(endpoint) };
 }
 
 function parseParameters(query: string): Pick<Bucket, 'lockMs' | 'kmsKey'> {
@@ -88,8 +91,8 @@ function parseParameters(query: string): Pick<Bucket, 'lockMs' | 'kmsKey'> {
 }
 
 /** Objects hold payloads, and S3 does not sign the responses that acknowledge writes. */
-function checkEndpoint(endpoint: string): void {
-  const name = `the S3 endpoint ${JSON.stringify(endpoint)}`;
+function checkEndpoint(service: string, endpoint: string): void {
+  const name = `the ${service} endpoint ${JSON.stringify(endpoint)}`;
   if (!/^https?:\/\/[^/]/.test(endpoint) || !URL.canParse(endpoint))
     throw usage(`${name} is not an HTTP URL`);
   if (endpoint.startsWith('http:') && !isLoopbackUrl(endpoint) && process.env['AWS_ALLOW_HTTP'] !== 'true')
@@ -98,7 +101,7 @@ function checkEndpoint(endpoint: string): void {
     });
 }
 
-function credentialProvider(url: string, region: string): Bucket['credentials'] {
+function credentialProvider(purpose: string, region: string): Bucket['credentials'] {
   const provide = defaultProvider({ clientConfig: { region, requestHandler: awsRequestHandler() } });
   let isRequired = CREDENTIAL_SOURCES.some((name) => process.env[name]);
   let anonymousUntil = 0;
@@ -110,7 +113,7 @@ function credentialProvider(url: string, region: string): Bucket['credentials'] 
       return credentials;
     } catch (cause) {
       if (isRequired)
-        throw new QedError('unreachable', `cannot load AWS credentials for ${url}: ${reasonOf(cause)}`, {
+        throw new QedError('unreachable', `cannot load AWS credentials for ${purpose}: ${reasonOf(cause)}`, {
           cause,
           hint: 'Check the profile or role with: aws sts get-caller-identity',
         });
