@@ -8,22 +8,21 @@ import { encodeBatch } from './batch-encoder.ts';
 import { BATCH_ITEMS_MAX } from './batches.ts';
 import { type FeedEntry, type FeedList } from './list.ts';
 import { type Poster } from './post.ts';
-import {
-  awaitsStart,
-  nextOf,
-  Schedule,
-  type Action,
-  type Feed,
-  type Outcome,
-  type Send,
-  type Trouble,
-} from './schedule.ts';
+import { Schedule, type Action, type Send } from './schedule.ts';
+import { type Feed, type Outcome } from './schedule/feed.ts';
+import { type Trouble } from './schedule/trouble.ts';
 import { type Candidate, type Source } from './source.ts';
 import { type PositionStore } from './state-file.ts';
 import { describeFeed, describeInvalid, type FeedStatus } from './status.ts';
 
 const MIB = 1024 * 1024;
-const LIMITS = { batchEvents: BATCH_ITEMS_MAX, catchUpReads: 3, feedBytes: 6 * MIB, sharedBytes: 16 * MIB };
+const LIMITS = {
+  requestEvents: BATCH_ITEMS_MAX,
+  catchUpReads: 3,
+  batchBytes: 4 * MIB,
+  laneBytes: 16 * MIB,
+  reserveBytes: 8 * MIB,
+};
 /** The resolution of the schedule's delays. */
 const TICK_MS = 100;
 /** How often `runOnce` tries a destination whose failure may pass. */
@@ -98,10 +97,11 @@ export class FeedDaemon<E extends FeedEntry> implements Daemon {
     await this.#readList(this.#options.stop.signal);
     if (this.#listProblem) throw this.#listProblem.cause;
     const schedule = this.#schedule;
+    schedule.flush();
     const failure = () => schedule.violation ?? (schedule.logTrouble ?? schedule.saveTrouble)?.cause;
-    const isEarly = (feed: Feed<E, Candidate>) => awaitsStart(feed, schedule.size, Date.now());
+    const isEarly = (feed: Feed<E, Candidate>) => feed.awaitsStart(schedule.size, Date.now());
     const unfinished = () =>
-      [...schedule.feeds.values()].filter((feed) => (nextOf(feed) ?? -1) < schedule.size! || isEarly(feed));
+      [...schedule.feeds.values()].filter((feed) => (feed.next ?? -1) < schedule.size! || isEarly(feed));
     await this.#loop(
       () =>
         failure() !== undefined ||
@@ -122,9 +122,7 @@ export class FeedDaemon<E extends FeedEntry> implements Daemon {
 
   status(): DaemonStatus {
     const { size, violation, logTrouble, saveTrouble, feeds } = this.#schedule;
-    const ofFeeds = [...feeds.values()].map(
-      (feed) => feed.unreadable ?? (this.#options.ownsDestination ? refusalOf(feed) : undefined),
-    );
+    const ofFeeds = [...feeds.values()].map((feed) => feed.unreadable ?? this.#operatorsRefusal(feed));
     const [problem] = [logTrouble, saveTrouble, this.#listProblem, ...ofFeeds]
       .filter((one) => one !== undefined)
       .sort((one, other) => one.since - other.since);
@@ -193,7 +191,7 @@ export class FeedDaemon<E extends FeedEntry> implements Daemon {
     const schedule = this.#schedule;
     try {
       if (action.kind === 'watch') schedule.watched(await source.watch(action.beyond), Date.now());
-      else if (action.kind === 'locate') schedule.located(action.feed, await source.locate(action.time));
+      else if (action.kind === 'locate') schedule.located(action, await source.locate(action.time));
       else if (action.kind === 'save') await store.save(action.positions).then(() => schedule.saved());
       else {
         const entries = action.feeds.map(({ entry }) => entry);
@@ -224,8 +222,9 @@ export class FeedDaemon<E extends FeedEntry> implements Daemon {
     if (!outcome.refusal) this.#counts.delivered += outcome.sent;
     else this.#counts.failures++;
     if (!feed.refused || this.#isOnce) return;
-    const { ownsDestination, logger } = this.#options;
-    if (ownsDestination) this.#log('retrying', refusalOf(feed)!.cause);
+    const { logger } = this.#options;
+    const problem = this.#operatorsRefusal(feed);
+    if (problem) this.#log('retrying', problem.cause);
     else
       logThrottled(logger, 'warn', 'a destination has failed, and is retried; GET /feeds says which and why');
   }
@@ -247,6 +246,16 @@ export class FeedDaemon<E extends FeedEntry> implements Daemon {
     return { done: batch.covered, sent };
   }
 
+  /** The feed's refusal, if it is the operator who has to solve it. */
+  #operatorsRefusal({ refused, next }: Feed<E, Candidate>): Problem | undefined {
+    const { ownsDestination } = this.#options;
+    if (!refused || !(ownsDestination || refused.cause.kind === 'provider')) return undefined;
+    // Without a version, the feeds of a list share one throttled line of the process log.
+    const events = ownsDestination ? `the events from version ${next}` : 'events';
+    const message = `cannot deliver ${events}. ${refused.cause.message}`;
+    return { cause: new QedError('server-failed', message), since: refused.since };
+  }
+
   #cancelRequests(isObsolete: (feed: Feed<E, Candidate>) => boolean): void {
     for (const [feed, request] of this.#requests) if (isObsolete(feed)) request.abort();
   }
@@ -258,16 +267,9 @@ export class FeedDaemon<E extends FeedEntry> implements Daemon {
   }
 }
 
-function isStuck({ refused, unreadable, buffer }: Feed<FeedEntry, Candidate>): boolean {
-  if (unreadable) return buffer.length === 0;
+function isStuck({ refused, unreadable, batch }: Feed<FeedEntry, Candidate>): boolean {
+  if (unreadable) return batch.length === 0;
   return refused !== undefined && (refused.cause.kind === 'permanent' || refused.attempts >= ONCE_ATTEMPTS);
-}
-
-function refusalOf(feed: Feed<FeedEntry, Candidate>): Problem | undefined {
-  if (!feed.refused) return undefined;
-  const { cause, since } = feed.refused;
-  const message = `cannot deliver the events from version ${nextOf(feed)}. ${cause.message}`;
-  return { cause: new QedError('server-failed', message), since };
 }
 
 function toQedError(error: unknown): QedError {

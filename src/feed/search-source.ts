@@ -12,6 +12,18 @@ import { CANDIDATE_BYTES, sizeOf, watchLog, type Candidate, type Source } from '
 
 /** A search ends after this many events, so that a rare match does not wait for a long scan. */
 const READ_EVENTS_MAX = 100_000;
+/**
+ * A search reads ahead, so its matches count as read when it began. It ends at this age, which
+ * leaves time to send them while they are fresh.
+ */
+const SEARCH_MS = 5_000;
+
+interface OpenSearch {
+  readonly run: Search;
+  readonly matches: AsyncIterator<Match>;
+  readonly startedAt: number;
+  readonly stop: AbortController;
+}
 
 export interface Selection {
   readonly query: string;
@@ -25,20 +37,33 @@ export function searchSource(session: Session, selection: Selection, signal: Abo
   const options = { ...selection.scope, order: 'asc', notes: false, scan: true, signal } as const;
   let size = 0;
   /** The search that the previous read has left unfinished. */
-  let open: { readonly run: Search; readonly matches: AsyncIterator<Match> } | undefined;
+  let open: OpenSearch | undefined;
+  signal.addEventListener('abort', () => open?.stop.abort());
+
+  function begin(from: number, end: number): OpenSearch {
+    signal.throwIfAborted();
+    const startedAt = Date.now();
+    const stop = new AbortController();
+    const run = search(session, selection.query, {
+      ...options,
+      from,
+      to: end - 1,
+      budget: READ_EVENTS_MAX,
+      signal: stop.signal,
+      onProgress({ searched }) {
+        if (searched.to >= from && Date.now() - startedAt > SEARCH_MS) stop.abort();
+      },
+    });
+    return { run, matches: run[Symbol.asyncIterator](), startedAt, stop };
+  }
 
   async function readSlice(from: number, end: number): Promise<Slice<Candidate>> {
-    if (open?.run.status.searched.to !== from - 1) {
-      await open?.matches.return?.();
-      const run = search(session, selection.query, {
-        ...options,
-        from,
-        to: end - 1,
-        budget: READ_EVENTS_MAX,
-      });
-      open = { run, matches: run[Symbol.asyncIterator]() };
+    if (open && (open.run.status.searched.to !== from - 1 || Date.now() - open.startedAt > SEARCH_MS)) {
+      await open.matches.return?.();
+      selection.onSearched(open.run.status);
+      open = undefined;
     }
-    const { run, matches } = open;
+    const { run, matches, startedAt } = (open ??= begin(from, end));
     const found: Match[] = [];
     let error: QedError | undefined;
     try {
@@ -54,7 +79,7 @@ export function searchSource(session: Session, selection: Selection, signal: Abo
     if (status.verdict.notChecked.includes('tenant-key'))
       return { items: [], end: from, error: new QedError('tenant-unproven', UNCONFIRMED_KEY.message) };
     const items = found.map((match) => candidateOf(match, status.checkpoint));
-    return { items, end: status.searched.to + 1, error };
+    return { items, end: status.searched.to + 1, readAt: startedAt, error };
   }
 
   return {

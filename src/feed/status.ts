@@ -1,12 +1,19 @@
 // Describes a feed in words that an application can show to its customer. They say nothing about
 // other feeds, or about the causes of the operator's problems.
 import { type FeedEntry, type InvalidEntry } from './list.ts';
-import { awaitsStart, nextOf, type Feed, type Item, type Schedule } from './schedule.ts';
+import { type Schedule } from './schedule.ts';
+import { type Item } from './schedule/batch.ts';
+import { type Feed, type Refusal } from './schedule/feed.ts';
 
 export const FEED_STATES = ['current', 'catching-up', 'retrying', 'invalid', 'paused'] as const;
 
 /** A busy feed always has events on their way. It is current while they are younger than this. */
-const CURRENT_SECONDS = 10;
+const CURRENT_SECONDS = { stream: 10, bucket: 90 };
+const CURRENT_MESSAGE = {
+  stream: 'Events are delivered as they are logged.',
+  bucket: 'Events are delivered about once a minute.',
+};
+const PROVIDER_FAULT = 'A problem at your provider, not at your destination, has paused the feed.';
 
 export interface FeedStatus {
   readonly name: string;
@@ -24,13 +31,16 @@ type Progress = Pick<Schedule<FeedEntry, Item>, 'size' | 'tip' | 'violation' | '
 
 const iso = (time: number): string => new Date(time).toISOString();
 const sentence = (text: string): string => (text.endsWith('.') ? text : `${text}.`);
+const forCustomer = ({ kind, message }: Refusal): string =>
+  kind === 'provider' ? PROVIDER_FAULT : sentence(message);
 
 export function describeFeed(feed: Feed<FeedEntry, Item>, progress: Progress, now: number): FeedStatus {
-  const { entry, buffer, read = -1, readTime, refused, unreadable, deliveredAt, lastError } = feed;
+  const { entry, batch, read = -1, refused, unreadable } = feed;
+  const { deliveredAt, lastError } = feed.history;
   const { size, tip, violation, logTrouble, saveTrouble } = progress;
-  const isEarly = awaitsStart(feed, size, now);
+  const isEarly = feed.awaitsStart(size, now);
   const isBehind = !isEarly && (size === undefined || read < tip);
-  const oldest = buffer[0]?.time ?? (isBehind || violation ? readTime : (logTrouble?.since ?? now));
+  const oldest = batch.length > 0 || isBehind || violation ? feed.nextTime : (logTrouble?.since ?? now);
   const lagSeconds = Math.max(0, Math.floor((now - oldest) / 1000));
 
   function summary(): Pick<FeedStatus, 'state' | 'message'> {
@@ -43,20 +53,26 @@ export function describeFeed(feed: Feed<FeedEntry, Item>, progress: Progress, no
       };
     if (isEarly)
       return { state: 'paused', message: 'Delivery has not begun, because its start is in the future.' };
+    if (refused?.cause.kind === 'provider')
+      return { state: 'paused', message: `${PROVIDER_FAULT} Delivery will continue where it stopped.` };
     if (refused)
       return { state: 'retrying', message: `${sentence(refused.cause.message)} Delivery is being retried.` };
-    if (isBehind || lagSeconds >= CURRENT_SECONDS || (buffer.length > 0 && deliveredAt === undefined))
+    if (
+      isBehind ||
+      lagSeconds >= CURRENT_SECONDS[entry.pace] ||
+      (batch.length > 0 && deliveredAt === undefined)
+    )
       return { state: 'catching-up', message: 'Earlier events are being delivered.' };
-    return { state: 'current', message: 'Events are delivered as they are logged.' };
+    return { state: 'current', message: CURRENT_MESSAGE[entry.pace] };
   }
 
   return {
     name: entry.name,
     ...summary(),
     lagSeconds,
-    nextVersion: nextOf(feed) ?? null,
+    nextVersion: feed.next ?? null,
     lastDeliveryAt: deliveredAt === undefined ? null : iso(deliveredAt),
-    lastError: lastError ? { at: iso(lastError.at), message: sentence(lastError.message) } : null,
+    lastError: lastError ? { at: iso(lastError.at), message: forCustomer(lastError.refusal) } : null,
   };
 }
 

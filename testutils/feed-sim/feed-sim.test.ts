@@ -1,4 +1,5 @@
 import { QedError } from '../../src/base/errors.ts';
+import { describeFeed } from '../../src/feed/status.ts';
 import { seededRandom, testSeed } from '../fixtures/random.ts';
 import { seedList } from '../fixtures/seeds.ts';
 import { TIMEOUT_MS, World, type Stream } from './world.ts';
@@ -22,23 +23,34 @@ it.each(seedList(30, testSeed()))(
           random.below(200),
           new Date(random.below(world.now + 1)),
         ] as const);
-        world.subscribe(name, random.pick(TENANTS), { start, query: random.pick(['', 'even']) });
+        world.subscribe(name, random.pick(TENANTS), {
+          start,
+          query: random.pick(['', 'even']),
+          pace: random.pick(['stream', 'stream', 'bucket']),
+        });
       } else if (random.chance(0.05)) world.list.delete(name);
       else if (random.chance(0.3)) stream.edits++;
       else if (random.chance(0.25)) stream.isInvalid = random.chance(0.4);
-      else stream.behaviour = random.pick(['accepts', 'accepts', 'slow', 'flaky', 'refuses', 'hangs']);
+      else
+        stream.behaviour = random.pick(['accepts', 'accepts', 'slow', 'crawls', 'flaky', 'refuses', 'hangs']);
     }
-    world.run(60_000, () => {
-      if (random.chance(0.1)) for (let n = random.below(12); n > 0; n--) world.append(random.pick(TENANTS));
+    let isIdle = false;
+    world.run(120_000, () => {
+      if (random.chance(0.003)) isIdle = !isIdle;
+      if (random.chance(0.005))
+        Object.assign(world.names, { isDown: random.chance(0.3), eventMs: random.pick([0, 0, 2_000]) });
+      if (!isIdle && random.chance(0.1))
+        for (let n = random.below(12); n > 0; n--) world.append(random.pick(TENANTS));
       if (random.chance(0.1)) edit();
       if (random.chance(0.05)) world.readList();
       if (random.chance(0.005)) world.crash();
     });
     world.faultRate = 0;
+    Object.assign(world.names, { isDown: false, eventMs: 0 });
     for (const stream of world.list.values())
       Object.assign(stream, { behaviour: 'accepts', isInvalid: false });
     world.readList();
-    world.run(60_000);
+    world.run(150_000);
     for (const stream of world.list.values()) expect(stream.received).toEqual(world.owed(stream));
     expect(world.disk.size).toBe(world.list.size);
   },
@@ -88,10 +100,10 @@ it('reads one version for each attempt at a destination that keeps refusing', ()
 it('waits for as long as a destination asks, and does nothing after a failed verification', () => {
   const { schedule } = worldWith(1, 'accepts');
   schedule.watched(200, 0);
-  const items = [{ version: 0, time: 0, bytes: 1 }];
+  const items = [{ version: 0, time: 0, bytes: 1, readAt: 0 }];
   const refusal = { kind: 'throttled', message: '', retryAfterMs: 90_000 } as const;
   schedule.answered(
-    { kind: 'send', feed: [...schedule.feeds.values()][0]!, items, freshUntil: 0 },
+    { kind: 'send', feed: [...schedule.feeds.values()][0]!, items, freshUntil: 0, isEarly: false },
     { done: 0, sent: 1, refusal },
     0,
   );
@@ -101,4 +113,132 @@ it('waits for as long as a destination asks, and does nothing after a failed ver
   ]);
   schedule.failed({ kind: 'watch', beyond: 0 }, new QedError('head-rollback', ''), 90_000);
   expect(schedule.plan(1e9)).toEqual([]);
+});
+
+/** Adds a feed of the tenant with the same name. */
+function add(world: World, name: string, given: Partial<Stream> = {}): Stream {
+  world.subscribe(name, name, given);
+  world.readList();
+  return world.list.get(name)!;
+}
+
+function burst(world: World, tenant: string, count: number): void {
+  for (let n = 0; n < count; n++) world.append(tenant);
+}
+
+function timeToDeliver(world: World, stream: Stream): number {
+  const startedAt = world.now;
+  const { length } = world.owed(stream);
+  while (stream.received.length < length && world.now < startedAt + 600_000) world.run(50);
+  expect(stream.received).toEqual(world.owed(stream));
+  return world.now - startedAt;
+}
+
+const statusOf = ({ schedule, now }: World) => describeFeed([...schedule.feeds.values()][0]!, schedule, now);
+
+describe('a healthy feed with a burst of events', () => {
+  /** `tenantOf` names the tenant of each of 30 other feeds, which have a backlog. */
+  function costBeside(tenantOf?: (n: number) => string, given: Partial<Stream> = {}) {
+    const world = new World(seededRandom(1));
+    world.versionMs = 10;
+    for (let n = 0; tenantOf && n < 30; n++) {
+      burst(world, tenantOf(n), 100);
+      world.subscribe(`f${n}`, tenantOf(n), { start: n * 100, ...given });
+    }
+    const healthy = add(world, 'healthy', { start: 'now' });
+    world.run(10_000);
+    burst(world, 'healthy', 200);
+    return { ms: timeToDeliver(world, healthy), reads: healthy.counts.reads };
+  }
+
+  it.each([
+    ['slow destinations', String, { behaviour: 'slow' }],
+    ['very slow destinations', String, { behaviour: 'crawls' }],
+    ['hanging destinations', String, { behaviour: 'hangs' }],
+    ['slow buckets', String, { behaviour: 'crawls', pace: 'bucket' }],
+    ['a customer with many feeds', () => 'greedy', {}],
+  ] as const)('reads no more, and takes little longer, beside %s', (_, tenantOf, given) => {
+    const [alone, beside] = [costBeside(), costBeside(tenantOf, given)];
+    expect(beside.reads).toBeLessThanOrEqual(alone.reads + 2);
+    expect(beside.ms).toBeLessThanOrEqual(alone.ms * 1.5);
+  });
+});
+
+it('keeps up with a destination that takes longer than a batch is kept', () => {
+  const world = new World(seededRandom(1));
+  const stream = add(world, 'acme', { behaviour: 'crawls' });
+  world.run(200_000, () => world.append(world.now % 2_000 === 0 ? 'acme' : 'other'));
+  expect(timeToDeliver(world, stream)).toBeLessThan(25_000);
+});
+
+it('needs no separate read for a destination that takes a few seconds', () => {
+  const world = new World(seededRandom(1));
+  const stream = add(world, 'acme', { behaviour: 'slow' });
+  world.run(1_000);
+  world.run(60_000, () => world.append(world.now % 500 === 0 ? 'acme' : 'other'));
+  timeToDeliver(world, stream);
+  expect(stream.counts.reads).toBe(0);
+});
+
+it.each(['log', 'names route'])('delivers although the %s is too slow for a whole batch', (slow) => {
+  const world = new World(seededRandom(1));
+  if (slow === 'log') world.versionMs = 3_000;
+  else world.names.eventMs = 4_000;
+  burst(world, 'acme', 12);
+  timeToDeliver(world, add(world, 'acme'));
+  expect(statusOf(world).lastError).toBeNull();
+});
+
+it("waits while the names route fails, and says only that the fault is the provider's", () => {
+  const world = worldWith(1, 'accepts');
+  const stream = world.list.get('f0')!;
+  world.names.isDown = true;
+  world.run(120_000);
+  expect(stream.received).toEqual([]);
+  expect(stream.counts.reads).toBeLessThan(35);
+  expect(statusOf(world)).toMatchObject({
+    state: 'paused',
+    message: expect.stringContaining('provider') as string,
+  });
+  expect(JSON.stringify(statusOf(world))).not.toContain('names route');
+  world.names.isDown = false;
+  timeToDeliver(world, stream);
+});
+
+it('reads and sends nothing while the log is idle', () => {
+  const world = worldWith(5, 'slow');
+  add(world, 't6', { pace: 'bucket' });
+  world.run(70_000);
+  const counts = () => structuredClone([world.counts.versions, ...world.list.values()]);
+  const before = counts();
+  world.run(200_000);
+  expect(counts()).toEqual(before);
+  expect(statusOf(world)).toMatchObject({ state: 'current', lagSeconds: 0 });
+});
+
+describe('a bucket', () => {
+  it.each(['', 'even'] as const)('gets one object a minute from a quiet feed (query "%s")', (query) => {
+    const world = new World(seededRandom(1));
+    const bucket = add(world, 'acme', { pace: 'bucket', query });
+    world.run(1_000);
+    for (let second = 0; second < 300; second++) {
+      world.append(second % 21 === 0 ? 'acme' : 'other');
+      // With the query, the tenant is busy, but its feed is still quiet.
+      world.append(query ? 'acme' : 'other');
+      world.run(1_000);
+    }
+    expect(bucket.counts).toEqual({ requests: 4, reads: 0 });
+    expect(statusOf(world).state).toBe('current');
+    expect(timeToDeliver(world, bucket)).toBeLessThan(60_000);
+  });
+
+  it('gets full batches at once, and the rest at a flush', () => {
+    const world = new World(seededRandom(1));
+    burst(world, 'acme', 43);
+    const bucket = add(world, 'acme', { pace: 'bucket' });
+    world.run(5_000);
+    expect([bucket.counts.requests, bucket.received.length]).toEqual([5, 40]);
+    world.schedule.flush();
+    expect(timeToDeliver(world, bucket)).toBeLessThan(500);
+  });
 });

@@ -6,17 +6,33 @@ import { parseList, type ListedFeed } from '../../src/feed/list.ts';
 import {
   Schedule,
   type Action,
-  type Item,
   type Positions,
   type Read,
   type Send,
+  type Thinning,
 } from '../../src/feed/schedule.ts';
+import { type Item } from '../../src/feed/schedule/batch.ts';
+import { EXPIRED, type Outcome, type Refusal } from '../../src/feed/schedule/feed.ts';
 import { type Random } from '../fixtures/random.ts';
 
-export const LIMITS = { batchEvents: 8, pageVersions: 20, catchUpReads: 2, feedBytes: 60, sharedBytes: 150 };
+export const LIMITS = {
+  requestEvents: 8,
+  pageVersions: 20,
+  catchUpReads: 2,
+  batchBytes: 200,
+  laneBytes: 400,
+  reserveBytes: 150,
+};
+const FRESH_MS = { stream: 10_000, bucket: 90_000 };
 const EVENT_BYTES_MAX = 9;
 const TICK_MS = 50;
 export const TIMEOUT_MS = 10_000;
+const RESPONSE_MS = { accepts: 0, refuses: 0, flaky: 100, slow: 2_500, crawls: 9_000, hangs: TIMEOUT_MS };
+
+/** An event as one read has returned it. */
+interface Copy extends Item {
+  readonly readAt: number;
+}
 
 /** One customer's stream. No two have the same name, tenant and start. */
 export interface Stream {
@@ -30,22 +46,35 @@ export interface Stream {
   /** An edit changes a header. */
   edits: number;
   isInvalid: boolean;
-  behaviour: 'accepts' | 'slow' | 'flaky' | 'refuses' | 'hangs';
+  behaviour: keyof typeof RESPONSE_MS;
+  readonly pace: ListedFeed['pace'];
+  /** The separate reads that were started for it, and the requests that it has accepted. */
+  readonly counts: { reads: number; requests: number };
   readonly received: number[];
+}
+
+/** The end of an action. */
+interface Step {
+  readonly at: number;
+  readonly finish: () => void;
 }
 
 export class World {
   now = 0;
   /** The probability that a request to the log or the disk fails. */
   faultRate = 0;
+  /** How long the log takes for each version of a read. */
+  versionMs = 0;
+  /** The application's names route, which is asked before each request. */
+  readonly names = { isDown: false, eventMs: 0 };
   readonly list = new Map<string, Stream>();
   readonly counts = { requests: 0, versions: 0 };
-  schedule: Schedule<ListedFeed, Item>;
+  schedule: Schedule<ListedFeed, Copy>;
   disk: Positions = new Map();
   readonly #random: Random;
   readonly #log: (Item & { readonly tenant: string })[] = [];
   readonly #streams: Stream[] = [];
-  #pending: { readonly at: number; readonly action: Action<ListedFeed, Item> }[] = [];
+  #pending: (Step & { readonly action: Action<ListedFeed, Copy> })[] = [];
 
   constructor(random: Random) {
     this.#random = random;
@@ -76,6 +105,8 @@ export class World {
       edits: 0,
       isInvalid: false,
       behaviour: 'accepts',
+      pace: 'stream',
+      counts: { reads: 0, requests: 0 },
       received: [],
       ...given,
     };
@@ -90,7 +121,8 @@ export class World {
       return { name, tenant, start, query, url, headers: { edits: String(edits) } };
     });
     const { valid, invalid } = parseList(Buffer.from(JSON.stringify({ feeds })));
-    this.schedule.setEntries(valid, (id) => invalid.some((one) => one.id === id), this.now);
+    const entries = valid.map((entry) => ({ ...entry, pace: this.#streamOf(entry).pace }));
+    this.schedule.setEntries(entries, (id) => invalid.some((one) => one.id === id), this.now);
   }
 
   /** A save in progress may have reached the disk. The list is not read yet. */
@@ -111,40 +143,49 @@ export class World {
       eachTick?.();
       const due = this.#pending.filter(({ at }) => at <= this.now);
       this.#pending = this.#pending.filter(({ at }) => at > this.now);
-      for (const { action } of due) this.#finish(action);
+      for (const { finish } of due) finish();
       for (const action of this.schedule.plan(this.now))
-        this.#pending.push({ action, at: this.now + this.#start(action) });
+        this.#pending.push({ action, ...this.#start(action) });
       const reads = this.#pending.filter(({ action }) => action.kind === 'read');
       assert(reads.length <= LIMITS.catchUpReads + 1, 'too many reads');
-      const sizes = [...this.schedule.feeds.values()].map(({ buffer }) =>
-        buffer.reduce((sum, { bytes }) => sum + bytes, 0),
-      );
-      assert(Math.max(...sizes) <= LIMITS.feedBytes, 'a buffer is too large');
-      assert(
-        sizes.reduce((sum, size) => sum + size - EVENT_BYTES_MAX, 0) <= 2 * LIMITS.sharedBytes,
-        'the buffers are too large',
-      );
+      this.#checkBatches();
     }
   }
 
-  /** Returns how long the action takes. */
-  #start(action: Action<ListedFeed, Item>): number {
-    if (action.kind !== 'send') return this.faultRate > 0 ? this.#random.below(300) : 0;
-    const stream = this.#streamOf(action.feed.entry);
-    // The destination stores the batch, even if the feed never gets the response.
-    if (this.#random.chance(0.5)) this.#store(action);
-    return { accepts: 0, refuses: 0, flaky: 100, slow: 2_000, hangs: TIMEOUT_MS }[stream.behaviour];
+  #checkBatches(): void {
+    const lanes = new Map<string, number>();
+    for (const { batch, state, entry } of this.schedule.feeds.values()) {
+      const items = batch.first(Infinity);
+      if (!items[0]) continue;
+      const bytes = items.reduce((sum, item) => sum + item.bytes, 0);
+      assert(bytes <= LIMITS.batchBytes, 'a batch is too large');
+      const { lane } = batch.account;
+      lanes.set(lane, (lanes.get(lane) ?? 0) + Math.max(0, bytes - EVENT_BYTES_MAX));
+      const unsent = items[state === 'sending' ? LIMITS.requestEvents : 0];
+      assert(!unsent || this.now - unsent.readAt <= FRESH_MS[entry.pace], 'a batch is kept too long');
+    }
+    assert(Math.max(...lanes.values()) <= LIMITS.laneBytes + LIMITS.reserveBytes, 'a lane is too large');
   }
 
-  #finish(action: Action<ListedFeed, Item>): void {
+  #start(action: Action<ListedFeed, Copy>): Step {
+    if (action.kind === 'send') return this.#send(action);
+    const startedAt = this.now;
+    let ms = this.faultRate > 0 ? this.#random.below(300) : 0;
+    if (action.kind === 'read') {
+      ms += this.versionMs * (action.end - action.from);
+      if (!action.isShared) this.#streamOf(action.feeds[0]!.entry).counts.reads++;
+    }
+    return { at: startedAt + ms, finish: () => this.#finish(action, startedAt) };
+  }
+
+  #finish(action: Exclude<Action<ListedFeed, Copy>, Send<ListedFeed, Copy>>, startedAt: number): void {
     const { schedule, now } = this;
     if (action.kind === 'watch' || action.kind === 'read') this.counts.requests++;
-    if (action.kind === 'send') this.#answer(action);
-    else if (this.#random.chance(this.faultRate))
+    if (this.#random.chance(this.faultRate))
       schedule.failed(action, new QedError('unreachable', 'down'), now);
     else if (action.kind === 'watch') schedule.watched(this.#log.length, now);
-    else if (action.kind === 'locate') schedule.located(action.feed, this.#versionAt(action.time));
-    else if (action.kind === 'read') this.#read(action);
+    else if (action.kind === 'locate') schedule.located(action, this.#versionAt(action.time));
+    else if (action.kind === 'read') this.#read(action, startedAt);
     else {
       this.#write(action.positions);
       schedule.saved();
@@ -168,13 +209,13 @@ export class World {
   }
 
   /** With faults, a page may be short, or have a withheld payload. */
-  #read(action: Read<ListedFeed, Item>): void {
+  #read(action: Read<ListedFeed, Copy>, readAt: number): void {
     const { from } = action;
     assert(from < action.end && action.end <= this.#log.length, 'a read is outside the log');
     const end = this.#random.chance(this.faultRate * 3)
       ? from + 1 + this.#random.below(action.end - from)
       : action.end;
-    const events = this.#log.slice(from, end);
+    const events = this.#log.slice(from, end).map((event) => ({ ...event, readAt }));
     const withheld = this.#random.chance(this.faultRate) ? this.#random.pick(events) : undefined;
     this.counts.versions += events.length;
     function sliceOf({ tenant }: ListedFeed) {
@@ -189,28 +230,45 @@ export class World {
     this.schedule.received(action, { end, time: events.at(-1)!.time, sliceOf }, this.now);
   }
 
-  #answer(action: Send<ListedFeed, Item>): void {
-    const { feed, items } = action;
-    // The daemon aborts the request of an entry that has changed.
-    if (this.schedule.feeds.get(feed.entry.id) !== feed) return;
-    const { behaviour, query } = this.#streamOf(feed.entry);
-    const sent = items.filter((item) => matches(query, item));
-    const isRefused =
-      behaviour === 'flaky' ? this.#random.chance(0.5) : ['refuses', 'hangs'].includes(behaviour);
-    if (isRefused && sent[0]) {
+  /** Evaluates the query, asks for names, and makes the request. */
+  #send(action: Send<ListedFeed, Copy>): Step {
+    const { feed, items, freshUntil, isEarly } = action;
+    const { behaviour, query, pace, counts } = this.#streamOf(feed.entry);
+    const answerAt = (at: number, outcome: () => Outcome | Thinning<Copy>): Step => ({
+      at,
+      finish: () => {
+        // The daemon aborts the request of an entry that has changed.
+        if (this.schedule.feeds.get(feed.entry.id) === feed)
+          this.schedule.answered(action, outcome(), this.now);
+      },
+    });
+    const misses = new Set(items.filter((item) => !matches(query, item)));
+    const sent = items.length - misses.size;
+    if (sent === 0) return answerAt(this.now, () => ({ done: items.length, sent }));
+    if (isEarly && misses.size > sent) return answerAt(this.now, () => ({ misses }));
+    const done = items.findIndex((item) => !misses.has(item));
+    const refuseAt = (at: number, refusal: Refusal) => answerAt(at, () => ({ done, sent, refusal }));
+    if (this.names.isDown)
+      return refuseAt(this.now, { kind: 'provider', message: 'The names route is down' });
+    const startAt = this.now + this.names.eventMs * sent;
+    if (startAt > freshUntil) return refuseAt(freshUntil, EXPIRED);
+    for (const { readAt } of items) assert(startAt - readAt <= FRESH_MS[pace], 'a payload is too old');
+
+    // The destination stores the batch, even if the feed never gets the response.
+    if (this.#random.chance(0.5)) this.#store(action);
+    const endAt = startAt + RESPONSE_MS[behaviour];
+    if (behaviour === 'flaky' ? this.#random.chance(0.5) : ['refuses', 'hangs'].includes(behaviour)) {
       const kind = this.#random.pick(['transient', 'permanent', 'too-large', 'throttled'] as const);
-      this.schedule.answered(
-        action,
-        { done: items.indexOf(sent[0]), sent: sent.length, refusal: { kind, message: '' } },
-        this.now,
-      );
-      return;
+      return refuseAt(endAt, { kind, message: '' });
     }
-    this.#store(action);
-    this.schedule.answered(action, { done: items.length, sent: sent.length }, this.now);
+    return answerAt(endAt, () => {
+      this.#store(action);
+      counts.requests++;
+      return { done: items.length, sent };
+    });
   }
 
-  #store({ feed, items }: Send<ListedFeed, Item>): void {
+  #store({ feed, items }: Send<ListedFeed, Copy>): void {
     const stream = this.#streamOf(feed.entry);
     const batch = items.filter((item) => matches(stream.query, item)).map(({ version }) => version);
     if (batch.length === 0) return;
@@ -219,7 +277,7 @@ export class World {
     assert.equal(batch.join(), owed.slice(at, at + batch.length).join(), "not a run of the stream's events");
     const repeated = stream.received.length - at;
     assert(repeated >= 0, 'a gap');
-    assert(repeated <= LIMITS.batchEvents, 'more than one batch is repeated');
+    assert(repeated <= LIMITS.requestEvents, 'more than one batch is repeated');
     stream.received.push(...batch.slice(repeated));
   }
 
