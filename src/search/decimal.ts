@@ -12,8 +12,15 @@ export function isDecimal(text: string): boolean {
 
 /** Compares two decimal numbers. The result has the sign of `a - b`. */
 export function compareDecimals(a: string, b: string): number {
+  return comparisonWith(b)(a);
+}
+
+/** Compiles `compareDecimals` for one `b`, whose length then adds nothing to a comparison. */
+export function comparisonWith(b: string): (a: string) => number {
+  const rounded = Number(b);
+  let exact: Decimal | undefined;
   // Rounding keeps the order, so only a tie needs the digits.
-  return Number(a) - Number(b) || compareDigits(normalize(a), normalize(b));
+  return (a) => Number(a) - rounded || compareDigits(normalize(a), (exact ??= normalize(b)));
 }
 
 export function isSameNumber(a: string, b: string): boolean {
@@ -31,6 +38,7 @@ export function withoutTrailingZeros(text: string): string {
 /** A normalized decimal, whose value is sign × 0.digits × 10^exponent. */
 interface Decimal {
   readonly sign: number;
+  /** The digits, without zeros at either end. */
   readonly digits: string;
   readonly exponent: number;
 }
@@ -39,9 +47,11 @@ function normalize(text: string): Decimal {
   const [, sign, whole = '', fraction = '', exponent = '0'] = DECIMAL.exec(text)!;
   const digits = (whole + fraction).replace(/^0+/, '');
   if (digits === '') return { sign: 0, digits, exponent: 0 };
+  let end = digits.length;
+  while (digits[end - 1] === '0') end--;
   return {
     sign: sign === '-' ? -1 : 1,
-    digits,
+    digits: digits.slice(0, end),
     exponent: Number(exponent) + digits.length - fraction.length,
   };
 }
@@ -49,8 +59,6 @@ function normalize(text: string): Decimal {
 function compareDigits(a: Decimal, b: Decimal): number {
   if (a.sign !== b.sign) return a.sign - b.sign;
   if (a.exponent !== b.exponent) return a.sign * (a.exponent - b.exponent);
-  const left = a.digits.padEnd(b.digits.length, '0');
-  const right = b.digits.padEnd(a.digits.length, '0');
-  if (left === right) return 0;
-  return left > right ? a.sign : -a.sign;
+  if (a.digits === b.digits) return 0;
+  return a.digits > b.digits ? a.sign : -a.sign;
 }

@@ -1,13 +1,15 @@
 // Evaluates a query against an event, in three-valued logic: true, false or unknown. Only true is a
 // match.
-import { compareDecimals, isDecimal } from './decimal.ts';
+import { comparisonWith, isDecimal } from './decimal.ts';
 import { aliasOf, isPathOnly, type SearchedEvent, type Truth } from './event.ts';
 import { type Line } from './line/line.ts';
 import { findInLine } from './line/lookup.ts';
 import { type Pair } from './line/pairs.ts';
+import { Literal } from './literal.ts';
 import { locateAddresses, parseNetwork } from './network.ts';
 import { termsOf, type Comparison, type FieldTerm, type Query, type Term } from './parse.ts';
 import {
+  compileLiteral,
   compilePattern,
   fits,
   locate,
@@ -29,12 +31,6 @@ const COMPARE: Readonly<Record<Comparison, (a: number, b: number) => boolean>> =
   '<': (a, b) => a < b,
   '<=': (a, b) => a <= b,
 };
-
-/**
- * Maximum length of an exact value that is used as a needle. The parser's limit on patterns exempts
- * exact values, but searching for a needle can cost its length for each character of the text.
- */
-const NEEDLE_CHARS_MAX = 256;
 
 /**
  * A term, compiled into tests on text. Search, erasure, feeds and highlighting all use these tests.
@@ -86,15 +82,11 @@ function compileValue(term: TextTerm, isStrict: boolean): TermTest {
     case 'pattern':
       return patternTest(compilePattern(term.literals, 'value'), term.literals);
     case 'equals':
-      return wholeTest(
-        (value) => value === term.value,
-        term.value.length <= NEEDLE_CHARS_MAX ? [term.value] : [],
-      );
-    case 'compare':
-      return wholeTest(
-        (value) => isDecimal(value) && COMPARE[term.operator](compareDecimals(value, term.number), 0),
-        [],
-      );
+      return wholeTest((value) => value === term.value, [term.value]);
+    case 'compare': {
+      const compare = comparisonWith(term.number);
+      return wholeTest((value) => isDecimal(value) && COMPARE[term.operator](compare(value), 0), []);
+    }
     case 'time':
       return {
         ...wholeTest(timeTest(term, NaN), []),
@@ -136,29 +128,35 @@ function lineTest(
   { accepts, needle }: TermTest,
   isStrict: boolean,
 ): (line: Line) => boolean {
-  const acceptsPair = 'value' in term ? pairTest(term, isStrict) : () => false;
-  return (line) =>
-    mayHold(line.text, needle) &&
-    findInLine(line, term.field).some(({ value, pair }) => accepts(value) || (pair && acceptsPair(pair)));
+  const pairTestOfLine = 'value' in term ? pairTest(term, isStrict) : undefined;
+  return (line) => {
+    if (!mayHold(line.text, needle)) return false;
+    const acceptsPair = pairTestOfLine?.();
+    return findInLine(line, term.field).some(
+      ({ value, pair }) => accepts(value) || (pair && acceptsPair?.(pair)),
+    );
+  };
 }
 
 /**
  * Compiles the test for a name=value pair in a line. A pair may be URL-encoded. Without quotes its
  * end is also uncertain, so a longer value matches if the line continues with it, as in `error: not
- * authorized`.
+ * authorized`. Each line gets its own test, which searches that line once for all its pairs.
  */
 function pairTest(
   { type, value }: Extract<Term, { value: string }>,
   isStrict: boolean,
-): (pair: Pair) => boolean {
+): () => (pair: Pair) => boolean {
   const isExact = type === 'equals';
-  const pattern = compilePattern([value], 'value');
-  return ({ value: written, isQuoted, text, start }) => {
-    if (isExact && readingsOf(written).includes(value)) return true;
-    if (isQuoted || value.length <= written.length) return false;
-    const end = start + value.length;
-    const continues = isExact ? text.startsWith(value, start) : fits(pattern, text.slice(start, end));
-    return continues && !splits(isExact || isStrict ? 'identifier' : 'word', text, end);
+  const literal = isExact ? new Literal(value, 'exact') : compileLiteral(value);
+  return () => {
+    const isValue = literal.sliceTest();
+    return ({ value: written, isQuoted, text, start }) => {
+      if (isExact && readingsOf(written).includes(value)) return true;
+      if (isQuoted || value.length <= written.length) return false;
+      const end = start + value.length;
+      return isValue(text, start, end) && !splits(isExact || isStrict ? 'identifier' : 'word', text, end);
+    };
   };
 }
 

@@ -13,8 +13,8 @@ export { QueryError };
 export const QUERY_CHARS_MAX = 8_192;
 export const NESTING_MAX = 32;
 /**
- * Maximum total length of all terms except exact ones. Matching costs at most this many steps per
- * character of an event.
+ * Maximum total length of all terms except exact ones. It limits their number, because each takes
+ * time that is linear in the event.
  */
 export const PATTERN_CHARS_MAX = 1_024;
 /**

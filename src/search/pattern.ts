@@ -1,5 +1,6 @@
 // Finds text, ignoring case. Each literal of a pattern is found once, so `*` never backtracks.
 import { parseDocument } from './document.ts';
+import { expressionOf, Literal } from './literal.ts';
 
 /** A range of a text, whose end is exclusive. */
 export type TextRange = readonly [start: number, end: number];
@@ -19,9 +20,9 @@ export interface Pattern {
 }
 
 interface Part {
-  readonly expression: RegExp;
-  readonly start: Unit;
-  readonly end: Unit;
+  readonly literal: Literal;
+  /** True if an occurrence with this start splits no unit at either end. */
+  readonly isWhole: (text: string, start: number) => boolean;
 }
 
 /** Scripts that put no space between words, so that a name can end anywhere. */
@@ -99,17 +100,30 @@ function normalize(text: string): string {
   return text.replace(/\p{M}{30}(?=\p{M})/gu, '$&\u034f').normalize();
 }
 
-const sourceOf = (literal: string) => normalize(literal).replace(/[\\^$.*+?()[\]{}|]/g, '\\$&');
+/** Compiles a literal that is found in any case, in text that is in NFC. */
+export function compileLiteral(text: string): Literal {
+  return new Literal(normalize(text), 'any-case');
+}
 
-function partOf(source: string, start: Unit, end: Unit): Part {
-  return { expression: new RegExp(source, 'giu'), start, end };
+/** A global expression that finds the last code points of every occurrence of a literal. */
+export function suffixExpression(text: string, charsMax: number): RegExp {
+  return expressionOf(Array.from(normalize(text)).slice(-charsMax).join(''), 'giu');
+}
+
+function partOf(literal: Literal, start: Unit, end: Unit): Part {
+  return {
+    literal,
+    isWhole: (text, at) => !splits(start, text, at) && !splits(end, text, at + literal.length),
+  };
 }
 
 export function compilePattern(literals: Literals, unit: Unit): Pattern {
   const unitIf = (isEnd: boolean) => (isEnd ? unit : 'character');
   return {
     parts: literals.flatMap((literal, i) =>
-      literal === '' ? [] : partOf(sourceOf(literal), unitIf(i === 0), unitIf(i === literals.length - 1)),
+      literal === ''
+        ? []
+        : partOf(compileLiteral(literal), unitIf(i === 0), unitIf(i === literals.length - 1)),
     ),
   };
 }
@@ -138,17 +152,9 @@ export function splits(unit: Unit, text: string, at: number): boolean {
   return inside.test(text);
 }
 
-function find({ expression, start, end }: Part, text: string, from: number): TextRange | undefined {
-  expression.lastIndex = from;
-  for (let found; (found = expression.exec(text));) {
-    const { index } = found;
-    if (!splits(start, text, index) && !splits(end, text, expression.lastIndex))
-      return [index, expression.lastIndex];
-    if (start === 'value') break;
-    // Skip a whole code point: from the middle of a surrogate pair, the search would step back.
-    expression.lastIndex = index + (text.codePointAt(index)! > 0xffff ? 2 : 1);
-  }
-  return undefined;
+function find({ literal, isWhole }: Part, text: string, from: number): TextRange | undefined {
+  const start = literal.find(text, from, isWhole);
+  return start === undefined ? undefined : [start, start + literal.length];
 }
 
 export function fits({ parts }: Pattern, text: string): boolean {

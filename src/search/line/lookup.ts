@@ -2,7 +2,8 @@
 // pair, ignoring case, or a path in the line's JSON. Only the outermost level that has it counts.
 import { Lru } from '../../base/lru.ts';
 import { scalarsOf, valuesAtPath, type Field } from '../document.ts';
-import { compilePattern, fits, mayHold, needleOf, type Needle, type Pattern } from '../pattern.ts';
+import { type Literal, type SliceTest } from '../literal.ts';
+import { compileLiteral, mayHold, needleOf, type Needle } from '../pattern.ts';
 import { levelsOf, TEXT_MEMBER, type Line } from './line.ts';
 import { type Pair } from './pairs.ts';
 
@@ -69,9 +70,10 @@ export function fieldsOfLine(line: Line): readonly Field[] {
 function findByName(line: Line, name: string): readonly LineValue[] {
   const compiled = compileName(name);
   if (name === '' || !mayHold(line.text, compiled.needle)) return [];
+  const isName = compiled.literal.sliceTest();
   for (const { pairs, documents } of levelsOf(line)) {
     const found: LineValue[] = [];
-    for (const pair of pairs) if (hasName(pair, compiled)) found.push({ value: pair.value, pair });
+    for (const pair of pairs) if (hasName(pair, name.length, isName)) found.push({ value: pair.value, pair });
     for (const nodes of documents) for (const value of valuesAtPath(nodes, name)) found.push({ value });
     if (found.length > 0) return found;
   }
@@ -82,17 +84,16 @@ function findByName(line: Line, name: string): readonly LineValue[] {
  * True if the text before the pair's separator ends with the name. The name must cover the pair's
  * own word, and may extend back to the start of an earlier word, as "Account Name" does.
  */
-function hasName(pair: Pair, { length, pattern }: CompiledName): boolean {
+function hasName(pair: Pair, length: number, isName: SliceTest): boolean {
   const start = pair.separator - length;
   if (length < pair.name.length || start < 0) return false;
-  if (!fits(pattern, pair.text.slice(start, pair.separator))) return false;
+  if (!isName(pair.text, start, pair.separator)) return false;
   return length === pair.name.length || !WORD_CHARACTER.test(pair.text.charAt(start - 1));
 }
 
 interface CompiledName {
-  readonly length: number;
   /** Matches the whole name, ignoring case. */
-  readonly pattern: Pattern;
+  readonly literal: Literal;
   /**
    * The part of the name after its last dot. A line with the field contains at least this part,
    * even in nested JSON.
@@ -105,8 +106,7 @@ const compiledNames = new Lru<string, CompiledName>(NAMES_CACHED_MAX);
 
 function compileName(name: string): CompiledName {
   return compiledNames.peekOrLoad(name, () => ({
-    length: name.length,
-    pattern: compilePattern([name], 'value'),
+    literal: compileLiteral(name),
     needle: needleOf(name.split('.').slice(-1)),
   }));
 }

@@ -1,6 +1,6 @@
 // Reads one column: a dictionary of its distinct values, and entries that say which row has which.
 // A test runs once for each distinct value, and not at all where the word filter rules it out.
-import { compilePattern, type Literals } from '../../search/pattern.ts';
+import { suffixExpression, type Literals } from '../../search/pattern.ts';
 import { Page } from './dictionary.ts';
 import { COLUMN_SECTION } from './format.ts';
 import { decodeIntegers, decodeNumbers, type Integers } from './numbers.ts';
@@ -15,13 +15,16 @@ const CHECKPOINT_CHARS = 2_048;
  * a time.
  */
 const FEW_PAGES = 2;
-/** A needle can cost its length for each character of a page. */
-const NEEDLE_CHARS_MAX = 256;
+/**
+ * A needle can cost its length for each character of a page, so it is only the end of a long
+ * literal. Paths and resource names differ most there.
+ */
+const NEEDLE_CHARS_MAX = 64;
 
 /** What some reading of a value must contain to fit a pattern. */
 export interface Clue {
   readonly words: readonly number[];
-  /** Finds the longest literal. */
+  /** Finds the end of the longest literal. */
   readonly needle: RegExp | undefined;
   /** The value is only a part of the stored text, where escapes can hide its words. */
   readonly isEmbedded?: boolean;
@@ -41,8 +44,8 @@ export const ANY_VALUE: ValueTest = { accepts: () => true };
 /** For a pattern whose matches do not split words, except at a wildcard. */
 export function clueOf(literals: Literals): Clue {
   const longest = literals.reduce((a, b) => (b.length > a.length ? b : a), '');
-  const { parts } = compilePattern(longest.length <= NEEDLE_CHARS_MAX ? [longest] : [], 'character');
-  return { words: wordsOf(literals), needle: parts[0]?.expression };
+  const needle = longest === '' ? undefined : suffixExpression(longest, NEEDLE_CHARS_MAX);
+  return { words: wordsOf(literals), needle };
 }
 
 function needleOfAny(clues: readonly Clue[]): RegExp | undefined {
