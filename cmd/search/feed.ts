@@ -49,9 +49,11 @@ export async function runFeed(feed: Feed, flags: Flags, context: ProcessContext)
 
 /** Reports connection errors, suppressing consecutive duplicates. */
 function errorReporter(context: ProcessContext): (error: QedError) => void {
-  let lastMessage = '';
-  return ({ message }) => {
-    if (message !== lastMessage) context.err(`${message}; retrying, no events will be skipped`);
-    lastMessage = message;
+  let last = '';
+  return ({ code, message }) => {
+    // The message for a stale snapshot changes with its age.
+    const cause = code === 'head-stale' ? code : message;
+    if (cause !== last) context.err(`${message}; retrying, no events will be skipped`);
+    last = cause;
   };
 }

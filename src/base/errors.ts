@@ -64,12 +64,12 @@ const rows = {
   'consistency-mismatch': { kind: 'verification', status: 422 },
   'head-rollback': { kind: 'verification', status: 422 },
   'history-lost': { kind: 'verification', status: 422 },
-  'head-stale': { kind: 'verification', status: 422 },
   'entry-backdated': { kind: 'verification', status: 422 },
   'log-invalid': { kind: 'verification', status: 422 },
   'evidence-void': { kind: 'verification', status: 422 },
 
   // --- client: the request or the verification could not run
+  'head-stale': { kind: 'unavailable', status: 503 },
   'header-missing': { kind: 'unavailable', status: 503 },
   'tenant-key-missing': { kind: 'caller', status: 400 },
   'tenant-required': { kind: 'caller', status: 400 },

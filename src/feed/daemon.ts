@@ -4,6 +4,7 @@ import { QedError, reasonOf } from '../base/errors.ts';
 import { logThrottled, withHint, type Logger } from '../base/logger.ts';
 import { createNotifier } from '../base/notifier.ts';
 import { repeat } from '../base/sleep.ts';
+import { QuietLogError } from '../verify/live/accept-snapshot.ts';
 import { encodeBatch } from './batch-encoder.ts';
 import { BATCH_ITEMS_MAX } from './batches.ts';
 import { type FeedEntry, type FeedList } from './list.ts';
@@ -49,6 +50,8 @@ export interface DaemonStatus {
   readonly size: number | undefined;
   readonly list: { readonly readAt: number | undefined; readonly error: QedError | undefined };
   readonly violation: QedError | undefined;
+  /** Set while the log's last event exceeds the maximum age, which is not a problem. */
+  readonly quiet: QedError | undefined;
   /** The oldest problem that the operator has to solve. */
   readonly problem: Problem | undefined;
   readonly delivered: number;
@@ -78,6 +81,7 @@ export class FeedDaemon<E extends FeedEntry> implements Daemon {
   #list: FeedList<E> = { valid: [], invalid: [] };
   #listReadAt: number | undefined;
   #listProblem: Problem | undefined;
+  #quiet: QedError | undefined;
   /** `runOnce` throws its errors instead of logging them. */
   #isOnce = false;
 
@@ -125,9 +129,10 @@ export class FeedDaemon<E extends FeedEntry> implements Daemon {
     const ofFeeds = [...feeds.values()].map((feed) => feed.unreadable ?? this.#operatorsRefusal(feed));
     const [problem] = [logTrouble, saveTrouble, this.#listProblem, ...ofFeeds]
       .filter((one) => one !== undefined)
+      .filter(({ cause }) => !(cause instanceof QuietLogError))
       .sort((one, other) => one.since - other.since);
     const list = { readAt: this.#listReadAt, error: this.#listProblem?.cause };
-    return { size, list, violation, problem, ...this.#counts };
+    return { size, list, violation, quiet: this.#quiet, problem, ...this.#counts };
   }
 
   feeds(name?: string): readonly FeedStatus[] {
@@ -190,8 +195,10 @@ export class FeedDaemon<E extends FeedEntry> implements Daemon {
     const { source, store, stop } = this.#options;
     const schedule = this.#schedule;
     try {
-      if (action.kind === 'watch') schedule.watched(await source.watch(action.beyond), Date.now());
-      else if (action.kind === 'locate') schedule.located(action, await source.locate(action.time));
+      if (action.kind === 'watch') {
+        schedule.watched(await source.watch(action.beyond), Date.now());
+        this.#quiet = undefined;
+      } else if (action.kind === 'locate') schedule.located(action, await source.locate(action.time));
       else if (action.kind === 'save') await store.save(action.positions).then(() => schedule.saved());
       else {
         const entries = action.feeds.map(({ entry }) => entry);
@@ -203,6 +210,11 @@ export class FeedDaemon<E extends FeedEntry> implements Daemon {
       const error = toQedError(caught);
       if (stop.signal.aborted && error.kind !== 'verification') return;
       schedule.failed(action, error, Date.now());
+      if (error instanceof QuietLogError) {
+        if (!this.#quiet) this.#log('waiting for the next event', error);
+        this.#quiet = error;
+        return;
+      }
       if (schedule.violation) this.#cancelRequests(() => true);
       this.#log(schedule.violation ? 'delivery has stopped until a restart' : 'delivery is paused', error);
     }

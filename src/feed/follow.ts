@@ -1,10 +1,14 @@
 // Writes the matches of a search to its output, at least once, in order and without gaps.
 import { QedError } from '../base/errors.ts';
+import { sleep } from '../base/sleep.ts';
 import { type Client } from '../client/client.ts';
 import { type SearchOptions, type SearchStatus } from '../client/search/api.ts';
 import { type Match } from '../search/verify/match.ts';
+import { isHeadUnconfirmed, QuietLogError } from '../verify/live/accept-snapshot.ts';
 import { Batches, type Receiver } from './batches.ts';
 import type { Position } from './cursor.ts';
+
+const RETRY_MS = 1_000;
 
 interface Feed {
   readonly client: Client;
@@ -38,7 +42,7 @@ interface Pending<Item> {
 
 export async function deliverMatches<Item>(output: Output<Item>, feed: Feed): Promise<SearchStatus> {
   const { client, query, scope, position, follow } = feed;
-  const from = position?.next ?? (await firstVersion(feed));
+  const from = position?.next ?? (await waitForStart(feed));
   // Otherwise a restart before the first delivery would move a relative start.
   await position?.save(from);
 
@@ -91,6 +95,22 @@ function withCheckpoints<Item>(output: Output<Item>): Receiver<Pending<Item>> {
       delivered = checkpoint;
     },
   };
+}
+
+/** A feed that follows the log waits for a snapshot that is recent and cosigned as required. */
+async function waitForStart(feed: Feed): Promise<number> {
+  // The feed must not start after the event that ends a quiet time.
+  let latestStart = Infinity;
+  for (;;) {
+    try {
+      return Math.max(feed.scope.from ?? 0, Math.min(latestStart, await firstVersion(feed)));
+    } catch (error) {
+      if (!feed.follow || !isHeadUnconfirmed(error)) throw error;
+      if (error instanceof QuietLogError) latestStart = Math.min(latestStart, error.size);
+      feed.follow(error);
+      await sleep(RETRY_MS);
+    }
+  }
 }
 
 /** Where a feed starts if it is not resumed. Only log time decides, which no writer chooses. */

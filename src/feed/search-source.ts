@@ -8,7 +8,7 @@ import { type Match } from '../search/verify/match.ts';
 import { UNCONFIRMED_KEY } from '../verify/checks.ts';
 import { BATCH_BYTES_MAX, BATCH_ITEMS_MAX } from './batches.ts';
 import { type Slice } from './schedule.ts';
-import { CANDIDATE_BYTES, sizeOf, watchLog, type Candidate, type Source } from './source.ts';
+import { CANDIDATE_BYTES, readingSession, sizeOf, watchLog, type Candidate, type Source } from './source.ts';
 
 /** A search ends after this many events, so that a rare match does not wait for a long scan. */
 const READ_EVENTS_MAX = 100_000;
@@ -35,6 +35,7 @@ export interface Selection {
 export function searchSource(session: Session, selection: Selection, signal: AbortSignal): Source<unknown> {
   // Without `scan`, the feed would pass for good an event that the tenant's chain omits.
   const options = { ...selection.scope, order: 'asc', notes: false, scan: true, signal } as const;
+  const reading = readingSession(session);
   let size = 0;
   /** The search that the previous read has left unfinished. */
   let open: OpenSearch | undefined;
@@ -44,7 +45,7 @@ export function searchSource(session: Session, selection: Selection, signal: Abo
     signal.throwIfAborted();
     const startedAt = Date.now();
     const stop = new AbortController();
-    const run = search(session, selection.query, {
+    const run = search(reading, selection.query, {
       ...options,
       from,
       to: end - 1,
@@ -89,7 +90,7 @@ export function searchSource(session: Session, selection: Selection, signal: Abo
       const end = size;
       if (end === 0) return 0;
       // Only log time decides, which no writer chooses.
-      const logged = search(session, '', { ...options, since, to: end - 1, time: 'log', system: true });
+      const logged = search(reading, '', { ...options, since, to: end - 1, time: 'log', system: true });
       for await (const { version } of logged) return version;
       // An aborted search ends as if it had found nothing.
       signal.throwIfAborted();

@@ -8,6 +8,7 @@ import { requireComplete } from '../verify/checks.ts';
 import { EmptyLogError, latest } from '../verify/live/accept-snapshot.ts';
 import { get } from '../verify/live/caller.ts';
 import { deadline, type AcceptedSnapshot, type VerifierSession } from '../verify/live/session.ts';
+import { createTenantResolver } from '../verify/live/tenant-keys.ts';
 import { listPath } from '../verify/queries/range.ts';
 import { type Item, type Page } from './schedule.ts';
 
@@ -55,6 +56,19 @@ export async function watchLog(
     acceptEmptyLog(session);
     return undefined;
   }
+}
+
+/**
+ * The session for reads up to a size that `watchLog` has accepted. That size has passed the maximum
+ * age, and no older response is accepted, so its events stay deliverable when the log falls quiet.
+ */
+export function readingSession(session: Session): Session {
+  const reading: Session = {
+    ...session,
+    maxAgeMs: undefined,
+    resolveTenant: createTenantResolver(() => reading),
+  };
+  return reading;
 }
 
 export const sizeOf = (pinned: AcceptedSnapshot | undefined): number =>

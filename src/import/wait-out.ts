@@ -33,6 +33,8 @@ export function waitOutOutages(
 
 function isOutage(error: unknown): error is QedError {
   if (!(error instanceof QedError) || error.kind !== 'unavailable') return false;
+  // A quiet log would stay stale for as long as its only writer waits.
+  if (error.code === 'head-stale') return false;
   // An archive never accepts events, and a gateway accepts them without a failure or a receipt.
   return error.code !== 'read-only' && (error.code !== 'outcome-unknown' || error.cause !== undefined);
 }

@@ -23,6 +23,30 @@ const ROLLBACK_BACKOFF = { initialMs: 50, maxMs: 5_000 };
 export class EmptyLogError extends QedError {}
 
 /**
+ * The last event exceeds the maximum age, and the client requires no cosignatures that could date
+ * the snapshot later. Every honest log causes this while it is idle.
+ */
+export class QuietLogError extends QedError {
+  /** The size of the rejected snapshot. The log has at least these events. */
+  readonly size: number;
+
+  constructor(message: string, size: number) {
+    super('head-stale', message, {
+      hint: 'The log may only be idle. Raise the maximum age, or use a trust file that requires cosignatures.',
+    });
+    this.size = size;
+  }
+}
+
+/**
+ * True if the log has responded, but its latest snapshot is too old or lacks cosignatures. That
+ * contradicts nothing: earlier results stay valid, and the next event or cosignature ends it.
+ */
+export function isHeadUnconfirmed(error: unknown): error is QedError {
+  return hasCode(error, 'head-stale', 'cosignatures-missing');
+}
+
+/**
  * Runs a request for the current state. The response must not be older than the head at the start
  * of the request, nor exceed the maximum age.
  *
@@ -159,7 +183,8 @@ function checkAge(
   }
   if (age <= maxAgeMs)
     return [passed('freshness', `at most ${maxAgeMs / 1000} s old, according to ${clock}`)];
-  throw new QedError('head-stale', `the latest snapshot is ${age} ms old; the maximum age is ${maxAgeMs} ms`);
+  const message = `the latest snapshot is ${age} ms old; the maximum age is ${maxAgeMs} ms`;
+  throw quorum ? new QedError('head-stale', message) : new QuietLogError(message, snapshot.version + 1);
 }
 
 export function headSource(session: VerifierSession, until: number, known?: unknown): HeadSource {
