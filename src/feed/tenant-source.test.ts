@@ -3,11 +3,13 @@ import { connectionTo, withholding } from '../../testutils/adversarial/forgeries
 import { forgedEvents } from '../../testutils/adversarial/forgeries/forged-events.ts';
 import { jsonResponse } from '../../testutils/fakes/log-transport.ts';
 import { payloadRequest } from '../../testutils/fixtures/records.ts';
-import { salt, secret, userRule } from '../../testutils/fixtures/replay-inputs.ts';
-import { signedLog, type SignedLog } from '../../testutils/fixtures/signed-log.ts';
+import { retention, salt, secret, userRule } from '../../testutils/fixtures/replay-inputs.ts';
+import { NATIVE, signedLog, type BatchInput, type SignedLog } from '../../testutils/fixtures/signed-log.ts';
 import { openSession, type ClientOptions } from '../client/client.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
+import { rulesEvent } from '../protocol/system-events/label-rules.ts';
 import { tenantSecretEvent } from '../protocol/system-events/tenant-secret.ts';
+import { systemRequest } from '../state/request.ts';
 import { encodeBatch } from './batch-encoder.ts';
 import { parseList } from './list.ts';
 import { TenantSource } from './tenant-source.ts';
@@ -89,4 +91,79 @@ it('takes no other error for an empty log, which cannot have a maximum age', asy
   expect(await watch('log-empty')).toBe(0);
   await expect(watch('log-empty', 1_000)).rejects.toThrow('could not verify');
   await expect(watch('not-found')).rejects.toThrow('not-found');
+});
+
+describe('a log whose payloads have expired', () => {
+  const TENANTS = ['acme', 'b', 'c', 'd'];
+  const events = payloadRequest(TENANTS, { tenants: TENANTS });
+  const START = [secret, retention({ lifetimeMs: 60_000 }), events, events];
+
+  function expiredLog(later: readonly BatchInput[]): SignedLog {
+    const log = signedLog([...START, ...later], { timeOf: (index) => index });
+    log.state.stored.clear();
+    return log;
+  }
+
+  function open(first: SignedLog) {
+    let { transport } = connectionTo(first);
+    const chains = { requests: 0, bytes: 0, areForbidden: false };
+    const source = sourceOf(first, {
+      async transport(...request) {
+        const response = await transport!(...request);
+        if (!request[1].includes('/proofs/label')) return response;
+        chains.requests++;
+        chains.bytes += response.bytes.length;
+        return chains.areForbidden ? jsonResponse(403, { code: 'forbidden', message: 'refused' }) : response;
+      },
+    });
+    function growTo(log: SignedLog): void {
+      const served = connectionTo(log).transport!;
+      transport = (...request) => {
+        if (!request[1].includes('/incremental')) return served(...request);
+        const { start, end } = JSON.parse(Buffer.from(request[3]!).toString()) as {
+          start: number;
+          end: number;
+        };
+        return Promise.resolve(jsonResponse(200, log.incremental(start, end)));
+      };
+    }
+    const read = async (from: number) =>
+      (await source.read(from, await source.watch(undefined), feeds)).sliceOf(feeds[0]!);
+    return { chains, growTo, read };
+  }
+
+  it("reads only the policies of the feeds' tenants, and each once", async () => {
+    const { chains, read } = open(expiredLog([retention({ tenant: 'b', hold: true })]));
+    expect((await read(0)).items).toHaveLength(2);
+    expect((await read(6)).items).toHaveLength(1);
+    // The secret, the tenant's rules, its policies and those of the whole log.
+    expect(chains.requests).toBe(4);
+  });
+
+  it.each(['acme', null])('notices a later hold on %s, also after a failure to read it', async (tenant) => {
+    const { chains, growTo, read } = open(expiredLog([]));
+    expect((await read(0)).error).toBeUndefined();
+    growTo(expiredLog([retention({ tenant, hold: true })]));
+    await read(10);
+    chains.areForbidden = true;
+    await expect(read(0)).rejects.toThrow('refused');
+    chains.areForbidden = false;
+    expect(await read(0)).toMatchObject({ end: 2, error: { code: 'payload-withheld' } });
+  });
+
+  it.each([
+    ['policies', retention({ tenant: 'acme', lifetimeMs: 60_000 })],
+    [
+      'rules',
+      systemRequest(NATIVE.hash, rulesEvent, { salt, tenant: 'acme', rules: [] }, { tenant: 'acme' }),
+    ],
+  ])('reads only the new part of a long chain of %s', async (_name, change) => {
+    const changes = Array<BatchInput>(100).fill(change);
+    const { chains, growTo, read } = open(expiredLog(changes));
+    await read(0);
+    const whole = chains.bytes;
+    growTo(expiredLog([...changes, change]));
+    expect((await read(0)).items).toHaveLength(2);
+    expect(chains.bytes - whole).toBeLessThan(whole / 4);
+  });
 });

@@ -112,8 +112,16 @@ export class Heads {
   async rules(chain: ChainSelector): Promise<RuleHistory> {
     const query = this.select(chain, { order: 'asc' });
     if (!query) return [];
-    const key = this.#keyOf(query, [chain.tenantId, query.pin.head]);
-    const history = this.#cache.rules.peek(key) ?? (await this.#readRules(query));
+    const key = this.#keyOf(query, [chain.tenantId]);
+    const known = this.#cache.rules.peek(key) ?? [];
+    const last = known.at(-1)?.version ?? Infinity;
+    const head = this.first.heads[this.indexOf(chain)]!;
+    // A chain only grows, so a change costs one request however many precede it.
+    const extended =
+      last < head.version ? [...known, ...(await this.#readRules({ ...query, from: last + 1 }))] : known;
+    const isWhole = extended.length === head.position + 1 && extended.at(-1)!.version === head.version;
+    const history = isWhole ? extended : await this.#readRules(query);
+    this.#cache.rules.delete(key);
     return this.#cache.rules.get(key, () => history);
   }
 

@@ -4,12 +4,12 @@ import { hasCode, QedError, reasonOf, assert } from '../../base/errors.ts';
 import { Lru, shared } from '../../base/lru.ts';
 import { decodeHex, encodeHex } from '../../crypto/encoding.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
-import { PAGE_EVENTS_MAX } from '../../protocol/proofs/chain-query.ts';
+import { PAGE_EVENTS_MAX, type Interval } from '../../protocol/proofs/chain-query.ts';
 import { type ChainQuery } from '../../protocol/proofs/chain-verify.ts';
 import { headerOf } from '../../protocol/proofs/listed-entry.ts';
 import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
 import { EMPTY_VIEW, type LogView } from '../../protocol/system-events/log-view.ts';
-import { suspensionOf, retentionEvent } from '../../protocol/system-events/retention.ts';
+import { suspensionOf, retentionEvent, type Suspension } from '../../protocol/system-events/retention.ts';
 import { DEFAULT_TENANT_ID, TENANT_ID_BYTES, tenantIdOf } from '../../protocol/tenant.ts';
 import { chainPages } from '../queries/chain.ts';
 import { type TenantReference, type ScannedPolicy } from '../queries/query.ts';
@@ -20,21 +20,33 @@ import { type AcceptedSnapshot, type HoldReader, type RecordedSession } from './
 const DEFAULT_TENANT: TenantReference = { id: encodeHex(DEFAULT_TENANT_ID), tenant: undefined };
 const TENANTS_CACHED_MAX = 10_000;
 
-type PolicyChains = Lru<string, Promise<readonly VerifiedEvent[]>>;
+type Policies = readonly VerifiedEvent[];
 
-export function createHoldReader(sessionOf: () => RecordedSession): HoldReader {
-  /** The policies by tenant ID. All pages of a read share them, because they share a snapshot. */
-  const caches = new WeakMap<AcceptedSnapshot, PolicyChains>();
+/** Returns a tenant's retention policies. An unchanged chain should be the same array. */
+export type PolicySource = (
+  tenant: TenantReference,
+  pinned: AcceptedSnapshot,
+  signal: AbortSignal | undefined,
+) => Promise<Policies>;
+
+/** Reads each tenant's policies once for all pages that share a snapshot. */
+function policiesBySnapshot(sessionOf: () => RecordedSession): PolicySource {
+  const caches = new WeakMap<AcceptedSnapshot, Lru<string, Promise<Policies>>>();
+  return (tenant, pinned, signal) => {
+    const cache = caches.get(pinned) ?? new Lru<string, Promise<Policies>>(TENANTS_CACHED_MAX);
+    caches.set(pinned, cache);
+    const to = pinned.signedSnapshot.snapshot.version;
+    return shared(cache, tenant.id, () => readPolicies(sessionOf(), tenant, { to }, signal));
+  };
+}
+
+export function createHoldReader(
+  sessionOf: () => RecordedSession,
+  policiesOf = policiesBySnapshot(sessionOf),
+): HoldReader {
   /** The scanned policies that are not compared yet. Most calls never need a hold. */
   const unchecked: ScannedPolicy[] = [];
   let isUsed = false;
-
-  function policiesOf(tenant: TenantReference, pinned: AcceptedSnapshot, signal: AbortSignal | undefined) {
-    const cache: PolicyChains = caches.get(pinned) ?? new Lru(TENANTS_CACHED_MAX);
-    caches.set(pinned, cache);
-    const to = pinned.signedSnapshot.snapshot.version;
-    return shared(cache, tenant.id, () => readChain(sessionOf(), { ...policyChain(tenant), to }, signal));
-  }
 
   async function compare(pinned: AcceptedSnapshot, signal: AbortSignal | undefined): Promise<void> {
     await mapConcurrently(unchecked, async (policy) => {
@@ -56,11 +68,8 @@ export function createHoldReader(sessionOf: () => RecordedSession): HoldReader {
       await compare(pinned, signal);
       const logWide = await policiesOf(DEFAULT_TENANT, pinned, signal);
       const suspensions = await mapConcurrently(tenants, async (tenant) => {
-        const own = tenant.id === DEFAULT_TENANT.id ? [] : await policiesOf(tenant, pinned, signal);
-        const view = [...logWide, ...own]
-          .sort((a, b) => a.version - b.version)
-          .reduce(applyPolicy, EMPTY_VIEW);
-        return [tenant.id, suspensionOf(view, decodeHex(tenant.id, TENANT_ID_BYTES)!)] as const;
+        const own = await policiesOf(tenant, pinned, signal);
+        return [tenant.id, suspensionUnder(own, logWide, tenant)] as const;
       });
       return new Map(suspensions);
     },
@@ -69,6 +78,23 @@ export function createHoldReader(sessionOf: () => RecordedSession): HoldReader {
       if (isUsed) await compare(pinned, signal);
     },
   };
+}
+
+/** The last result for each tenant's chain, so that a long one is not replayed for every page. */
+const replayed = new WeakMap<
+  Policies,
+  { readonly logWide: Policies; readonly suspension: Suspension | null }
+>();
+
+function suspensionUnder(own: Policies, logWide: Policies, { id }: TenantReference): Suspension | null {
+  const known = replayed.get(own);
+  if (known?.logWide === logWide) return known.suspension;
+  const view = [...logWide, ...(id === DEFAULT_TENANT.id ? [] : own)]
+    .sort((a, b) => a.version - b.version)
+    .reduce(applyPolicy, EMPTY_VIEW);
+  const suspension = suspensionOf(view, decodeHex(id, TENANT_ID_BYTES)!);
+  replayed.set(own, { logWide, suspension });
+  return suspension;
 }
 
 /**
@@ -91,12 +117,14 @@ function policyChain({ id, tenant }: TenantReference): ChainQuery {
   return { chains: [{ kind: KIND.retention, tenantId: id }] };
 }
 
-async function readChain(
+/** Reads a tenant's retention policies in the interval from the index. */
+export async function readPolicies(
   session: RecordedSession,
-  chain: ChainQuery,
+  tenant: TenantReference,
+  interval: Interval,
   signal: AbortSignal | undefined,
 ): Promise<readonly VerifiedEvent[]> {
-  const query = chainPages(chain, PAGE_EVENTS_MAX, queryContext(session));
+  const query = chainPages({ ...policyChain(tenant), ...interval }, PAGE_EVENTS_MAX, queryContext(session));
   const policies: VerifiedEvent[] = [];
   try {
     for await (const { events } of runPages(session, query, { signal })) policies.push(...events);

@@ -39,16 +39,17 @@ export function* applyHoldsToRange(
   events: readonly VerifiedEvent[],
   context: QueryContext,
 ): Query<readonly VerifiedEvent[]> {
+  const isUsed = (name: string) => !context.owner || name === context.owner.tenant?.name;
   const policies = events
-    .filter((event) => event.kind === KIND.retention && event.decodedHeader && mayApply(event, context))
+    .filter((event) => event.kind === KIND.retention && event.decodedHeader && mayApply(event, isUsed))
     // Copy the payload, so that it does not retain the page.
     .map(({ version, payload }) => ({ version, payload: payload?.slice() }));
   if (policies.length > 0) yield { policies };
   return yield* applyHolds(events, context);
 }
 
-/** False if the payload of a policy names another tenant than the reader's. */
-function mayApply({ payload }: VerifiedEvent, { owner }: QueryContext): boolean {
+/** False if the payload of a policy names a tenant whose events the reader does not use. */
+export function mayApply({ payload }: VerifiedEvent, isUsed: (tenant: string) => boolean): boolean {
   const name = payload && retentionEvent.decode(payload)?.tenant;
-  return !owner || typeof name !== 'string' || name === owner.tenant?.name;
+  return typeof name !== 'string' || isUsed(name);
 }
