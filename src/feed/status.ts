@@ -3,7 +3,7 @@
 import { type FeedEntry, type InvalidEntry } from './list.ts';
 import { type Schedule } from './schedule.ts';
 import { type Item } from './schedule/batch.ts';
-import { type Feed, type Refusal } from './schedule/feed.ts';
+import { type Feed } from './schedule/feed.ts';
 
 export const FEED_STATES = ['current', 'catching-up', 'retrying', 'invalid', 'paused'] as const;
 
@@ -13,7 +13,6 @@ const CURRENT_MESSAGE = {
   stream: 'Events are delivered as they are logged.',
   bucket: 'Events are delivered about once a minute.',
 };
-const PROVIDER_FAULT = 'A problem at your provider, not at your destination, has paused the feed.';
 
 export interface FeedStatus {
   readonly name: string;
@@ -31,8 +30,6 @@ type Progress = Pick<Schedule<FeedEntry, Item>, 'size' | 'tip' | 'violation' | '
 
 const iso = (time: number): string => new Date(time).toISOString();
 const sentence = (text: string): string => (text.endsWith('.') ? text : `${text}.`);
-const forCustomer = ({ kind, message }: Refusal): string =>
-  kind === 'provider' ? PROVIDER_FAULT : sentence(message);
 
 export function describeFeed(feed: Feed<FeedEntry, Item>, progress: Progress, now: number): FeedStatus {
   const { entry, batch, read = -1, refused, unreadable } = feed;
@@ -54,7 +51,10 @@ export function describeFeed(feed: Feed<FeedEntry, Item>, progress: Progress, no
     if (isEarly)
       return { state: 'paused', message: 'Delivery has not begun, because its start is in the future.' };
     if (refused?.cause.kind === 'provider')
-      return { state: 'paused', message: `${PROVIDER_FAULT} Delivery will continue where it stopped.` };
+      return {
+        state: 'paused',
+        message: `${sentence(refused.cause.message)} The destination is not at fault, and delivery will continue where it stopped.`,
+      };
     if (refused)
       return { state: 'retrying', message: `${sentence(refused.cause.message)} Delivery is being retried.` };
     if (
@@ -72,7 +72,7 @@ export function describeFeed(feed: Feed<FeedEntry, Item>, progress: Progress, no
     lagSeconds,
     nextVersion: feed.next ?? null,
     lastDeliveryAt: deliveredAt === undefined ? null : iso(deliveredAt),
-    lastError: lastError ? { at: iso(lastError.at), message: forCustomer(lastError.refusal) } : null,
+    lastError: lastError ? { at: iso(lastError.at), message: sentence(lastError.message) } : null,
   };
 }
 

@@ -189,7 +189,7 @@ it.each(['log', 'names route'])('delivers although the %s is too slow for a whol
   expect(statusOf(world).lastError).toBeNull();
 });
 
-it("waits while the names route fails, and says only that the fault is the provider's", () => {
+it("waits while the names route fails, and says that the fault is the provider's", () => {
   const world = worldWith(1, 'accepts');
   const stream = world.list.get('f0')!;
   world.names.isDown = true;
@@ -198,9 +198,8 @@ it("waits while the names route fails, and says only that the fault is the provi
   expect(stream.counts.reads).toBeLessThan(35);
   expect(statusOf(world)).toMatchObject({
     state: 'paused',
-    message: expect.stringContaining('provider') as string,
+    message: expect.stringContaining('not at fault') as string,
   });
-  expect(JSON.stringify(statusOf(world))).not.toContain('names route');
   world.names.isDown = false;
   timeToDeliver(world, stream);
 });

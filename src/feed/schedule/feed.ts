@@ -60,7 +60,7 @@ export interface Refusal {
 
 export const EXPIRED: Refusal = { kind: 'expired', message: 'The request could not be started in time' };
 
-const SLOW_LOG: Refusal = { kind: 'provider', message: 'The audit log responds too slowly' };
+const SLOW_LOG: Refusal = { kind: 'provider', message: "The provider's audit log responds too slowly" };
 
 export interface Outcome {
   /** How many items, from the first, were accepted by the destination or do not match the query. */
@@ -92,7 +92,7 @@ type State =
 /** What an edit of the entry keeps. */
 interface History {
   readonly deliveredAt?: number;
-  readonly lastError?: { readonly at: number; readonly refusal: Refusal };
+  readonly lastError?: { readonly at: number; readonly message: string };
 }
 
 /** An edit replaces the whole object, so no result of an earlier action reaches the new entry. */
@@ -284,7 +284,7 @@ export class Feed<E extends Entry, I extends Item> {
     if ((refusal.kind === 'expired' || refusal === SLOW_LOG) && refused.length > 1) return;
     const trouble = nextTrouble(this.refused, refusal, now, this.#random, DESTINATION_BACKOFF);
     this.refused = { ...trouble, retryAt: Math.max(trouble.retryAt, now + (refusal.retryAfterMs ?? 0)) };
-    this.history = { ...this.history, lastError: { at: now, refusal } };
+    this.history = { ...this.history, lastError: { at: now, message: refusal.message } };
     // A slow read can end while a save is awaited, which the next request must not overtake.
     if (this.state !== 'saving') this.#state = { name: 'waiting' };
     this.#enter('slow');
