@@ -50,6 +50,10 @@ export const options = {
   query: searchOptions.query,
   ...oneFeed,
   ...list,
+  'names-url': {
+    type: 'string',
+    describe: 'Route of your application that returns names for the IDs in events',
+  },
   once: { type: 'boolean', default: false, describe: 'Deliver what the log has now, and exit' },
   'metrics-addr': {
     type: 'string',
@@ -59,7 +63,7 @@ export const options = {
   'feed-secret': {
     type: 'string',
     describe:
-      "Bearer token that the status requires, and that is sent to the list's URL; prefer QED_FEED_SECRET",
+      'Bearer token that the status requires, and that is sent to --list and --names-url; prefer QED_FEED_SECRET',
   },
   ...logOption,
   ...readOptions,

@@ -14,6 +14,7 @@ import { openCursor, type Cursor } from '../../src/feed/cursor.ts';
 import { FeedDaemon, type Daemon } from '../../src/feed/daemon.ts';
 import { type FeedEntry } from '../../src/feed/list.ts';
 import { isListUrl, openListReader } from '../../src/feed/list-reader.ts';
+import { openNamesRoute, type Ask } from '../../src/feed/names/route.ts';
 import { bucketDestination, createPoster, readDestination, type Destination } from '../../src/feed/post.ts';
 import { type Start } from '../../src/feed/schedule.ts';
 import { searchSource } from '../../src/feed/search-source.ts';
@@ -35,13 +36,31 @@ const NAME = 'default';
 interface Runtime {
   readonly logger: Logger;
   readonly stop: AbortController;
+  readonly askNames?: Ask | undefined;
 }
 
 /** The flags must have passed `checkForm`. */
 export function openDaemon(flags: Flags, context: ProcessContext, runtime: Runtime): Promise<Daemon> {
   // Each request to the log listens to the signal.
   setMaxListeners(0, runtime.stop.signal);
-  return (flags.list === undefined ? openOne : openList)(flags, context, runtime);
+  const askNames = openNames(flags, context);
+  return (flags.list === undefined ? openOne : openList)(flags, context, { ...runtime, askNames });
+}
+
+function openNames(
+  { 'names-url': url, 'feed-secret': secret }: Flags,
+  context: ProcessContext,
+): Ask | undefined {
+  if (url === undefined) return undefined;
+  if (!/^https?:\/\//.test(url) || !URL.canParse(url)) throw usage('--names-url is not an HTTP or HTTPS URL');
+  if (secret === undefined)
+    throw usage("--names-url requires a secret, because the route reveals your users' names", {
+      hint: 'Set QED_FEED_SECRET, and let the application require it as a bearer token.',
+    });
+  checkProxyFor([url]);
+  const { ask, close } = openNamesRoute(url, secret);
+  context.defer(close);
+  return ask;
 }
 
 async function openList(flags: Flags, context: ProcessContext, runtime: Runtime): Promise<Daemon> {

@@ -1,6 +1,8 @@
 import { type Match } from '../search/verify/match.ts';
-import { encodeBatch } from './batch-encoder.ts';
+import { BatchEncoder } from './batch-encoder.ts';
 import { NDJSON } from './post.ts';
+import { type Protocol } from './protocol.ts';
+import { type Candidate } from './source.ts';
 
 const { signal } = new AbortController();
 const candidate = (match: () => Match | undefined) => ({
@@ -13,6 +15,14 @@ const candidate = (match: () => Match | undefined) => ({
     return match();
   },
 });
+
+const encodeBatch = (
+  items: readonly Candidate[],
+  protocol: Protocol,
+  delivered: undefined,
+  stop: AbortSignal,
+) =>
+  new BatchEncoder().encode({ destination: { protocol } }, { items, delivered, freshUntil: Infinity }, stop);
 
 it('covers only the candidates that fit into a request, and always one match', async () => {
   const [miss, hit] = [undefined, {} as Match].map((match) => candidate(() => match));
@@ -50,5 +60,39 @@ it('does not cover an event whose query was interrupted', async () => {
   expect(await encodeBatch([interrupted], NDJSON, undefined, stop.signal)).toMatchObject({
     skipped: 0,
     covered: 0,
+  });
+});
+
+describe('a query that outlasts the freshness of its event', () => {
+  const encode = ({ payload }: Match) => payload ?? new Uint8Array(0);
+  const feed = { destination: { protocol: { ...NDJSON, encode } } };
+  let time = 0;
+  beforeEach(() => void jest.spyOn(Date, 'now').mockImplementation(() => time));
+  afterEach(() => void jest.restoreAllMocks());
+  const slow = {
+    ...candidate(() => {
+      time += 20_000;
+      return { payload: Uint8Array.of(7) } as Match;
+    }),
+    bytes: 1,
+  };
+  async function attempt(encoder: BatchEncoder, first: Candidate) {
+    const freshUntil = time + 10_000;
+    const items = [first, { ...slow, version: 1 }];
+    const { events } = await encoder.encode(feed, { items, freshUntil, delivered: undefined }, signal);
+    return { events: events.map((event) => [...event]), isFresh: time <= freshUntil };
+  }
+
+  it('ends the batch, and is not repeated once the event has been read again', async () => {
+    const encoder = new BatchEncoder();
+    expect(await attempt(encoder, slow)).toEqual({ events: [[7]], isFresh: false });
+    expect(await attempt(encoder, slow)).toEqual({ events: [[7]], isFresh: true });
+  });
+
+  it('does not bring back a payload that was erased meanwhile', async () => {
+    const encoder = new BatchEncoder();
+    await attempt(encoder, slow);
+    const erased = candidate(() => ({}) as Match);
+    expect(await attempt(encoder, erased)).toEqual({ events: [[]], isFresh: true });
   });
 });

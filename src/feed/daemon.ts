@@ -5,9 +5,10 @@ import { logThrottled, withHint, type Logger } from '../base/logger.ts';
 import { createNotifier } from '../base/notifier.ts';
 import { repeat } from '../base/sleep.ts';
 import { QuietLogError } from '../verify/live/accept-snapshot.ts';
-import { encodeBatch } from './batch-encoder.ts';
+import { BatchEncoder } from './batch-encoder.ts';
 import { BATCH_ITEMS_MAX } from './batches.ts';
 import { type FeedEntry, type FeedList } from './list.ts';
+import { type Ask } from './names/route.ts';
 import { type Poster } from './post.ts';
 import { Schedule, type Action, type Send } from './schedule.ts';
 import { type Feed, type Outcome } from './schedule/feed.ts';
@@ -35,6 +36,7 @@ export interface DaemonOptions<E> {
   /** Returns the same object for as long as the list is unchanged. */
   readonly readList: (signal: AbortSignal) => Promise<FeedList<E>>;
   readonly post: Poster['post'];
+  readonly askNames?: Ask | undefined;
   /**
    * True if the destination is the operator's. The failures of a customer's destination affect no
    * health check, and their text, which can name the customer, is not logged.
@@ -73,6 +75,7 @@ export interface Daemon {
 export class FeedDaemon<E extends FeedEntry> implements Daemon {
   readonly #options: DaemonOptions<E>;
   readonly #schedule: Schedule<E, Candidate>;
+  readonly #encoder: BatchEncoder;
   readonly #changed = createNotifier();
   readonly #requests = new Map<Feed<E, Candidate>, AbortController>();
   /** The checkpoint that each destination has received last. */
@@ -87,6 +90,7 @@ export class FeedDaemon<E extends FeedEntry> implements Daemon {
 
   constructor(options: DaemonOptions<E>) {
     this.#options = options;
+    this.#encoder = new BatchEncoder(options.askNames);
     const limits = { ...LIMITS, pageVersions: options.source.pageVersions };
     this.#schedule = new Schedule(options.store.saved, limits, Math.random);
   }
@@ -248,7 +252,8 @@ export class FeedDaemon<E extends FeedEntry> implements Daemon {
     const { post, ownsDestination, logger } = this.#options;
     // Each object of a bucket can be verified without the others.
     const delivered = entry.pace === 'bucket' ? undefined : this.#checkpoints.get(entry);
-    const batch = await encodeBatch(items, entry.destination.protocol, delivered, signal);
+    const batch = await this.#encoder.encode(entry, { items, freshUntil, delivered }, signal);
+    if (batch.refusal) return { done: batch.skipped, sent: 0, refusal: batch.refusal };
     const sent = batch.events.length;
     const { refusal, warning } =
       sent > 0 && !signal.aborted ? await post(entry.destination, { ...batch, freshUntil }, signal) : {};

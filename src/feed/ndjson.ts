@@ -2,18 +2,20 @@
 import { type Match } from '../search/verify/match.ts';
 import { encodeBase64 } from '../crypto/encoding.ts';
 import { eventJson } from '../verify/logged-event.ts';
+import { type Names } from './names/parties.ts';
 import { parseStructured } from './structured-payload.ts';
 
 /** Includes control characters, which receivers trim like spaces. */
 const BLANK = /^[\s\p{Control}]*$/u;
 
 /** `event` comes last, so that a pattern finds the line's own fields before the payload's. */
-export function ndjsonLine(match: Match, checkpoint?: string): string {
+export function ndjsonLine(match: Match, checkpoint?: string, unverifiedNames?: Names): string {
   const { payload, text = '', payloadStatus, eventTime, verified } = match;
   const isText = !BLANK.test(text);
   const payloadBase64 = payload && !isText ? encodeBase64(payload) : undefined;
   const fields = eventJson({ ...match, payload: undefined, text: undefined });
-  const head = JSON.stringify({ ...fields, eventTime, verified, checkpoint, payloadBase64 }).slice(0, -1);
+  const members = { ...fields, eventTime, verified, checkpoint, payloadBase64, unverifiedNames };
+  const head = JSON.stringify(members).slice(0, -1);
   const content = isText
     ? embed(text)
     : JSON.stringify({ 'qed:payload': payload ? 'base64' : payloadStatus });

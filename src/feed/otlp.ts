@@ -7,6 +7,7 @@ import { readJson } from '../ingest/otlp/json.ts';
 import { MESSAGES } from '../ingest/otlp/messages.ts';
 import { readProtobuf } from '../ingest/otlp/protobuf.ts';
 import { lacksLabels } from '../protocol/proofs/payloads.ts';
+import { type Names } from './names/parties.ts';
 import { type Acknowledgement, type Protocol } from './protocol.ts';
 import { parseStructured, type JsonValue } from './structured-payload.ts';
 
@@ -28,7 +29,7 @@ type Field = readonly [number: number, kind: unknown];
 
 export const OTLP: Protocol = {
   contentType: 'application/x-protobuf',
-  encode: (match, checkpoint) => sized(ScopeLogs.logRecords, ...logRecord(match, checkpoint)),
+  encode: (match, checkpoint, names) => sized(ScopeLogs.logRecords, ...logRecord(match, checkpoint, names)),
   join: (records) =>
     sized(
       Request.resourceLogs,
@@ -40,7 +41,7 @@ export const OTLP: Protocol = {
   readError: (body) => ifValid(() => readProtobuf('Status', body).message),
 };
 
-function logRecord(match: Match, checkpoint: string | undefined): readonly Uint8Array[] {
+function logRecord(match: Match, checkpoint?: string, names?: Names): readonly Uint8Array[] {
   const { version, time, searchTime, kind, labels, erasure } = match;
   const integer = (value: number): JsonValue => ({ number: String(value) });
   const attributes: Record<string, JsonValue | undefined> = {
@@ -55,6 +56,7 @@ function logRecord(match: Match, checkpoint: string | undefined): readonly Uint8
     erased_by: erasure && integer(erasure.version),
     verified: match.verified,
     checkpoint,
+    unverified_names: names && parseStructured(JSON.stringify(names)),
   };
   return [
     // OTLP has no times before 1970.

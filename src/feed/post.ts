@@ -45,7 +45,7 @@ export const FORMATS = ['ndjson', 'otlp'] as const;
 
 export const NDJSON: Protocol = {
   contentType: 'application/x-ndjson',
-  encode: (match, checkpoint) => encodeUtf8(`${ndjsonLine(match, checkpoint)}\n`),
+  encode: (match, checkpoint, names) => encodeUtf8(`${ndjsonLine(match, checkpoint, names)}\n`),
   join: concatAll,
   isRetryable: isTransientStatus,
   readAcknowledgement: () => ({ rejected: 0, reason: '' }),

@@ -1,9 +1,10 @@
 // What a format must provide so that a feed can post it.
 import { type Match } from '../search/verify/match.ts';
+import { type Names } from './names/parties.ts';
 
 export interface Protocol {
   readonly contentType: string;
-  readonly encode: (match: Match, checkpoint?: string) => Uint8Array;
+  readonly encode: (match: Match, checkpoint?: string, names?: Names) => Uint8Array;
   /** The request body for encoded matches. */
   readonly join: (parts: readonly Uint8Array[]) => Uint8Array;
   readonly isRetryable: (status: number) => boolean;

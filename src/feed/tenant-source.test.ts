@@ -10,7 +10,7 @@ import { KIND } from '../protocol/entry-kinds.ts';
 import { rulesEvent } from '../protocol/system-events/label-rules.ts';
 import { tenantSecretEvent } from '../protocol/system-events/tenant-secret.ts';
 import { systemRequest } from '../state/request.ts';
-import { encodeBatch } from './batch-encoder.ts';
+import { BatchEncoder } from './batch-encoder.ts';
 import { parseList } from './list.ts';
 import { TenantSource } from './tenant-source.ts';
 
@@ -56,12 +56,9 @@ it('lets other feeds run between the terms of a query on one event', async () =>
     setImmediate(() => turns++);
     return (time += 10);
   });
-  const batch = await encodeBatch(
-    items,
-    feed.destination.protocol,
-    undefined,
-    new AbortController().signal,
-  ).finally(() => clock.mockRestore());
+  const batch = await new BatchEncoder()
+    .encode(feed, { items, freshUntil: Infinity, delivered: undefined }, new AbortController().signal)
+    .finally(() => clock.mockRestore());
   expect(batch.events).toHaveLength(1);
   expect(seen.size).toBeGreaterThanOrEqual(6);
 });
