@@ -28,6 +28,8 @@ export interface Batch {
   readonly checkpoint: string | undefined;
   /** Why the batch has no events, although a candidate matches. */
   readonly refusal?: Refusal;
+  /** Instead of events, the candidates that do not match, if they are most of an early attempt. */
+  readonly misses?: ReadonlySet<Candidate>;
 }
 
 /** The encoder keeps a feed's state for as long as this object exists. */
@@ -39,6 +41,8 @@ interface EncodedFeed {
 interface Attempt {
   readonly items: readonly Candidate[];
   readonly freshUntil: number;
+  /** True if a few matches should wait for more. */
+  readonly isEarly?: boolean;
   /** The last event carries its checkpoint, unless it is this one. */
   readonly delivered: string | undefined;
 }
@@ -48,6 +52,9 @@ interface Prepared extends Pick<Candidate, 'version' | 'bytes'> {
   readonly match: Match | undefined;
   readonly names?: Names | undefined;
 }
+
+const bytesOf = (all: readonly Pick<Candidate, 'bytes'>[]): number =>
+  all.reduce((sum, { bytes }) => sum + bytes, 0);
 
 export class BatchEncoder {
   readonly #askNames: Ask | undefined;
@@ -76,6 +83,9 @@ export class BatchEncoder {
 
     const halfway = () => (Date.now() + freshUntil) / 2;
     const selected = await this.#thread.run(feed.tenant ?? '', select(candidates, halfway(), signal));
+    const misses = selected.flatMap(({ match }, at) => (match ? [] : items[at]!));
+    if (attempt.isEarly && bytesOf(misses) > bytesOf(selected) / 2)
+      return { ...batchOf([], attempt, protocol), misses: new Set(misses) };
     const { prepared, failure } = await this.#addNames(feed, selected, halfway(), signal);
     const batch = batchOf(prepared, attempt, protocol);
     if (Date.now() > freshUntil - LATE_MS)

@@ -10,7 +10,7 @@ import { BATCH_ITEMS_MAX } from './batches.ts';
 import { type FeedEntry, type FeedList } from './list.ts';
 import { type Ask } from './names/route.ts';
 import { type Poster } from './post.ts';
-import { Schedule, type Action, type Send } from './schedule.ts';
+import { Schedule, type Action, type Send, type Thinning } from './schedule.ts';
 import { type Feed, type Outcome } from './schedule/feed.ts';
 import { type Trouble } from './schedule/trouble.ts';
 import { type Candidate, type Source } from './source.ts';
@@ -235,6 +235,7 @@ export class FeedDaemon<E extends FeedEntry> implements Daemon {
     this.#requests.delete(feed);
     if (request.signal.aborted) return;
     this.#schedule.answered(action, outcome, Date.now());
+    if ('misses' in outcome) return;
     if (!outcome.refusal) this.#counts.delivered += outcome.sent;
     else this.#counts.failures++;
     if (!feed.refused || this.#isOnce) return;
@@ -246,13 +247,14 @@ export class FeedDaemon<E extends FeedEntry> implements Daemon {
   }
 
   async #deliver(
-    { feed: { entry }, items, freshUntil }: Send<E, Candidate>,
+    { feed: { entry }, items, freshUntil, isEarly }: Send<E, Candidate>,
     signal: AbortSignal,
-  ): Promise<Outcome> {
+  ): Promise<Outcome | Thinning<Candidate>> {
     const { post, ownsDestination, logger } = this.#options;
     // Each object of a bucket can be verified without the others.
     const delivered = entry.pace === 'bucket' ? undefined : this.#checkpoints.get(entry);
-    const batch = await this.#encoder.encode(entry, { items, freshUntil, delivered }, signal);
+    const batch = await this.#encoder.encode(entry, { items, freshUntil, isEarly, delivered }, signal);
+    if (batch.misses) return { misses: batch.misses };
     if (batch.refusal) return { done: batch.skipped, sent: 0, refusal: batch.refusal };
     const sent = batch.events.length;
     const { refusal, warning } =

@@ -19,7 +19,7 @@ function open(query: string, requestMs: number) {
   jest.spyOn(Date, 'now').mockImplementation(() => clock.now);
   const transport: Transport = (...sent) => {
     clock.now += requestMs;
-    return connection.transport(...sent);
+    return connection.transport!(...sent);
   };
   const selection = { query, scope: {}, onSearched: () => undefined };
   const source = searchSource(
