@@ -25,18 +25,18 @@ it.each([
   for (let round = 0; round < seedCount(500); round++) {
     const alphabet = Array.from(random.pick(['ab', 'aAb ', 'sSſßẞ', 'σςΣk\u212a', 'iIıİ', '𐐀𐐨😀a']));
     const unit = Array.from({ length: 1 + random.below(4) }, () => random.pick(alphabet));
-    const characters = Array.from({ length: 200 }, (_, i) =>
-      random.below(40) === 0 ? random.pick(alphabet) : unit[i % unit.length]!,
+    const characters = Array.from({ length: 400 }, (_, i) =>
+      random.below(80) === 0 ? random.pick(alphabet) : unit[i % unit.length]!,
     );
-    const from = random.below(200);
-    const source = characters.slice(from, from + 1 + random.below(70)).join('');
+    const from = random.below(400);
+    const source = characters.slice(from, from + 1 + random.below(140)).join('');
     const literal = new Literal(source, casing);
     const isSlice = literal.sliceTest();
     for (const text of [characters.join(''), characters.toReversed().join('')]) {
       const expected = referenceStarts(source, flags, text);
       const slices = [...Array(text.length).keys()].filter((at) => isSlice(text, at, at + source.length));
       expect([source, text, startsOf(literal, text), slices]).toEqual([source, text, expected, expected]);
-      if (source.length > 40) longMatches += expected.length;
+      if (source.length > 70) longMatches += expected.length;
     }
   }
   expect(longMatches).toBeGreaterThan(100);
@@ -47,7 +47,7 @@ it('equates the same letters as a regular expression, in all of Unicode', () => 
   const letters = all.match(/[\p{CWCM}\p{CWCF}]/gu)!;
   const joined = letters.join('');
   const keys = letters.map((letter) => letter.toLowerCase().toUpperCase());
-  const head = '-'.repeat(32);
+  const head = '-'.repeat(64);
   const wrong = letters.filter((letter, i) => {
     const equal: string[] = joined.match(new RegExp(letter, 'giu'))!;
     const literal = new Literal(head + letter, 'any-case');

@@ -4,7 +4,7 @@
 // only the start of a long literal, and the Knuth-Morris-Pratt algorithm continues from there.
 
 /** The number of code points that a regular expression may compare at each position. */
-const EXPRESSION_CHARS_MAX = 32;
+const EXPRESSION_CHARS_MAX = 64;
 
 export type Casing = 'exact' | 'any-case';
 export type SliceTest = (text: string, start: number, end: number) => boolean;
