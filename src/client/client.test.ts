@@ -14,6 +14,7 @@ import { addSignatures, parseNote } from '../crypto/note.ts';
 import { thresholdPolicy } from '../crypto/policy.ts';
 import { encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
 import { type ErrorCode, QedError } from '../base/errors.ts';
+import { QuietLogError } from '../verify/live/accept-snapshot.ts';
 import { createClient, type Client, type ClientOptions } from './client.ts';
 import { type Evidence } from '../verify/evidence/evidence.ts';
 import { type Transport, type TransportResponse } from './transport/transport.ts';
@@ -681,13 +682,15 @@ describe('a malicious log', () => {
         const lines = cosigner.cosign(parseCheckpoint(parseNote(checkpoint).text), seconds);
         return { ...json, checkpoint: addSignatures(checkpoint, lines) };
       });
-    const codeAt = (seconds: number): Promise<string> => {
+    const codeAt = async (seconds: number): Promise<string> => {
       const steps = new Array<Step>(20).fill(cosigned(seconds));
       const trust = { ...log.trust, policy };
       const clock = fakeClock(snapshot.time);
-      return codeOf(
-        clientOf(log, { trust, ...clock, maxAgeMs: 60_000, transport: scripted(log, ...steps) }).snapshot(),
-      );
+      const client = clientOf(log, { trust, ...clock, maxAgeMs: 60_000, transport: scripted(log, ...steps) });
+      const result = client.snapshot();
+      // An idle log is cosigned again, so old cosignatures never mean that it is only quiet.
+      expect(await result.catch((error: unknown) => error)).not.toBeInstanceOf(QuietLogError);
+      return codeOf(result);
     };
     expect(await codeAt(snapshot.time / 1000 - 59)).toBe('accepted');
     expect(await codeAt(snapshot.time / 1000 - 61)).toBe('head-stale');
