@@ -72,11 +72,13 @@ it.each<[string, string, (part: string) => Query]>([
     'a=1 ',
     (part) => ({ type: 'compare', field: 'a', operator: '>', number: `1.${'0'.repeat(part.length)}1` }),
   ],
-])('evaluates %s in linear time', async (_name, unit, termOf) => {
+])('evaluates %s in linear time', async (name, unit, termOf) => {
   function run(text: string): void {
     const data = { kind: 0, time: 0, payload: encodeUtf8(text), labels: [], decodedHeader: undefined };
     const term = termOf(text.slice(0, 4 * Math.floor(text.length / 16)));
     evaluate(term, new SearchedEvent(data, { rules: [], current: [], digestOf: undefined }));
   }
-  expect(await findSuperlinear(run, [{ prefix: '', unit, suffix: 'σ' }], 32_768)).toBeUndefined();
+  // Exact text and digits are compared so fast that only a larger event shows quadratic time.
+  const chars = /exact|number/.test(name) ? 131_072 : 16_384;
+  expect(await findSuperlinear(run, [{ prefix: '', unit, suffix: 'σ' }], chars)).toBeUndefined();
 });
