@@ -111,7 +111,7 @@ const receive: RequestListener = (incoming, response) => {
       if (role === 'bucket') objects++;
       record(name, (role === 'bucket' ? gunzipSync(body) : body).toString());
       if (role === 'slow') setTimeout(() => response.end(), SLOW_RESPONSE_MS).unref();
-      else response.end();
+      else response.setHeader('etag', '"stored"').end();
     },
     () => undefined,
   );
