@@ -83,11 +83,12 @@ app.get('/api/:customer/documents/:id/history', async (request) => {
 
 // Nothing is erased from the log: the user's actions remain, under an identifier without a name.
 app.delete('/api/:customer/users/:id', async (request) => {
-  const { log, users, admin } = customerOf(request);
+  const { log, users, emails, admin } = customerOf(request);
   const { id } = request.params;
   find(users, id);
   await log.record({ action: 'user.deleted', actor: { id: admin }, targets: [{ type: 'user', id }] });
   users.delete(id);
+  emails.delete(id);
   return { message: 'The user is deleted. Their actions remain.' };
 });
 

@@ -1,5 +1,5 @@
 // Stands in for the application's database. Names exist only here: the log has the identifiers.
-import { randomBytes } from 'node:crypto';
+import { randomBytes, randomUUID } from 'node:crypto';
 import { createClient } from 'qed-client';
 
 const { QED_ENDPOINT = 'http://127.0.0.1:8800', QED_TRUST, QED_API_KEY } = process.env;
@@ -12,6 +12,7 @@ export const customers = table({
     accent: '#5b3df5',
     admin: 'usr_80',
     users: table({ usr_80: 'Dana Weiss', usr_81: 'Alice Ng', usr_82: 'Bob Okafor' }),
+    emails: table({ usr_80: 'dana@acme.example', usr_81: 'alice@acme.example', usr_82: 'bob@acme.example' }),
     documents: table({ doc_3: 'Q3 forecast', doc_4: 'Hiring plan' }),
     statuses: table({ doc_3: 'draft', doc_4: 'draft' }),
   },
@@ -20,6 +21,7 @@ export const customers = table({
     accent: '#0b6bcb',
     admin: 'usr_90',
     users: table({ usr_90: 'Emil Novak', usr_91: 'Carol Diaz' }),
+    emails: table({ usr_90: 'emil@globex.example', usr_91: 'carol@globex.example' }),
     documents: table({ doc_7: 'Supplier list' }),
     statuses: table({ doc_7: 'draft' }),
   },
@@ -36,6 +38,8 @@ for (const [id, customer] of customers) {
   const boundKey = process.env[`QED_API_KEY_${id.toUpperCase()}`];
   customer.log = connect(boundKey ? { apiKey: boundKey } : { apiKey: QED_API_KEY, tenant });
   customer.tenant = customer.log.tenant;
+  // The customer's AWS role requires this ID, so that no other customer can name that role.
+  customer.externalId = randomUUID();
   if (!customer.tenant) throw new Error(`The API key of ${customer.name} is not bound to a tenant.`);
 }
 

@@ -6,11 +6,32 @@ const FILES = { csv: 'CSV', verifiable: 'a verifiable file', proof: 'a proof' };
 const $ = (selector) => document.querySelector(selector);
 const local = (time) => new Date(time).toLocaleString();
 
-function showStream({ url = '', format, state, message, lastDeliveryAt }) {
-  // Setting the defaults leaves alone what the user has entered.
-  $('[name=url]').defaultValue = url;
-  const saved = $(`option[value=${format}]`);
-  if (saved && !saved.defaultSelected) saved.defaultSelected = true;
+/** A disabled fieldset is hidden, and is not submitted. */
+function showKind() {
+  const kind = $('[name=kind]').value;
+  for (const fields of document.querySelectorAll('[data-kinds]'))
+    fields.disabled = !fields.dataset.kinds.includes(kind);
+  $('[name=url]').placeholder = kind === 'http' ? 'https://siem.example/events' : 's3://bucket/prefix';
+  $('[name=url]').pattern = kind === 'http' ? 'https?://.+' : 's3://.+';
+}
+
+function fillStreamForm({ saved, names, principal, externalId }) {
+  for (const [name, value] of Object.entries(saved)) $(`[name=${name}]`).value = value;
+  if (saved.region) $('[name=kind]').value = saved.roleArn ? 'role' : 'keys';
+  $('[name=names]').checked = names;
+  const statement = {
+    Effect: 'Allow',
+    Principal: { AWS: principal },
+    Action: 'sts:AssumeRole',
+    Condition: { StringEquals: { 'sts:ExternalId': externalId } },
+  };
+  $('#trust-policy').textContent = JSON.stringify({ Version: '2012-10-17', Statement: statement }, null, 2);
+  showKind();
+}
+
+function showStream({ state, message, lastDeliveryAt, ...settings }) {
+  // A refresh leaves alone what the user has entered.
+  if ($('#trust-policy').textContent === '') fillStreamForm(settings);
   $('#remove').disabled = state === 'off';
   $('#stream [role=status]').dataset.state = state;
   return lastDeliveryAt ? `${message} Last delivery: ${local(lastDeliveryAt)}.` : message;
@@ -65,6 +86,7 @@ for (const section of ['stream', 'plan']) {
     return change('PUT', section, Object.fromEntries(new FormData(event.target)));
   };
 }
+$('[name=kind]').onchange = showKind;
 $('#remove').onclick = () => change('DELETE', 'stream');
 $('#back').search = new URLSearchParams({ customer });
 $('h1').textContent = `${(await call('GET', 'overview')).name} settings`;

@@ -1,9 +1,11 @@
-// What a customer sets for their own trail: a stream to their SIEM, and a plan. It also lists who
-// has read the trail. Restrict the routes below /api to the customer's administrators.
+// What a customer sets for their own trail: a stream to their SIEM or bucket, and a plan. It also
+// lists who has read the trail. Restrict the routes below /api to the customer's administrators.
 import { createHash, randomUUID, timingSafeEqual } from 'node:crypto';
 import { connect, customerOf, customers, find, httpError } from './customers.js';
 
 const { ADMIN_KEY, QED_FEED_SECRET, FEED_URL = 'http://127.0.0.1:18500' } = process.env;
+/** The AWS identity of `qed feed`, which a customer's role has to trust. */
+const { FEED_ROLE_ARN = 'arn:aws:iam::111122223333:role/qed-feed' } = process.env;
 
 const DAY_MS = 86_400_000;
 const PLAN_DAYS = new Map([
@@ -20,30 +22,47 @@ export function streamRoutes(app) {
     return { feeds: streaming.map(({ tenant, stream }) => ({ ...stream, tenant })) };
   });
 
-  app.get('/api/:customer/stream', async (request) => {
-    const { stream } = customerOf(request);
-    if (!stream) return { state: 'off', message: 'No stream is set up.' };
-    return { url: stream.url, format: stream.format, ...(await statusOf(stream)) };
+  // `qed feed` asks for the names in each batch. They are looked up only within its tenant.
+  app.post('/internal/names', (request) => {
+    if (!hasFeedSecret(request)) throw httpError(401, 'The feed secret is wrong.');
+    const { tenant, ids } = request.body;
+    const customer = [...customers.values()].find((one) => one.tenant === tenant);
+    if (!customer?.streamsNames) return {};
+    const { users, emails, documents } = customer;
+    const detailsOf = (id) => ({ name: users.get(id) ?? documents.get(id), email: emails.get(id) });
+    return Object.fromEntries(ids.map((id) => [id, detailsOf(id)]));
   });
 
+  app.get('/api/:customer/stream', async (request) => {
+    const { stream, streamsNames = true, externalId } = customerOf(request);
+    // No secret goes back to the browser.
+    const { url, format, region, roleArn, endpoint, accessKeyId } = stream ?? {};
+    const status = stream ? await statusOf(stream) : { state: 'off', message: 'No stream is set up.' };
+    const saved = { url, format, region, roleArn, endpoint, accessKeyId };
+    return { saved, names: streamsNames, principal: FEED_ROLE_ARN, externalId, ...status };
+  });
+
+  const text = { type: 'string', maxLength: 2_000 };
   const body = {
     type: 'object',
-    required: ['url', 'format'],
+    required: ['kind', 'url'],
     properties: {
-      url: { type: 'string', pattern: '^https?://', maxLength: 2_000 },
+      kind: { enum: ['http', 'role', 'keys'] },
+      url: { ...text, pattern: '^(https?|s3)://' },
       format: { enum: ['ndjson', 'otlp'] },
-      authorization: { type: 'string', maxLength: 2_000 },
+      names: { type: 'boolean' },
     },
+    additionalProperties: text,
   };
   app.put('/api/:customer/stream', { schema: { body } }, async (request) => {
     if (!QED_FEED_SECRET) throw httpError(501, 'Streams need QED_FEED_SECRET. See the README.');
     const customer = customerOf(request);
-    const { url, format, authorization } = request.body;
     // The event omits the URL, which can contain a secret.
     const { version } = await customer.log.record({ action: 'stream.saved', actor: { id: customer.admin } });
     // A new stream begins with that event. An edited one keeps its name and start, to continue.
     const { name = randomUUID(), start = version } = customer.stream ?? {};
-    customer.stream = { name, start, url, format, headers: authorization ? { authorization } : {} };
+    customer.stream = { name, start, ...destinationOf(request.body, customer) };
+    customer.streamsNames = request.body.names ?? false;
     return { message: 'The stream is saved.' };
   });
 
@@ -54,6 +73,14 @@ export function streamRoutes(app) {
     customer.stream = undefined;
     return { message: 'The stream is removed.' };
   });
+}
+
+/** Picks each member, so that a customer can set neither the tenant nor the external ID. */
+function destinationOf(form, { externalId }) {
+  const { kind, url, format, authorization, region, roleArn, endpoint, accessKeyId, secretAccessKey } = form;
+  if (kind === 'role') return { url, region, roleArn, externalId };
+  if (kind === 'keys') return { url, region, endpoint: endpoint || undefined, accessKeyId, secretAccessKey };
+  return { url, format, headers: authorization ? { authorization } : {} };
 }
 
 function hasFeedSecret({ headers: { authorization = '' } }) {

@@ -1,9 +1,17 @@
-// Stands in for a customer's SIEM: prints what it receives with the right credential.
+// Stands in for a customer's SIEM and bucket: prints what it receives with the right credential.
+// Unlike a real bucket, it checks only the ID of the access key.
 import { createServer } from 'node:http';
+import { createGunzip } from 'node:zlib';
 
 const server = createServer((request, response) => {
-  if (request.headers.authorization !== 'Bearer demo') response.writeHead(401).end();
-  else request.on('data', (bytes) => process.stdout.write(bytes)).on('end', () => response.end());
+  const { authorization = '' } = request.headers;
+  const isObject = authorization.includes('Credential=demo/');
+  if (!isObject && authorization !== 'Bearer demo') return void response.writeHead(401).end();
+  if (isObject) console.log(`object ${request.url}`);
+  (isObject ? request.pipe(createGunzip()) : request)
+    .on('data', (bytes) => process.stdout.write(bytes))
+    .on('error', () => response.writeHead(400).end())
+    .on('end', () => response.setHeader('etag', '"stored"').end());
 });
 
 server.listen(Number(process.env.PORT ?? 3001), '127.0.0.1', () =>

@@ -24,7 +24,7 @@ import { copyExample } from './install-example.ts';
 const FEED_SECRET = '0123456789abcdef-feed-secret';
 
 interface Example {
-  readonly startFeed: () => Promise<RunningProcess>;
+  readonly startFeed: (flags?: string) => Promise<RunningProcess>;
   readonly startSiem: () => RunningProcess;
   readonly page: Page;
   readonly logUrl: string;
@@ -71,9 +71,10 @@ function withExample(browserPath: string, test: (example: Example) => Promise<vo
       };
       const example = copyExample('audit-trail', directory);
       const startSiem = () => processes.start([], { script: join(example, 'siem.js'), env: { PORT: '0' } });
-      const startFeed = async () =>
+      const startFeed = async (flags = '') =>
         processes.start(
           `feed --list ${appUrl}/internal/feeds --list-interval 1s --state-dir ${join(directory, 'feed')}
+           --names-url ${appUrl}/internal/names ${flags}
            --allow-network 127.0.0.0/8 --metrics-addr ${feedAddress} -e ${logUrl} --trust ${vkey} --timeout 3s`,
           { env: { QED_FEED_SECRET: FEED_SECRET, QED_API_KEY: await qed('key create feed --scope read') } },
         );
@@ -214,6 +215,10 @@ describeInBrowser((browserPath) => {
         await press(page, 'Save stream');
         await waitForState('current');
         await siem.waitForOutput(/(document\.shared)/);
+        expect(siem.output()).toContain(
+          '"actor":{"id":"usr_91","name":"Carol Diaz","email":"carol@globex.example"}',
+        );
+        expect((await page.request.post(`${origin}/internal/names`)).status()).toBe(401);
         expect((await page.request.get(`${origin}/internal/feeds`)).status()).toBe(401);
         expect(await (await page.request.get(`${origin}/api/globex/stream`)).text()).not.toContain('demo');
 
@@ -228,12 +233,49 @@ describeInBrowser((browserPath) => {
         await siem.waitForOutput(/(plan\.changed)/);
         await waitForState('current');
         expect(siem.output()).toMatch(/t_[0-9a-f]{32}/);
-        expect(siem.output()).not.toMatch(/usr_8|globex/);
+        expect(siem.output()).not.toMatch(/usr_8|acme|"globex/);
         await press(page, 'Remove stream');
         await waitForState('off');
       }),
     180_000,
   );
+
+  it("writes to a customer's bucket, with an external ID that the customer cannot choose", () =>
+    withExample(browserPath, async ({ page, startFeed, startSiem }) => {
+      const { origin } = new URL(page.url());
+      const siem = startSiem();
+      const [endpoint] = await siem.waitForOutput(/listening at (\S+)/);
+      const roleArn = 'arn:aws:iam::123456789012:role/trail';
+      const data = {
+        names: true,
+        kind: 'role',
+        url: 's3://trail/events',
+        region: 'eu-west-1',
+        roleArn,
+        externalId: 'chosen',
+      };
+      await page.request.put(`${origin}/api/globex/stream`, { data, failOnStatusCode: true });
+      await page.goto(`${origin}/settings?customer=globex`);
+      await page.getByText('sts:ExternalId').waitFor();
+      const [externalId] = /[0-9a-f-]{36}/.exec(await page.locator('#trust-policy').innerText())!;
+      const headers = { authorization: `Bearer ${FEED_SECRET}` };
+      const list = await page.request.get(`${origin}/internal/feeds`, { headers });
+      expect(await list.json()).toMatchObject({ feeds: [{ roleArn, externalId }] });
+      expect(await findA11yViolations(page)).toEqual([]);
+
+      await page.getByLabel('Destination').selectOption('keys');
+      await page.getByLabel('Access key ID').fill('demo');
+      await page.getByLabel('Secret access key').fill('hunter2');
+      await page.getByLabel('Endpoint').fill(endpoint!);
+      await page.getByLabel('Add names').uncheck();
+      await press(page, 'Save stream');
+      await waitForText(page, 'The stream is saved.');
+      expect(await (await startFeed('--once')).ended).toBe(0);
+      await siem.waitForOutput(/(stream\.saved)/);
+      expect(siem.output()).toMatch(/object \/trail\/events\/\S+\.ndjson\.gz/);
+      expect(siem.output()).not.toContain('Emil');
+      expect(await (await page.request.get(`${origin}/api/globex/stream`)).text()).not.toContain('hunter2');
+    }));
 
   it('refuses changes during an outage, and then continues with a renewed token', () =>
     withExample(browserPath, async ({ page, logUrl, duringOutage }) => {
