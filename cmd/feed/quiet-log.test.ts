@@ -121,11 +121,8 @@ it('follows a search from the event that ends the quiet, in the SDK and the comm
     const waiting = new Set<string>();
     const printed: number[] = [];
     const scope = { to: 2 };
-    const first = reader
-      .search('', scope)
-      .follow(() => waiting.add('sdk'))
-      [Symbol.asyncIterator]()
-      .next();
+    const stream = reader.search('', scope).follow(() => waiting.add('sdk'));
+    const first = stream[Symbol.asyncIterator]().next();
     const command = deliverMatches<number>(
       {
         bytesOf: () => 1,
