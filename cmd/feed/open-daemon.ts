@@ -8,6 +8,7 @@ import { makeDirectorySync } from '../../src/base/make-directory.ts';
 import { openSession } from '../../src/client/client.ts';
 import { tenantOrAll } from '../../src/client/read-scope.ts';
 import { type SearchStatus } from '../../src/client/search/api.ts';
+import { scanOnNode } from '../../src/client/search/scan/scan-node.ts';
 import { guardAddresses } from '../../src/feed/address-guard.ts';
 import { isBucketUrl, resolveOwnBucket } from '../../src/feed/bucket/settings.ts';
 import { openCursor, type Cursor } from '../../src/feed/cursor.ts';
@@ -22,6 +23,7 @@ import { withSignal } from '../../src/feed/source.ts';
 import { openStateFile } from '../../src/feed/state-file.ts';
 import { TenantSource } from '../../src/feed/tenant-source.ts';
 import { checkProxyFor } from '../../src/http/proxy-settings.ts';
+import { type SearchPrimitives } from '../../src/search/verify/source.ts';
 import { indexNotes } from '../../src/verify/index-reliance.ts';
 import { readSeconds, readText, splitList, usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
@@ -159,7 +161,13 @@ async function connectTo(
     { allowIncomplete: false },
     state,
   );
-  return { client, session: withSignal(openSession(clientOptions), stop.signal), trust: trust! };
+  const session = openSession(clientOptions);
+  // Scan threads take about 35 MB each, and would only help while a feed catches up.
+  const primitives: SearchPrimitives = {
+    ...session.primitives,
+    scanBlocks: (job) => Promise.resolve(job).then(scanOnNode),
+  };
+  return { client, session: withSignal({ ...session, primitives }, stop.signal), trust: trust! };
 }
 
 /** Locks the file that `prepare` names. The system releases the lock if the process dies. */
