@@ -8,7 +8,9 @@ import { decodeJson } from '../src/crypto/encoding.ts';
 import { createKeyFiles } from '../src/crypto/keys.ts';
 import { LOG_KEY } from '../src/crypto/vkey.ts';
 import { createGateway } from '../src/gateway/gateway.ts';
+import { fakeS3 } from '../testutils/fakes/fake-s3.ts';
 import { jsonResponse } from '../testutils/fakes/log-transport.ts';
+import { eventsByObject, withListener } from '../testutils/fixtures/feed-bucket.ts';
 import { withFeed } from '../testutils/fixtures/feed-daemon.ts';
 import { withReceiver } from '../testutils/fixtures/feed-receiver.ts';
 import { runQed } from '../testutils/fixtures/run-client.ts';
@@ -125,6 +127,41 @@ it('rewinds the feeds of a list to the cut, and continues', () =>
       },
     );
     expect(events).toEqual(['kept', 'lost-1', 'lost-2', 'lost-3', 'new']);
+  }));
+
+it('keeps the lost events in a bucket, and sorts the new objects after them', () =>
+  withTestCluster(async (cluster) => {
+    const log = await openLog(cluster);
+    const { qed, file } = log;
+    const { respond, objects } = fakeS3();
+    await withListener(respond, async (endpoint) => {
+      const entry = {
+        name: 'a',
+        tenant: 'acme',
+        url: 's3://bucket',
+        endpoint,
+        accessKeyId: 'a',
+        secretAccessKey: 'b',
+      };
+      writeFileSync(file('list'), JSON.stringify({ feeds: [entry] }));
+      const feed = (trust: string, state = 'state') =>
+        qed(`feed --once --list @list --state-dir @${state} --allow-network 127.0.0.1 --trust @${trust}`);
+      await qed('add kept --tenant acme');
+      await log.cut();
+      for (const n of [1, 2, 3, 4]) {
+        await qed(`add lost-${n} --tenant acme`);
+        expect(await feed('standby')).toMatchObject(OK);
+      }
+      await log.recover();
+      await qed('add new --tenant acme');
+      expect(await feed('new')).toMatchObject(failure(1, 'history-lost'));
+      expect(await feed('new')).toMatchObject(OK);
+      const before = ['kept lost-1*', 'lost-2*', 'lost-3*', 'lost-4*'];
+      expect(eventsByObject(objects)).toEqual([...before, 'new*']);
+      // The standby key has the same generation before the trust file makes it the current one.
+      expect(await feed('standby', 'other')).toMatchObject(OK);
+      expect(eventsByObject(objects)).toEqual([...before, 'kept new*', 'new*']);
+    });
   }));
 
 it('reports a lost head once, rewinds a feed, and erases under no other origin', () =>

@@ -118,6 +118,8 @@ feed:
   ingressFrom: [{ namespaceSelector: {} }]
   # Extra environment variables, such as QED_LIST_INTERVAL.
   env: []
+  # An existing service account, bound to the IAM role that assumes your customers' roles.
+  serviceAccountName: ''
   storage: { size: 1Gi, className: null }
   resources:
     requests: { cpu: 100m, memory: 384Mi }

@@ -19,6 +19,9 @@ spec:
     metadata: {{- include "qed.podMeta" $who | nindent 6 }}
     spec:
       {{- include "qed.podSpec" $who | nindent 6 }}
+      {{- with $feed.serviceAccountName }}
+      serviceAccountName: {{ . }}
+      {{- end }}
       containers:
         - name: qed
           {{- include "qed.container" $who | nindent 10 }}
