@@ -175,7 +175,7 @@ it('limits each response of a connection separately', () => {
 });
 
 it('sends nothing if the events expire while it connects', async () => {
-  const listener = jest.fn<void, Parameters<RequestListener>>((_, response) => response.end());
+  const listener = jest.fn<unknown, Parameters<RequestListener>>((_, response) => response.end());
   const server = createServer(listener);
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const now = jest.spyOn(Date, 'now').mockReturnValue(1);

@@ -227,7 +227,7 @@ const statusName = (status: number): string => `${status} ${STATUS_CODES[status]
 function answerOfBucket({ status, headers, bytes }: HttpResponse): Answer {
   // A web server at a mistaken endpoint could acknowledge every upload, and store none.
   if (status === 200)
-    return headers?.['etag'] ? {} : refuse('permanent', 'sent no ETag. Check that the endpoint is an S3 API');
+    return headers['etag'] ? {} : refuse('permanent', 'sent no ETag. Check that the endpoint is an S3 API');
   const code = errorCodeIn(bytes);
   const kind = S3_KINDS.get(code) ?? kindOf(status, NDJSON);
   return refuse(kind, `returned ${statusName(status)}${explainCode(code)}`, retryAfterMs(headers));
