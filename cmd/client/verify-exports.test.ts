@@ -8,8 +8,10 @@ import {
   type Dispute,
   type Strategy,
 } from '../../testutils/fixtures/dishonest-operator.ts';
+import { labelExport, matchesExport } from '../../testutils/fixtures/reference-export.ts';
 import { runQed } from '../../testutils/fixtures/run-client.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
+import { ReferenceLog } from '../../testutils/reference/log.ts';
 
 const played = new Map<Strategy, Dispute>();
 
@@ -19,7 +21,7 @@ async function disputeOf(strategy: Strategy): Promise<Dispute> {
 }
 
 /** Runs the command with the dispute's keys. `@old`, `@new` and `@report.html` are files. */
-function verify({ older, newer, keys }: Dispute, line = '@old @new') {
+function verify({ older, newer, keys }: Pick<Dispute, 'older' | 'newer' | 'keys'>, line = '@old @new') {
   return withTempDir(async (directory) => {
     const files = { old: older, new: newer, 'report.html': '' };
     for (const [name, text] of [...Object.entries(files), ...Object.entries(keys)])
@@ -73,6 +75,7 @@ it.each(STRATEGIES)('names the one removed event after %s', async (strategy) => 
 it('prints the result as JSON', async () => {
   const { out, exitCode } = await verify(await disputeOf('a longer rebuilt log'), '@old @new --json');
   expect(exitCode).toBe(1);
+  expect(out).not.toContain('is cut');
   expect(JSON.parse(out)).toMatchObject({
     verified: false,
     verdict: { status: 'failed' },
@@ -89,6 +92,16 @@ it('prints the result as JSON', async () => {
       { kind: 'added', count: 3 },
     ],
   });
+});
+
+it('says in JSON that a list is cut, and where the rest is', async () => {
+  const log = new ReferenceLog();
+  log.append(Array.from({ length: 1_001 }, (_, at) => ({ payload: `${at}` })));
+  const files = { older: labelExport(log), newer: matchesExport(log, []), keys: [log.signer.vkey] };
+  const { notes } = JSON.parse((await verify(files, '@old @new --json')).out) as { notes: string[] };
+  expect(notes).toContain(
+    'The list of "not-compared" events is cut at 1,000 of 1,001: --report FILE.html lists them all.',
+  );
 });
 
 it('writes a report whose command trusts only the given keys', async () => {

@@ -28,6 +28,7 @@ import { checkReportPath } from './verify-report.ts';
 
 /** Maximum number of events that are printed for one kind of difference, without --show-events. */
 const PRINTED_MAX = 20;
+const USE_REPORT = '--report FILE.html lists them all';
 
 interface OutputFlags {
   readonly json: boolean;
@@ -119,7 +120,7 @@ function sectionLines({ title, explanation, count, events }: EventSection, flags
   const { titles, rows } = eventTable(shown.map(({ event }) => event));
   const table = [titles, ...rows.map(({ cells }) => cells)].map((cells) => cells.map(visible));
   const [head, ...lines] = formatTable(table).split('\n');
-  const advice = count === events.length ? 'use --show-events' : '--report FILE.html lists them all';
+  const advice = count === events.length ? 'use --show-events' : USE_REPORT;
   return [
     `${title}:`,
     wrap(`  ${explanation}`),
@@ -146,6 +147,12 @@ function fileLines({ name, summary, problems, unconfirmedKey, facts }: FileText,
 
 function comparisonJson(comparison: ExportComparison, { title, paragraphs }: ComparisonText): object {
   const { status, isProof, ahead, unchanged, files, rejected, differences } = comparison;
+  const cuts = differences
+    .filter(({ count, events }) => events.length > 0 && events.length < count)
+    .map(
+      ({ kind, count, events }) =>
+        `The list of "${kind}" events is cut at ${formatNumber(events.length)} of ${formatNumber(count)}: ${USE_REPORT}.`,
+    );
   return {
     verified: status === 'verified',
     verdict: {
@@ -155,7 +162,7 @@ function comparisonJson(comparison: ExportComparison, { title, paragraphs }: Com
     },
     proof: isProof,
     reordered: ahead.length > 0,
-    notes: paragraphs,
+    notes: [...paragraphs, ...cuts],
     files: files.map(({ name, vkey, isConfirmed, content, checks }) => ({
       name,
       vkey,
