@@ -75,8 +75,9 @@ describe('under one key', () => {
     ['abcdef', 'ae', 'failed, removed bcdf'],
     ['abc', 'ab', 'failed, removed c'],
     ['abbbc', 'abc', 'failed, removed bb'],
-    ['abc', 'abbc', 'failed, inserted b'],
-    ['abc', 'axyzbcd', 'failed, inserted xyz'],
+    ['abc', 'abbc', 'failed, inserted b, rewritten c'],
+    ['abc', 'axyzbcd', 'failed, inserted xyz, rewritten bc'],
+    ['abc', 'axbc', 'failed, inserted x'],
     ['abc', 'axc', 'failed, removed b, inserted x'],
     ['abc', 'acb', 'failed, rewritten bc'],
   ])('%s and then %s is %s', async (before, after, expected) => {
@@ -319,6 +320,13 @@ describe('keys', () => {
       expect(await compare([older, labelExport(continued)], trusts)).toBe('verified');
   });
 
+  it('names an event that was removed, and logged again later under a new key', async () => {
+    const relogged = labelExport(logOf('abxyzc', secondKey()));
+    expect(await compare([older, relogged], [KEY, continued.signer.vkey])).toBe(
+      'incomplete, extra xyz, rewritten c',
+    );
+  });
+
   it('does not pass if either key is only named by its file', async () => {
     for (const key of [KEY, continued.signer.vkey])
       expect(await compare([older, labelExport(continued)], [key])).toBe('incomplete');
@@ -402,9 +410,18 @@ describe('several files', () => {
     [['a', 'ab', 'abc'], 'verified'],
     [['abc', 'abcd', 'acdef', 'acdefg'], 'failed, removed b'],
     [['abc', 'acde', 'abcde'], 'failed, inserted b'],
-    [['ab', 'axb', 'axbc'], 'failed, inserted x'],
+    [['ab', 'axb', 'axbc'], 'failed, inserted x, rewritten b'],
   ])('%j is %s', async (logs, expected) => {
     expect(await compare(logs.map(exportOf))).toBe(expected);
+  });
+
+  it('says of an event that only the middle file lacks that it was removed and put back', async () => {
+    const { paragraphs, sections } = await describeTexts(...['abc', 'acde', 'abcde'].map(exportOf));
+    expect(sections[0]!.events[0]!.note).toBe('In file0 and file2, but missing from file1.');
+    expect(paragraphs.join()).toContain('If you saved file0 before file1, it was removed and later put back');
+    expect((await describeTexts(...['a', 'acde', 'abcde'].map(exportOf))).paragraphs.join()).not.toContain(
+      'put back',
+    );
   });
 
   it('does not call a genuine file damaged if another tenant was expected', async () => {

@@ -16,6 +16,8 @@ export interface DifferingEvent {
   readonly event: LoggedEvent;
   /** The index of the file that has the event. */
   readonly file: number;
+  /** The index of the first file that has the same entry, which may be `file` itself. */
+  readonly firstFile: number;
   /** The index of the file that differs. */
   readonly other: number;
   /** The erasure that the other file proves. */
@@ -81,13 +83,19 @@ async function* readBatches(
   const batch: DifferingEvent[] = [];
   let bytes = 0;
   let toSkip = start;
-  for (const [at, { file, others, partners }] of outcomes.entries()) {
+  for (const [at, { file, others, partners, firstFiles }] of outcomes.entries()) {
     const rows = rowsOf(outcomes[at]!, kind).sort();
     const isTrusted = file.checks.some(({ name, status }) => name === 'signature' && status === 'verified');
     for await (const [row, event] of rereadEvents(file, rows.subarray(toSkip))) {
       const other = others[row]!;
       const erasure = outcomes[other]!.file.events.erasures[partners[row]!];
-      batch.push({ event: asLogged(event, isTrusted), file: at, other, erasure });
+      batch.push({
+        event: asLogged(event, isTrusted),
+        file: at,
+        firstFile: firstFiles[row]!,
+        other,
+        erasure,
+      });
       bytes += event.payload?.length ?? 0;
       if (batch.length < BATCH_EVENTS_MAX && bytes < BATCH_BYTES_MAX) continue;
       yield batch.splice(0);

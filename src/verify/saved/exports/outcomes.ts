@@ -17,6 +17,8 @@ export interface FileOutcomes {
   readonly others: Uint8Array;
   /** The row of each event in that file, or -1. */
   readonly partners: Int32Array;
+  /** The index of the first file that has each entry. */
+  readonly firstFiles: Uint8Array;
 }
 
 export interface ComparedPair {
@@ -28,11 +30,12 @@ export interface ComparedPair {
 
 /** `files` are at most 256, with the newest last. */
 export function findOutcomes(files: readonly ReadExport[]) {
-  const outcomes = files.map((file): FileOutcomes => ({
+  const outcomes = files.map((file, at): FileOutcomes => ({
     file,
     gravities: new Uint8Array(file.events.count),
     others: new Uint8Array(file.events.count),
     partners: new Int32Array(file.events.count).fill(-1),
+    firstFiles: new Uint8Array(file.events.count).fill(at),
   }));
 
   function keepOutcomes({ older, newer, relation }: ComparedPair): void {
@@ -62,6 +65,7 @@ function countOnce(older: FileOutcomes, newer: FileOutcomes): void {
     2 * gravities[row]! + Number(file.events.statuses[row] === 'present');
   joinVersions(older.file.events, newer.file.events, (row, partner, isSameEntry) => {
     if (!isSameEntry) return;
+    newer.firstFiles[partner] = older.firstFiles[row]!;
     if (rank(older, row) >= rank(newer, partner)) newer.gravities[partner] = COUNTERPART;
     else older.gravities[row] = COUNTERPART;
   });
