@@ -493,12 +493,18 @@ describeInBrowser((browserPath) => {
       await post('/audit-events', { ...event, onBehalfOf: { id: 'u1' } });
     }
     await post('/audit-events', event);
-    await mount(`link: () => '${(await newToken(tenant)).link}', names: () => ({ s1: 'Sam', u1: 'Ben' })`);
+    await mount(
+      `link: () => '${(await newToken(tenant)).link}', names: () => ({ s1: 'Samantha Support-Jones', u1: 'Ben' })`,
+    );
     const frame = await lastFrame();
     await waitForVerdict(frame, 'verified', /^3 events/);
     await frame.getByText('Ben').first().waitFor();
-    expect(await activityCells(frame)).toContain('Sam s1 on behalf of Ben u1');
+    expect(await activityCells(frame)).toContain('Samantha Support-Jones s1 on behalf of Ben u1');
     const rows = frame.locator('tr[data-version]');
+    await page.setViewportSize({ width: 390, height: 900 });
+    const actor = `document.querySelector('.who:has(.on-behalf) .party .caption')`;
+    await frame.waitForFunction('innerWidth <= 390');
+    expect(await frame.evaluate(`${actor}.scrollWidth - ${actor}.clientWidth`)).toBe(0);
     for (const width of [390, 760, 1280]) {
       await page.setViewportSize({ width, height: 900 });
       expect(await findA11yViolations(page, ['light'], frame)).toEqual([]);
@@ -510,7 +516,9 @@ describeInBrowser((browserPath) => {
     await frame.getByRole('button', { name: 'Search for those actions' }).click();
     await waitForVerdict(frame, 'verified', /^2 events/);
     await rows.first().locator('.open').click();
-    await frame.locator('.detail dl', { hasText: 'PersonSam s1On behalf ofBen u1' }).waitFor();
+    await frame
+      .locator('.detail dl', { hasText: 'PersonSamantha Support-Jones s1On behalf ofBen u1' })
+      .waitFor();
   });
 
   const meaningsIn = async (frame: Frame) =>
