@@ -9,16 +9,28 @@ interface Reader<Page> {
   events: readonly VerifiedEvent[];
 }
 
+/**
+ * How the streams are read. A `stepwise` merge reads one at a time, and yields an empty page in
+ * between, so that its caller can stop after any response.
+ */
+export type Pace = 'concurrent' | 'stepwise';
+
 /** Yields each version once, with the pages that the events came from. */
 export async function* mergePages<Page extends EventPage>(
   streams: readonly AsyncGenerator<Page, unknown>[],
   order: 'asc' | 'desc',
+  pace: Pace = 'concurrent',
 ): AsyncGenerator<EventPage & { readonly pages: readonly Page[] }, void> {
   const rank = ({ version }: VerifiedEvent) => (order === 'asc' ? version : -version);
   let readers = streams.map((stream): Reader<Page> => ({ stream, events: [] }));
   try {
     for (;;) {
-      await mapConcurrently(readers, refill);
+      const drained = readers.filter(({ events }) => events.length === 0);
+      while (pace === 'stepwise' && drained.length > 1) {
+        await refill(drained.shift()!);
+        yield { events: [], pages: [] };
+      }
+      await mapConcurrently(drained, refill);
       readers = readers.filter(({ events }) => events.length > 0);
       if (readers.length === 0) return;
       // The horizon: no later page can have an event that comes before it.

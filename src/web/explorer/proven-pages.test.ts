@@ -35,6 +35,8 @@ beforeAll(async () => {
   client = clientOf(api, { apiKey: 'k' });
   await postAs(api, 'k', '/rules', { rules: PRESETS.audit });
   for (let i = 0; i < 4; i++) await client.addBulk(eventsOf(20, 50_000), { tenant: 'wide' });
+  await client.addBulk(Array<object>(500).fill({}), { tenant: 'mixed' });
+  for (let i = 0; i < 4; i++) await client.addBulk(eventsOf(20, 50_000), { tenant: 'mixed' });
   await client.addBulk(eventsOf(300), { tenant: 'small' });
   await client.addBulk(eventsOf(SIZE), { tenant: 'acme' });
 });
@@ -117,7 +119,10 @@ it.each([
   ['sort=desc', '3,000 events'],
 ])('leaves "%s" partial until the reader asks for the rest', async (view, answer) => {
   const { run, line, bytes, complete, statuses } = await open(view);
-  expect([line(), scanOf(run.state).state]).toEqual([`${answer} | Partly verified`, 'paused']);
+  expect([line(), scanOf(run.state).state]).toEqual([
+    `${answer} (count not verified) | Partly verified`,
+    'paused',
+  ]);
   expect(statuses).not.toContain('verified');
   expect(bytes()).toBeLessThan(2_000_000);
   await complete();
@@ -129,17 +134,39 @@ it("continues with the node's rows, as partial, where a further page is too cost
   expect(line()).toContain('Verified | the newest 100');
   await scrollToEnd();
   expect(numbers()).toEqual(newestFirst((i) => eventAt(i).end === 'yes'));
-  expect(line()).toBe('130 events | Partly verified');
+  expect(line()).toBe('130 events (count not verified) | Partly verified');
   await complete();
   expect(line()).toBe('130 events | Verified');
 });
 
-it.each(['', 'q=step*'])('stops a page of large events in "%s", and continues on request', async (view) => {
+it.each([
+  ['', '80 events'],
+  ['q=step*', '80 events (count not verified)'],
+  ['until=2200-01-01', '80 events (count not verified)'],
+])('stops a page of large events in "%s", and continues on request', async (view, answer) => {
   const { line, bytes, results, scrollToEnd } = await open(view, 'wide');
-  expect([line(), results().isCut]).toEqual(['80 events | Partly verified', true]);
+  expect([line(), results().isCut]).toEqual([`${answer} | Partly verified`, true]);
   expect(bytes()).toBeLessThan(1.1 * PAGE_BYTES);
   await scrollToEnd();
   expect(results().rows).toHaveLength(80);
+});
+
+const anyOf = (...ids: number[]) => `q=${ids.map((id) => `targets.id=usr_${id}`).join(' OR ')}`;
+
+it.each([
+  ['a union of chains', anyOf(0, 1, 2, 3, 4), 'mixed', 80],
+  ['a scan with few matches', anyOf(0, 1, 2), 'wide', 48],
+  ['a scan that cannot use its first response', 'q=action=step0', 'wide', 28],
+])('stops %s at the limit, and both buttons continue it', async (_, view, tenant, count) => {
+  const { line, bytes, results, send, complete } = await open(view, tenant);
+  expect(bytes()).toBeLessThan(1.25 * PAGE_BYTES);
+  expect([line(), results().isCut]).toEqual([`${count} events (count not verified) | Partly verified`, true]);
+  const shown = results().rows.length;
+  expect(shown).toBeGreaterThan(0);
+  await send({ type: 'move', move: 'older' });
+  expect(results().rows.length).toBeGreaterThan(shown);
+  await complete();
+  expect(line()).toBe(`${count} events | Verified`);
 });
 
 // This test comes last, because it adds to the trail.

@@ -27,6 +27,9 @@ import {
 } from './results.ts';
 import { totalOf } from '../../search/verify/unsearched.ts';
 
+/** Maximum number of rows that the node adds to a page whose bytes were spent on large events. */
+const LARGE_ROWS_MAX = 3;
+
 interface Control extends Pick<SearchOptions, 'signal'> {
   readonly onProgress?: (progress: Pick<SearchStatus, 'read' | 'total' | 'matches'>) => void;
 }
@@ -54,14 +57,19 @@ export interface Stats extends QuickStats {
   readonly recent?: Recent | undefined;
 }
 
-/** The node's first page continues below the rows of `above`. */
+/**
+ * The node's first page continues below the rows of `above`. `excess` is the bytes by which their
+ * scan has passed its limit. Only large events pass it by much, and their page costs megabytes.
+ */
 export function firstRequest(
   query: ExplorerQuery,
   above: Results | undefined,
-  { first, page }: Limits,
+  excess: number,
+  { first, page, eventBytes }: Limits,
 ): QuickRequest {
   if (query.sort) return { query, sort: 'time', order: query.sort, limit: page };
-  return { query, limit: first, to: above && above.rowsFrom - 1 };
+  const limit = excess > 2 * first * eventBytes ? Math.min(LARGE_ROWS_MAX, first) : first;
+  return { query, limit, to: above && above.rowsFrom - 1 };
 }
 
 /** The count and the histogram up to the version where Live takes over. */

@@ -219,12 +219,14 @@ export async function readPage(
   const { text, options, bytesMax = Infinity, wantsTotal } = request;
   const stop = new AbortController();
   signal?.addEventListener('abort', () => stop.abort());
+  let reports = 0;
   const search = client.search(text, {
     ...options,
     signal: stop.signal,
     onProgress(status) {
       onProgress?.(status);
-      if (status.read > 0 && received() >= bytesMax) stop.abort();
+      // The first report is that of the plan, whose response may have unread events.
+      if (++reports > 1 && received() >= bytesMax) stop.abort();
     },
   });
   const page = await readMatches(search, request);

@@ -222,7 +222,9 @@ function addResponse(state: SearchState, response: Response, now: number): Searc
   if (response.type === 'step') {
     const scanMs = state.scanMs + Math.max(0, now - response.startedAt);
     if (phase.name !== 'compare') return addScanStep({ ...state, scanMs }, response.value, response.head);
-    const complete = addPage(phase.complete, response.value, response.step, phase.quick.head.time, limits);
+    const added = addPage(phase.complete, response.value, response.step, phase.quick.head.time, limits);
+    // A step that only lists rows spends the budget too, or one that does not fit would repeat.
+    const complete = { ...added, bytes: (phase.complete?.bytes ?? 0) + response.value.bytes };
     return { ...state, scanMs, phase: { ...phase, complete } };
   }
   if (response.type === 'recheck' && phase.name === 'compare') {
@@ -263,7 +265,8 @@ function addFirstRows(state: SearchState, page: QuickPage, newest: Head): Search
   if (!isUseful(query, page)) return withoutQuick(state);
   const above = windowOf(state.phase);
   const head = above ? { version: Math.min(state.seen, above.to), time: above.upTo } : newest;
-  const results = { ...quickResults(query, page, above, head.time), isCut: isCutShort(page, limits) };
+  const isCut = isCutShort({ ...page, bytes: page.bytes + (above?.bytes ?? 0) }, limits);
+  const results = { ...quickResults(query, page, above, head.time), isCut };
   const left = above ? 0 : limits.unaskedBytes - page.bytes;
   const quick = addClaim(
     { to: results.to, head, results, stats: undefined, bytesLeft: left, claims: [] },
@@ -319,10 +322,18 @@ function addScanStep(state: SearchState, page: Page, head: Head): SearchState {
   return addGap({ ...next, phase: { name: 'rows', above: complete }, loading: undefined }, complete.verdict);
 }
 
-/** True if the page has spent its bytes on other events. Large matches need no quick search. */
+/**
+ * True if the page has spent its bytes on other events, or before it could merge its chains. Large
+ * matches need no quick search.
+ */
 function needsNodeRows(state: SearchState, { lacking, stats }: ScanPhase, { status }: Page): boolean {
   const isSpent = lacking > 0 && state.budget > 0 && isPaused(state);
-  return isSpent && status.matches < status.read && stats !== 'declined' && !state.query.sort;
+  return (
+    isSpent &&
+    (status.read === 0 || status.matches < status.read) &&
+    stats !== 'declined' &&
+    !state.query.sort
+  );
 }
 
 function finish(state: SearchState, complete: Results, stats: ScanPhase['stats']): SearchState {
@@ -394,7 +405,11 @@ function searchTask(state: SearchState, now: number): Task | undefined {
   if (state.budget === 0) return undefined;
   switch (phase.name) {
     case 'rows':
-      return { type: 'rows', job: 'readQuick', input: firstRequest(query, phase.above, limits) };
+      return {
+        type: 'rows',
+        job: 'readQuick',
+        input: firstRequest(query, phase.above, (phase.above?.bytes ?? 0) - state.budget, limits),
+      };
     case 'stats':
       return statsTask(state, phase.quick.results);
     case 'plan':
