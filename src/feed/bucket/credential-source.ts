@@ -1,7 +1,7 @@
 // Obtains the credentials that sign an upload. In a list, those of the process sign only requests
 // to STS, whose address is the operator's setting.
 import { randomUUID } from 'node:crypto';
-import { once } from 'node:events';
+import { once, setMaxListeners } from 'node:events';
 import type { AwsIdentity } from '../../archive/store/s3-credentials.ts';
 import { signedHeaders, type Credentials } from '../../archive/store/s3-request.ts';
 import { childrenOf, parseRoot, textOf } from '../../archive/store/s3-xml.ts';
@@ -19,13 +19,16 @@ const SESSION_SECONDS = 3_600;
 const RENEW_MS = 50 * 60_000;
 /** A session that a bucket refuses may be revoked, so it is renewed at this age. */
 const RENEW_REFUSED_MS = 60_000;
+/** How long a refusal answers for all entries of a role, which protects the quota of STS. */
+const REFUSAL_MS = { customer: 15_000, provider: 1_000 };
 /** The errors of STS that an entry or a customer's account can cause. */
 const CUSTOMER_CODES = ['AccessDenied', 'ValidationError', 'RegionDisabledException'];
 
 export type Grant = { readonly credentials: Credentials } | { readonly refusal: Refusal };
 
+/** One attempt to assume a role, which all its entries share from the start. */
 interface Session {
-  readonly credentials: Credentials;
+  readonly grant: Promise<Grant>;
   readonly since: number;
   usableMs: number;
 }
@@ -35,22 +38,42 @@ export class CredentialSource {
   readonly #logger: Logger;
   readonly #sts = createOutbound();
   readonly #sessions = new Map<string, Session>();
+  readonly #closing = new AbortController();
   #identity: AwsIdentity | undefined;
 
   constructor(timeoutMs: number, logger: Logger) {
     this.#timeoutMs = timeoutMs;
     this.#logger = logger;
+    setMaxListeners(0, this.#closing.signal);
   }
 
   /** Never rejects. The cause of the provider's own fault goes only to the process log. */
   async get(access: Access, signal: AbortSignal): Promise<Grant> {
     if (access.kind === 'keys') return { credentials: access.credentials };
+    return this.#obtain(signal, async () =>
+      access.kind === 'role' ? this.#session(access).grant : this.#own(),
+    );
+  }
+
+  /** Notes that an upload with this access has been refused. */
+  refused(access: Access): void {
+    const session = access.kind === 'role' && this.#sessions.get(keyOf(access));
+    if (session) session.usableMs = Math.min(session.usableMs, RENEW_REFUSED_MS);
+  }
+
+  close(): Promise<void> {
+    this.#closing.abort();
+    return this.#sts.close();
+  }
+
+  /** Limits the time of `work`, and turns its errors into a refusal. */
+  async #obtain(signal: AbortSignal, work: (timeout: AbortSignal) => Promise<Grant>): Promise<Grant> {
     try {
       return await withTimeout(this.#timeoutMs, signal, (timeout) =>
         Promise.race([
           // The AWS SDK's lookup of credentials takes no signal.
           once(timeout, 'abort').then(() => Promise.reject(new Error('timed out'))),
-          access.kind === 'role' ? this.#session(access, timeout) : this.#own(),
+          work(timeout),
         ]),
       );
     } catch (error) {
@@ -58,16 +81,6 @@ export class CredentialSource {
         logThrottled(this.#logger, 'error', `cannot obtain AWS credentials: ${reasonOf(error)}`);
       return { refusal: { kind: 'provider', message: 'The provider cannot obtain AWS credentials' } };
     }
-  }
-
-  /** Notes that an upload with this access has been refused. */
-  refused(access: Access): void {
-    const session = access.kind === 'role' && this.#sessions.get(keyOf(access));
-    if (session) session.usableMs = RENEW_REFUSED_MS;
-  }
-
-  close(): Promise<void> {
-    return this.#sts.close();
   }
 
   async #own(): Promise<Omit<AwsIdentity, 'credentials'> & { readonly credentials: Credentials }> {
@@ -85,13 +98,30 @@ export class CredentialSource {
     return { ...this.#identity, credentials };
   }
 
-  async #session(role: Role, signal: AbortSignal): Promise<Grant> {
+  #session(role: Role): Session {
     const now = Date.now();
     const isUsable = ({ since, usableMs }: Session) => now < since + usableMs;
     const cached = this.#sessions.get(keyOf(role));
     if (cached && isUsable(cached)) return cached;
     for (const [key, session] of this.#sessions) if (!isUsable(session)) this.#sessions.delete(key);
 
+    // No entry's signal ends the requests, because other entries may wait for them.
+    const pending = this.#obtain(this.#closing.signal, (timeout) => this.#assumeChecked(role, timeout));
+    const session: Session = {
+      since: now,
+      usableMs: RENEW_MS,
+      grant: pending.then((grant) => {
+        if ('refusal' in grant)
+          session.usableMs =
+            Date.now() - now + REFUSAL_MS[grant.refusal.kind === 'provider' ? 'provider' : 'customer'];
+        return grant;
+      }),
+    };
+    this.#sessions.set(keyOf(role), session);
+    return session;
+  }
+
+  async #assumeChecked(role: Role, signal: AbortSignal): Promise<Grant> {
     const credentials = await this.#assume(role.arn, role.externalId, signal);
     if (typeof credentials === 'string')
       return refuse(
@@ -101,7 +131,6 @@ export class CredentialSource {
     for (const other of [undefined, randomUUID()])
       if ((await this.#assume(role.arn, other, signal)) !== 'AccessDenied')
         return refuse('The role does not require its external ID. Add that condition to its trust policy');
-    this.#sessions.set(keyOf(role), { credentials, since: now, usableMs: RENEW_MS });
     return { credentials };
   }
 

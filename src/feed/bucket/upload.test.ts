@@ -37,7 +37,7 @@ interface Setup {
 
 interface Scene {
   /** Returns "delivered", or the kind and the message of the refusal. */
-  readonly post: (entry?: object, delivery?: Partial<Delivery>) => Promise<string>;
+  readonly post: (entry?: object, delivery?: Partial<Delivery>, signal?: AbortSignal) => Promise<string>;
   readonly uploads: IncomingMessage[];
   readonly assumptions: IncomingMessage[];
   readonly logged: string[];
@@ -70,7 +70,7 @@ function withAws(
         logger,
         resolve: guardAddresses(['127.0.0.1']),
       });
-      const post: Scene['post'] = async (entry, delivery) => {
+      const post: Scene['post'] = async (entry, delivery, signal = new AbortController().signal) => {
         const { valid } = parseList(
           Buffer.from(JSON.stringify({ feeds: [{ ...ENTRY, endpoint, ...entry }] })),
         );
@@ -84,7 +84,7 @@ function withAws(
             freshUntil: Infinity,
             ...delivery,
           },
-          new AbortController().signal,
+          signal,
         );
         return refusal ? `${refusal.kind}: ${refusal.message}` : 'delivered';
       };
@@ -187,6 +187,34 @@ it.each<[string, Setup, number]>([
     }
   }),
 );
+
+it.each<[string, Setup, number]>([
+  ['a session', {}, 3],
+  ['a refusal', { sts: () => GRANTED }, 2],
+  ['a failure', { sts: () => failure(400, 'Throttling') }, 1],
+])('shares %s of STS among the entries of one role, for a while', (_, setup, requests) =>
+  withAws(setup, async ({ post, assumptions }) => {
+    advance(0);
+    await Promise.all(['a', 'b', 'c'].map((name) => post({ name })));
+    await post();
+    expect(assumptions).toHaveLength(requests);
+    advance(setup.sts ? 0.5 : 50);
+    await post();
+    expect(assumptions).toHaveLength(2 * requests);
+  }),
+);
+
+it('finishes a shared request to STS when the entry that began it is removed', () => {
+  const removal = new AbortController();
+  const sts: Setup['sts'] = (id) => {
+    removal.abort();
+    return id === ID ? GRANTED : DENIED;
+  };
+  return withAws({ sts }, async ({ post, assumptions }) => {
+    const [, other] = await Promise.all([post({}, {}, removal.signal), post()]);
+    expect([other, assumptions.length]).toEqual(['delivered', 3]);
+  });
+});
 
 it('uploads nothing if the events expire while it waits for STS', () =>
   withAws(
