@@ -49,12 +49,12 @@ export async function buildFeedApi(
   return app;
 }
 
-function healthOf({ size, list, violation, quiet, problem }: DaemonStatus) {
+function healthOf({ size, list, violation, quiet, problem, warning }: DaemonStatus) {
   const hasStarted = (size ?? quiet) !== undefined && list.readAt !== undefined;
   const error = violation ?? problem?.cause;
   if (!error)
     return hasStarted
-      ? { status: 'ready', warning: quiet?.message }
+      ? { status: 'ready', warning: (warning ?? quiet)?.message }
       : { status: 'not ready', code: 'busy', reason: 'the feed is starting' };
   const { kind, code, message: reason, hint } = error;
   const isBrief = hasStarted && kind === 'unavailable' && Date.now() - problem!.since < GRACE_MS;

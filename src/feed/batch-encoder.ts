@@ -91,10 +91,10 @@ export class BatchEncoder {
     if (Date.now() > freshUntil - LATE_MS)
       this.#late.set(feed, { at: Date.now(), prepared: prepared.slice(batch.skipped, batch.covered) });
     if (!failure || batch.events.length > 0) return batch;
-    return {
-      ...batch,
-      refusal: { kind: 'provider', message: `The provider's route for names ${failure.reason}` },
-    };
+    const tenant = selected[batch.skipped]?.match?.tenant ?? null;
+    const probe = failure.kind === 'failed' ? await this.#askNames?.(tenant, [], signal) : undefined;
+    const message = `The provider's route for names ${failure.reason}`;
+    return { ...batch, refusal: { kind: 'provider', message, dependsOnData: probe?.kind === 'found' } };
   }
 
   /** If the items were late, returns the results for those first ones that are unchanged. */

@@ -1,7 +1,10 @@
+import { silent } from '../../testutils/fixtures/silent-logger.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { type Match } from '../search/verify/match.ts';
+import { buildFeedApi } from './api.ts';
 import { FeedDaemon } from './daemon.ts';
 import { type FeedEntry } from './list.ts';
+import { type Ask } from './names/route.ts';
 import { NDJSON, readDestination, type Answer } from './post.ts';
 import { type Candidate } from './source.ts';
 
@@ -14,16 +17,28 @@ const candidateAt = (version: number): Candidate => ({
   bytes: 2_000,
   checkpoint: 'c',
   match: () => ({
-    next: () => ({ done: true, value: version % 100 === 0 ? ({ version } as Match) : undefined }),
+    next: () => ({
+      done: true,
+      value: version % 100 === 0 ? ({ version, text: '{"actor":{"id":"u"}}' } as Match) : undefined,
+    }),
   }),
 });
 
-/** A daemon with one customer's feed. `requests` gets the number of events in each. */
-function open(pace: FeedEntry['pace'], answer: Answer) {
+/** A daemon with a feed for each of `tenants`. `requests` gets the number of events in each. */
+function open(pace: FeedEntry['pace'], answer: Answer, tenants = ['acme'], askNames?: Ask) {
   const protocol = { ...NDJSON, encode: () => new Uint8Array(1) };
   const destination = { ...readDestination('http://a.test', [], 'ndjson'), protocol };
   const list = {
-    valid: [{ id: 'a', name: 'a', stream: '', revision: '', start: 0, pace, destination }],
+    valid: tenants.map((tenant, n) => ({
+      id: `f${n}`,
+      name: `f${n}`,
+      tenant,
+      stream: '',
+      revision: '',
+      start: 0,
+      pace,
+      destination,
+    })),
     invalid: [],
   };
   const requests: number[] = [];
@@ -44,6 +59,7 @@ function open(pace: FeedEntry['pace'], answer: Answer) {
       requests.push(events.length);
       return Promise.resolve(answer);
     },
+    askNames,
     ownsDestination: false,
     logger: { debug: jest.fn(), info: jest.fn(), warn: jest.fn(), error: jest.fn() },
     stop,
@@ -67,3 +83,33 @@ it.each([
   await running;
   expect([daemon.feeds()[0]!.state, daemon.status().problem?.cause.message]).toEqual([state, problem]);
 });
+
+it.each([
+  ["one tenant's IDs", 'warning', ['acme', 'acme'], 'failed', 1],
+  ['the IDs of several tenants', 'reason', ['acme', 'globex'], 'failed', 1],
+  ['every request', 'reason', ['acme'], 'failed', 0],
+  ['a cause that it calls its own', 'reason', ['acme'], 'unavailable', 1],
+] as const)(
+  'if the route for names fails for %s, health has a %s',
+  async (_, member, tenants, kind, idsMin) => {
+    const { daemon, stop } = open('stream', {}, [...tenants], (_tenant, ids) =>
+      Promise.resolve(
+        ids.length < idsMin ? { kind: 'found', findings: new Map() } : { kind, reason: 'fails' },
+      ),
+    );
+    const running = daemon.run(1_000);
+    const isPaused = () => daemon.feeds().filter(({ state }) => state === 'paused').length === tenants.length;
+    await until('all feeds wait', isPaused).finally(() => stop.abort());
+    await running;
+    const app = await buildFeedApi(daemon, undefined, silent);
+    const later = Date.now() + 60_000;
+    const clock = jest.spyOn(Date, 'now').mockReturnValue(later);
+    const health = await app.inject('/healthcheck');
+    clock.mockRestore();
+    await app.close();
+    expect(health.json()).toMatchObject({
+      status: member === 'warning' ? 'ready' : 'not ready',
+      [member]: "cannot deliver events. The provider's route for names fails",
+    });
+  },
+);

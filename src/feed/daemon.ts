@@ -56,6 +56,8 @@ export interface DaemonStatus {
   readonly quiet: QedError | undefined;
   /** The oldest problem that the operator has to solve. */
   readonly problem: Problem | undefined;
+  /** A fault of the provider that holds back only one tenant, whose data may cause it. */
+  readonly warning: QedError | undefined;
   readonly delivered: number;
   readonly failures: number;
 }
@@ -119,8 +121,10 @@ export class FeedDaemon<E extends FeedEntry> implements Daemon {
     if (error) throw error;
     const failed = unfinished().length + this.#list.invalid.length;
     if (failed === 0) return;
+    const { problem, warning } = this.status();
     throw (
-      this.status().problem?.cause ??
+      problem?.cause ??
+      warning ??
       new QedError(
         'server-failed',
         `${failed} of ${this.feeds().length} feeds could not deliver their events`,
@@ -130,13 +134,18 @@ export class FeedDaemon<E extends FeedEntry> implements Daemon {
 
   status(): DaemonStatus {
     const { size, violation, logTrouble, saveTrouble, feeds } = this.#schedule;
-    const ofFeeds = [...feeds.values()].map((feed) => feed.unreadable ?? this.#operatorsRefusal(feed));
+    const isolated = this.#isolatedFeeds();
+    const [first] = isolated;
+    const warning = first && this.#operatorsRefusal(first)?.cause;
+    const ofFeeds = [...feeds.values()].map(
+      (feed) => feed.unreadable ?? (isolated.has(feed) ? undefined : this.#operatorsRefusal(feed)),
+    );
     const [problem] = [logTrouble, saveTrouble, this.#listProblem, ...ofFeeds]
       .filter((one) => one !== undefined)
       .filter(({ cause }) => !(cause instanceof QuietLogError))
       .sort((one, other) => one.since - other.since);
     const list = { readAt: this.#listReadAt, error: this.#listProblem?.cause };
-    return { size, list, violation, quiet: this.#quiet, problem, ...this.#counts };
+    return { size, list, violation, quiet: this.#quiet, problem, warning, ...this.#counts };
   }
 
   feeds(name?: string): readonly FeedStatus[] {
@@ -263,6 +272,16 @@ export class FeedDaemon<E extends FeedEntry> implements Daemon {
     if (warning !== undefined && ownsDestination) logThrottled(logger, 'warn', warning);
     this.#checkpoints.set(entry, batch.checkpoint);
     return { done: batch.covered, sent };
+  }
+
+  /**
+   * The feeds that wait because of one customer's data. Several customers indicate an outage,
+   * because a route whose database is down may still answer a request without IDs.
+   */
+  #isolatedFeeds(): ReadonlySet<Feed<E, Candidate>> {
+    const feeds = [...this.#schedule.feeds.values()].filter(({ refused }) => refused?.cause.dependsOnData);
+    const isOneTenant = feeds.every(({ entry }) => entry.tenant === feeds[0]!.entry.tenant);
+    return new Set(isOneTenant && !this.#options.ownsDestination ? feeds : []);
   }
 
   /** The feed's refusal, if it is the operator who has to solve it. */

@@ -231,6 +231,18 @@ describe('a bucket', () => {
     expect(timeToDeliver(world, bucket)).toBeLessThan(60_000);
   });
 
+  it.each(['', 'even'] as const)('gets all of a refused batch once it recovers (query "%s")', (query) => {
+    const world = new World(seededRandom(1));
+    burst(world, 'acme', 6);
+    const bucket = add(world, 'acme', { pace: 'bucket', query });
+    world.names.isDown = true;
+    world.run(65_000);
+    world.names.isDown = false;
+    expect(timeToDeliver(world, bucket)).toBeLessThan(10_000);
+    world.append('acme');
+    expect(timeToDeliver(world, bucket)).toBeGreaterThan(59_000);
+  });
+
   it('gets full batches at once, and the rest at a flush', () => {
     const world = new World(seededRandom(1));
     burst(world, 'acme', 43);

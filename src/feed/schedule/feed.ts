@@ -56,6 +56,8 @@ export interface Refusal {
   readonly kind: 'transient' | 'permanent' | 'too-large' | 'throttled' | 'provider' | 'expired';
   readonly message: string;
   readonly retryAfterMs?: number;
+  /** True if the provider's service works without the tenant's data, which may be the cause. */
+  readonly dependsOnData?: boolean;
 }
 
 export const EXPIRED: Refusal = { kind: 'expired', message: 'The request could not be started in time' };
@@ -112,6 +114,8 @@ export class Feed<E extends Entry, I extends Item> {
   #unread: { readonly version: number | undefined; readonly time: number };
   /** The events before this version are sent as soon as all of them are read. */
   #goal = 0;
+  /** The events before this version were in a refused batch, so they wait for no further ones. */
+  #overdueEnd = 0;
   #requestEvents: number;
 
   /** `earlier` is the feed whose position this one continues. */
@@ -220,12 +224,14 @@ export class Feed<E extends Entry, I extends Item> {
 
   /** Begins an attempt, if one is due. `answer` or `thin` ends it. */
   attempt(now: number): Attempt<I> | undefined {
+    const isOverdue = this.next! < this.#overdueEnd;
+    if (isOverdue) this.flushAt(this.#overdueEnd);
     if (this.state !== 'collecting' || !this.#isBatchDue(now)) return undefined;
     const { pace } = this.entry;
     const items = this.batch.first(this.#requestEvents);
     const readAt = this.batch.readAt(0);
     this.#state = { name: 'sending', count: items.length, since: now };
-    const isEarly = pace === 'bucket' && !this.refused && now < readAt + AGES[pace].sendMs;
+    const isEarly = pace === 'bucket' && !this.refused && !isOverdue && now < readAt + AGES[pace].sendMs;
     return { items, freshUntil: readAt + AGES[pace].freshMs, isEarly };
   }
 
@@ -242,6 +248,7 @@ export class Feed<E extends Entry, I extends Item> {
     this.#state = { name: 'collecting' };
     this.batch.keep((_, index) => index >= done);
     if (refusal) {
+      this.#overdueEnd = Math.max(this.#overdueEnd, this.read!);
       if (refusal.kind === 'too-large' && sent > 1) this.#halve(items.slice(done));
       else this.#retry(items.slice(done), refusal, now);
       return;
