@@ -266,8 +266,8 @@ class Sender {
       this.#eventsMax = Math.min(2 * this.#eventsMax, BATCH_EVENTS_MAX);
       return true;
     } catch (error) {
-      if (hasCode(error, 'receipt-mismatch', 'proof-malformed'))
-        await spool.save({ disputedEnd: at.offset + events.length });
+      // An unparseable response counts as a lost one, whose receipt the next step recovers.
+      if (hasCode(error, 'receipt-mismatch')) await spool.save({ disputedEnd: at.offset + events.length });
       // After any error: a proxy may also drop the connection of a request that is too large.
       this.#eventsMax = Math.ceil(events.length / 2);
       if (!isRejection(error)) throw error;

@@ -2,6 +2,7 @@
 import { cpSync, readdirSync, readFileSync, rmSync, statSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
+import { jsonResponse } from '../../testutils/fakes/log-transport.ts';
 import { administrators, clientOf, postAs, withApi } from '../../testutils/fixtures/api-client.ts';
 import { createBoundKey } from '../../testutils/fixtures/bound-key.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
@@ -38,6 +39,8 @@ describe('receipts', () => {
     headers: {},
     bytes: new Uint8Array(0),
   });
+
+  const maintenance = jsonResponse(200, { status: 'maintenance' });
 
   function withLog(work: (setup: Setup) => Promise<void>, now = Date.now): Promise<void> {
     return withApi({ now, api: { access: () => ({ keys, readsNeedKey: true }) } }, (log) =>
@@ -115,15 +118,18 @@ describe('receipts', () => {
     }),
   );
 
-  it('stops in its second range if the proxy also hides the receipts', () =>
-    withLog(async ({ start }) => {
-      const gateway = await start((body, pass) =>
-        pass(body.replace('mallory', 'alice')).then(() => errorResponse(500)),
-      );
-      await gateway.add('theft', { labels });
-      await expectStopped(gateway);
-      expect(gateway.status().range).toBe(2);
-    }));
+  it.each([errorResponse(500), maintenance])(
+    'stops in its second range if $status hides the receipts',
+    (response) =>
+      withLog(async ({ start }) => {
+        const gateway = await start((body, pass) =>
+          pass(body.replace('mallory', 'alice')).then(() => response),
+        );
+        await gateway.add('theft', { labels });
+        await expectStopped(gateway);
+        expect(gateway.status().range).toBe(2);
+      }),
+  );
 
   it('rejects the receipt of an identical event at another offset', () =>
     withLog(async ({ start }) => {
@@ -135,19 +141,21 @@ describe('receipts', () => {
       await expectStopped(gateway);
     }));
 
-  it.each([429, 503])('retries after %i, and recovers the receipt of a lost response', (status) =>
-    withLog(async ({ start, find }) => {
-      let tries = 0;
-      const gateway = await start(async (body, pass) => {
-        if (++tries > 2) return pass(body);
-        if (tries === 2) await pass(body);
-        return errorResponse(status);
-      });
-      await gateway.add('a', { labels });
-      await gateway.drain();
-      expect(await find('user:mallory')).toEqual(['a']);
-      expect(gateway.status()).toMatchObject({ range: 1, refused: 0 });
-    }),
+  it.each([errorResponse(429), errorResponse(503), maintenance])(
+    'retries after $status, and recovers the receipt of a lost response',
+    (response) =>
+      withLog(async ({ start, find }) => {
+        let tries = 0;
+        const gateway = await start(async (body, pass) => {
+          if (++tries > 2) return pass(body);
+          if (tries === 2) await pass(body);
+          return response;
+        });
+        await gateway.add('a', { labels });
+        await gateway.drain();
+        expect(await find('user:mallory')).toEqual(['a']);
+        expect(gateway.status()).toMatchObject({ range: 1, refused: 0 });
+      }),
   );
 
   it('accepts an unstored payload without resending it once payloads are no longer sent', () =>

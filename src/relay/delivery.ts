@@ -14,6 +14,7 @@ import { hasCode, QedError, reasonOf } from '../base/errors.ts';
 import { backoffMs } from '../base/retry.ts';
 import { mayBeLogged } from '../client/append/send.ts';
 import { isRejection } from '../client/transport/classify-response.ts';
+import { unparseableAs } from '../verify/live/unparseable.ts';
 import { type LogClient } from './log-client.ts';
 import { type LogPosition, type Outbox, type OutboxRow, type Postponement } from './outbox.ts';
 
@@ -74,7 +75,7 @@ export async function deliverBatch(
     archivedSize = await log.archivedSize();
     attempts = (await log.lookUp(rows)).map((lookup, i) => ({ row: rows[i]!, ...lookup }));
   } catch (caught) {
-    const failure = toQedError(caught);
+    const failure = unparseableAs('server-failed', toQedError(caught));
     await outbox.postpone(
       rows.map((row) => ({ row, position: row.position, delayMs: 0, error: describe(failure) })),
     );
@@ -110,7 +111,7 @@ async function appendAll(log: LogClient, attempts: readonly Attempt[]) {
         attempt.position = { version, time };
         if (rules.length > 0) unindexed.push({ version, rules });
       } catch (caught) {
-        const error = (attempt.error = toQedError(caught));
+        const error = (attempt.error = unparseableAs('outcome-unknown', toQedError(caught)));
         if (error.code === 'rate-limited') rateLimits.set(attempt.row.tenant, error);
         else if (isRowRejected(error)) rejection = error;
         else if (error.code !== 'digest-present') failures.push(error);

@@ -1,5 +1,6 @@
 // The relay's loop, as its health check and metrics show it.
 import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
+import { jsonResponse } from '../../testutils/fakes/log-transport.ts';
 import { memoryOutbox } from '../../testutils/fakes/memory-outbox.ts';
 import { administrators, postAs } from '../../testutils/fixtures/api-client.ts';
 import { silent } from '../../testutils/fixtures/silent-logger.ts';
@@ -22,6 +23,7 @@ async function start({ apiKey = 'admin', storePayloads = true, isTampering = fal
   cleanup.defer(api.close);
   const world = {
     down: '',
+    unparseable: undefined as RegExp | undefined,
     isTampering,
     time: Date.now(),
     trust: api.node.identity.signer.vkey,
@@ -33,6 +35,7 @@ async function start({ apiKey = 'admin', storePayloads = true, isTampering = fal
   const claim: Outbox['claim'] = (wanted) =>
     world.down === 'the database' ? outage() : outbox.claim(wanted);
   const transport: Transport = (method, url, headers, body, ...rest) => {
+    if (world.unparseable?.test(url)) return Promise.resolve(jsonResponse(200, { status: 'maintenance' }));
     const sent =
       body && world.isTampering ? Buffer.from(Buffer.from(body).toString().replace('paid', 'void')) : body;
     return world.down === 'the log'
@@ -113,6 +116,18 @@ it.each([
   await failed();
   expect((await get('/healthcheck')).json()).toMatchObject({ status: 'not ready', code });
   expect(api.node.reader.version).toBeUndefined();
+});
+
+it.each([/proofs|snapshots/, /events/])('pauses while %s is unparseable, and resumes', async (route) => {
+  const { world, outbox, relay, failed, appended } = await start();
+  await appended(1);
+  world.unparseable = route;
+  outbox.commit('acme', 'later');
+  await failed();
+  const { error } = relay.status().failure!;
+  world.unparseable = undefined;
+  await appended(2);
+  expect(error.kind).toBe('unavailable');
 });
 
 it('stops after a false receipt, until the trust file changes', async () => {
