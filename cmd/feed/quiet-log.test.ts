@@ -1,4 +1,4 @@
-// A snapshot that exceeds the maximum age is not accepted, but it ends nothing that follows a log.
+// An old snapshot or an unparseable response contradicts nothing, so it ends no feed.
 import { writeFileSync } from 'node:fs';
 import { createClient } from '../../src/client/index-node.ts';
 import { fetchTransport, type Transport } from '../../src/client/transport/transport.ts';
@@ -101,7 +101,58 @@ it('delivers its backlog while cosignatures are missing, which fails the health 
     );
   }));
 
-it('accepts no stale snapshot at its start, and begins with the next event', () =>
+it.each(['one', 'list'] as const)('delivers what was logged before its start or in an outage: %s', (form) =>
+  withScene((scene, { events }) => {
+    let isDown = false;
+    const transport: Transport = (...request) =>
+      isDown ? Promise.resolve(jsonResponse(404, {})) : withoutWaiting(...request);
+    beQuiet();
+    return withFeed(
+      scene[form],
+      async ({ daemon, app }) => {
+        await until('the feed is current', () => daemon.feeds()[0]?.state === 'current');
+        isDown = true;
+        await until('the problem is known', () => daemon.status().problem !== undefined);
+        await scene.add('new');
+        beQuiet();
+        isDown = false;
+        await until('the event arrives', () => events.includes('new'));
+        expect(events).toEqual(['old', 'new']);
+        expect((await app.inject('/healthcheck')).body).toMatch(/"ready","warning":".*maximum age/);
+      },
+      transport,
+    );
+  }),
+);
+
+it.each([
+  ['one', /snapshots/],
+  ['list', /snapshots/],
+  ['one', /proofs|events|entries/],
+  ['list', /proofs|events|entries/],
+] as const)('%s pauses while %s is unparseable, which fails --once', (form, route) =>
+  withScene(async (scene, { events }) => {
+    let isDown = true;
+    const transport: Transport = (...request) =>
+      isDown && route.test(request[1])
+        ? Promise.resolve(jsonResponse(200, { status: 'maintenance' }))
+        : withoutWaiting(...request);
+    const once = await runQed(`${scene[form]} --once`.split(' '), { network: { transport } });
+    expect(once).toMatchObject({ exitCode: 1 });
+    await withFeed(
+      scene[form],
+      async ({ daemon }) => {
+        await until('the feed is paused', () => daemon.feeds()[0]?.state === 'paused');
+        expect(daemon.feeds()[0]!.message).toContain('will continue');
+        isDown = false;
+        await until('the event arrives', () => events.includes('old'));
+      },
+      transport,
+    );
+  }),
+);
+
+it('fails --once in a quiet time, and begins --since now with the next event', () =>
   withScene(async ({ add, one, list }, { events }) => {
     beQuiet();
     expect(await runQed(`${list} --once`.split(' '))).toMatchObject({ exitCode: 2 });

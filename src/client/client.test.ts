@@ -14,7 +14,7 @@ import { addSignatures, parseNote } from '../crypto/note.ts';
 import { thresholdPolicy } from '../crypto/policy.ts';
 import { encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
 import { type ErrorCode, QedError } from '../base/errors.ts';
-import { QuietLogError } from '../verify/live/accept-snapshot.ts';
+import { OldSnapshotError, QuietLogError } from '../verify/live/accept-snapshot.ts';
 import { createClient, type Client, type ClientOptions } from './client.ts';
 import { type Evidence } from '../verify/evidence/evidence.ts';
 import { type Transport, type TransportResponse } from './transport/transport.ts';
@@ -689,7 +689,9 @@ describe('a malicious log', () => {
       const client = clientOf(log, { trust, ...clock, maxAgeMs: 60_000, transport: scripted(log, ...steps) });
       const result = client.snapshot();
       // An idle log is cosigned again, so old cosignatures never mean that it is only quiet.
-      expect(await result.catch((error: unknown) => error)).not.toBeInstanceOf(QuietLogError);
+      const outcome = await result.catch((error: unknown) => error);
+      expect(outcome).not.toBeInstanceOf(QuietLogError);
+      expect(outcome instanceof OldSnapshotError).toBe(outcome instanceof Error);
       return codeOf(result);
     };
     expect(await codeAt(snapshot.time / 1000 - 59)).toBe('accepted');

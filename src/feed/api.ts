@@ -50,7 +50,7 @@ export async function buildFeedApi(
 }
 
 function healthOf({ size, list, violation, quiet, problem, warning }: DaemonStatus) {
-  const hasStarted = (size ?? quiet) !== undefined && list.readAt !== undefined;
+  const hasStarted = size !== undefined && list.readAt !== undefined;
   const error = violation ?? problem?.cause;
   if (!error)
     return hasStarted

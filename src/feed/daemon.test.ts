@@ -1,5 +1,6 @@
 import { silent } from '../../testutils/fixtures/silent-logger.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
+import { QedError } from '../base/errors.ts';
 import { type Match } from '../search/verify/match.ts';
 import { buildFeedApi } from './api.ts';
 import { FeedDaemon } from './daemon.ts';
@@ -42,11 +43,12 @@ function open(pace: FeedEntry['pace'], answer: Answer, tenants = ['acme'], askNa
     invalid: [],
   };
   const requests: number[] = [];
+  const log: { ageError?: QedError } = {};
   const stop = new AbortController();
   const daemon = new FeedDaemon<FeedEntry>({
     source: {
       pageVersions: 1_000,
-      watch: () => Promise.resolve(SIZE),
+      watch: () => Promise.resolve({ size: SIZE, ...log }),
       locate: () => Promise.resolve(0),
       read(from, end) {
         const items = Array.from({ length: end - from }, (_, n) => candidateAt(from + n));
@@ -64,8 +66,25 @@ function open(pace: FeedEntry['pace'], answer: Answer, tenants = ['acme'], askNa
     logger: { debug: jest.fn(), info: jest.fn(), warn: jest.fn(), error: jest.fn() },
     stop,
   });
-  return { daemon, requests, stop };
+  return { daemon, requests, log, stop };
 }
+
+it('delivers under old cosignatures, and reports a problem until there are new ones', async () => {
+  const { daemon, stop, log } = open('stream', {});
+  const once = open('stream', {});
+  log.ageError = once.log.ageError = new QedError('head-stale', 'old');
+  await expect(once.daemon.runOnce()).rejects.toBe(log.ageError);
+  const running = daemon.run(1_000);
+  try {
+    await until('all is delivered', () => daemon.status().delivered === SIZE / 100);
+    expect([daemon.feeds()[0]!.state, daemon.status().problem?.cause]).toEqual(['paused', log.ageError]);
+    delete log.ageError;
+    await until('the problem has passed', () => daemon.status().problem === undefined);
+  } finally {
+    stop.abort();
+    await running;
+  }
+});
 
 it("fills a bucket's object with matches, however many events the query excludes", async () => {
   const { daemon, requests } = open('bucket', {});

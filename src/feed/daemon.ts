@@ -5,6 +5,7 @@ import { logThrottled, withHint, type Logger } from '../base/logger.ts';
 import { createNotifier } from '../base/notifier.ts';
 import { repeat } from '../base/sleep.ts';
 import { QuietLogError } from '../verify/live/accept-snapshot.ts';
+import { unparseableAs } from '../verify/live/unparseable.ts';
 import { BatchEncoder } from './batch-encoder.ts';
 import { BATCH_ITEMS_MAX } from './batches.ts';
 import { type FeedEntry, type FeedList } from './list.ts';
@@ -13,7 +14,7 @@ import { type Poster } from './post.ts';
 import { Schedule, type Action, type Send, type Thinning } from './schedule.ts';
 import { type Feed, type Outcome } from './schedule/feed.ts';
 import { type Trouble } from './schedule/trouble.ts';
-import { type Candidate, type Source } from './source.ts';
+import { type Candidate, type Source, type Watched } from './source.ts';
 import { type PositionStore } from './state-file.ts';
 import { describeFeed, describeInvalid, type FeedStatus } from './status.ts';
 
@@ -133,16 +134,15 @@ export class FeedDaemon<E extends FeedEntry> implements Daemon {
   }
 
   status(): DaemonStatus {
-    const { size, violation, logTrouble, saveTrouble, feeds } = this.#schedule;
+    const { size, violation, logTrouble, ageTrouble, saveTrouble, feeds } = this.#schedule;
     const isolated = this.#isolatedFeeds();
     const [first] = isolated;
     const warning = first && this.#operatorsRefusal(first)?.cause;
     const ofFeeds = [...feeds.values()].map(
       (feed) => feed.unreadable ?? (isolated.has(feed) ? undefined : this.#operatorsRefusal(feed)),
     );
-    const [problem] = [logTrouble, saveTrouble, this.#listProblem, ...ofFeeds]
+    const [problem] = [logTrouble, ageTrouble, saveTrouble, this.#listProblem, ...ofFeeds]
       .filter((one) => one !== undefined)
-      .filter(({ cause }) => !(cause instanceof QuietLogError))
       .sort((one, other) => one.since - other.since);
     const list = { readAt: this.#listReadAt, error: this.#listProblem?.cause };
     return { size, list, violation, quiet: this.#quiet, problem, warning, ...this.#counts };
@@ -208,10 +208,8 @@ export class FeedDaemon<E extends FeedEntry> implements Daemon {
     const { source, store, stop } = this.#options;
     const schedule = this.#schedule;
     try {
-      if (action.kind === 'watch') {
-        schedule.watched(await source.watch(action.beyond), Date.now());
-        this.#quiet = undefined;
-      } else if (action.kind === 'locate') schedule.located(action, await source.locate(action.time));
+      if (action.kind === 'watch') this.#watched(await source.watch(action.beyond));
+      else if (action.kind === 'locate') schedule.located(action, await source.locate(action.time));
       else if (action.kind === 'save') await store.save(action.positions).then(() => schedule.saved());
       else {
         const entries = action.feeds.map(({ entry }) => entry);
@@ -220,17 +218,23 @@ export class FeedDaemon<E extends FeedEntry> implements Daemon {
           if (unreadable) this.#log('a feed is paused', unreadable.cause);
       }
     } catch (caught) {
-      const error = toQedError(caught);
+      const error = this.#isOnce ? toQedError(caught) : unparseableAs('server-failed', toQedError(caught));
       if (stop.signal.aborted && error.kind !== 'verification') return;
       schedule.failed(action, error, Date.now());
-      if (error instanceof QuietLogError) {
-        if (!this.#quiet) this.#log('waiting for the next event', error);
-        this.#quiet = error;
-        return;
-      }
       if (schedule.violation) this.#cancelRequests(() => true);
       this.#log(schedule.violation ? 'delivery has stopped until a restart' : 'delivery is paused', error);
     }
+  }
+
+  #watched({ size, ageError }: Watched): void {
+    // `runOnce` claims to deliver all that the log has now, which an old snapshot cannot show.
+    if (ageError && this.#isOnce) throw ageError;
+    const quiet = ageError instanceof QuietLogError ? ageError : undefined;
+    const problem = quiet ? undefined : ageError;
+    if (quiet && !this.#quiet) this.#log('waiting for the next event', quiet);
+    if (problem) this.#log('waiting for new cosignatures', problem);
+    this.#quiet = quiet;
+    this.#schedule.watched(size, Date.now(), problem);
   }
 
   async #send(action: Send<E, Candidate>): Promise<void> {

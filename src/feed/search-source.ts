@@ -8,7 +8,7 @@ import { type Match } from '../search/verify/match.ts';
 import { UNCONFIRMED_KEY } from '../verify/checks.ts';
 import { BATCH_BYTES_MAX, BATCH_ITEMS_MAX } from './batches.ts';
 import { type Slice } from './schedule.ts';
-import { CANDIDATE_BYTES, readingSession, sizeOf, watchLog, type Candidate, type Source } from './source.ts';
+import { CANDIDATE_BYTES, readingSession, watchLog, type Candidate, type Source } from './source.ts';
 
 /** A search ends after this many events, so that a rare match does not wait for a long scan. */
 const READ_EVENTS_MAX = 100_000;
@@ -85,7 +85,11 @@ export function searchSource(session: Session, selection: Selection, signal: Abo
 
   return {
     pageVersions: Number.MAX_SAFE_INTEGER,
-    watch: async (beyond) => (size = sizeOf(await watchLog(session, beyond, signal))),
+    async watch(beyond) {
+      const watched = await watchLog(session, beyond, signal);
+      ({ size } = watched);
+      return watched;
+    },
     async locate(since) {
       const end = size;
       if (end === 0) return 0;

@@ -1,11 +1,11 @@
 // The log as feeds read it, and the part that all sources share: following its verified size.
-import { hasCode } from '../base/errors.ts';
+import { hasCode, type QedError } from '../base/errors.ts';
 import { sleep } from '../base/sleep.ts';
 import { type Session } from '../client/session.ts';
 import { acceptEmptyLog } from '../search/verify/empty-log.ts';
 import { type Match } from '../search/verify/match.ts';
 import { requireComplete } from '../verify/checks.ts';
-import { EmptyLogError, latest } from '../verify/live/accept-snapshot.ts';
+import { EmptyLogError, latest, OldSnapshotError } from '../verify/live/accept-snapshot.ts';
 import { get } from '../verify/live/caller.ts';
 import { deadline, type AcceptedSnapshot, type VerifierSession } from '../verify/live/session.ts';
 import { createTenantResolver } from '../verify/live/tenant-keys.ts';
@@ -23,12 +23,18 @@ export interface Candidate extends Item {
   readonly match: () => Iterator<void, Match | undefined>;
 }
 
+export interface Watched {
+  readonly size: number;
+  /** Set if the snapshot exceeds the maximum age, so that later events may be hidden. */
+  readonly ageError?: QedError | undefined;
+}
+
 /** Every result is verified, and all are in one history. */
 export interface Source<E> {
   /** The number of versions that one read may cover. */
   readonly pageVersions: number;
   /** Returns the size of the log. With `beyond`, it first waits a while for a larger one. */
-  readonly watch: (beyond: number | undefined) => Promise<number>;
+  readonly watch: (beyond: number | undefined) => Promise<Watched>;
   /** Where a feed starts that is to have the events logged at or after the time. */
   readonly locate: (time: Date) => Promise<number>;
   /** Reads a prefix of the versions. Reads must skip none beyond the first size of `watch`. */
@@ -40,28 +46,27 @@ export const CANDIDATE_BYTES = 2_000;
 const POLL_MS = 1_000;
 const LONG_POLL_MS = 20_000;
 
-/** Returns the latest snapshot, or undefined for an empty log. */
+/** Returns the latest snapshot, which proves its events at any age. An empty log has none. */
 export async function watchLog(
   session: VerifierSession,
   beyond: number | undefined,
   signal: AbortSignal,
-): Promise<AcceptedSnapshot | undefined> {
+): Promise<Watched & { readonly pinned?: AcceptedSnapshot }> {
   if (beyond !== undefined) await waitForEvents(session, beyond, signal);
   try {
     const pinned = await latest(session);
     requireComplete(session, pinned.checks);
-    return pinned;
+    return { pinned, size: sizeOf(pinned) };
   } catch (error) {
+    if (error instanceof OldSnapshotError)
+      return { pinned: error.snapshot, size: sizeOf(error.snapshot), ageError: error };
     if (!(error instanceof EmptyLogError)) throw error;
     acceptEmptyLog(session);
-    return undefined;
+    return { size: 0 };
   }
 }
 
-/**
- * The session for reads up to a size that `watchLog` has accepted. That size has passed the maximum
- * age, and no older response is accepted, so its events stay deliverable when the log falls quiet.
- */
+/** The session for reads up to a size from `watchLog`, which alone checks the maximum age. */
 export function readingSession(session: Session): Session {
   const reading: Session = {
     ...session,

@@ -26,7 +26,10 @@ export interface FeedStatus {
   readonly lastError: { readonly at: string; readonly message: string } | null;
 }
 
-type Progress = Pick<Schedule<FeedEntry, Item>, 'size' | 'tip' | 'violation' | 'logTrouble' | 'saveTrouble'>;
+type Progress = Pick<
+  Schedule<FeedEntry, Item>,
+  'size' | 'tip' | 'violation' | 'logTrouble' | 'ageTrouble' | 'saveTrouble'
+>;
 
 const iso = (time: number): string => new Date(time).toISOString();
 const sentence = (text: string): string => (text.endsWith('.') ? text : `${text}.`);
@@ -34,7 +37,8 @@ const sentence = (text: string): string => (text.endsWith('.') ? text : `${text}
 export function describeFeed(feed: Feed<FeedEntry, Item>, progress: Progress, now: number): FeedStatus {
   const { entry, batch, read = -1, refused, unreadable } = feed;
   const { deliveredAt, lastError } = feed.history;
-  const { size, tip, violation, logTrouble, saveTrouble } = progress;
+  const { size, tip, violation, saveTrouble } = progress;
+  const logTrouble = progress.logTrouble ?? progress.ageTrouble;
   const isEarly = feed.awaitsStart(size, now);
   const isBehind = !isEarly && (size === undefined || read < tip);
   const oldest = batch.length > 0 || isBehind || violation ? feed.nextTime : (logTrouble?.since ?? now);

@@ -30,7 +30,7 @@ const sourceOf = (log: SignedLog, options: Partial<ClientOptions> = {}) =>
   );
 
 async function versionsOf(source: TenantSource): Promise<number[]> {
-  const page = await source.read(1, await source.watch(undefined), feeds);
+  const page = await source.read(1, (await source.watch(undefined)).size, feeds);
   return page.sliceOf(feeds[0]!).items.map(({ version }) => version);
 }
 
@@ -47,7 +47,7 @@ it('lets other feeds run between the terms of a query on one event', async () =>
   const entry = { name: 'a', tenant: 'acme', url: 'http://a.test', query: 'ann NOT (b OR c OR d OR e OR f)' };
   const feed = parseList(Buffer.from(JSON.stringify({ feeds: [entry] }))).valid[0]!;
   const source = sourceOf(honest);
-  const { items } = (await source.read(1, await source.watch(undefined), [feed])).sliceOf(feed);
+  const { items } = (await source.read(1, (await source.watch(undefined)).size, [feed])).sliceOf(feed);
   let turns = 0;
   const seen = new Set<number>();
   let time = 0;
@@ -85,7 +85,7 @@ it('takes no other error for an empty log, which cannot have a maximum age', asy
     const transport = () => Promise.resolve(jsonResponse(404, { code, message: code }));
     return sourceOf(honest, { transport, maxAgeMs }).watch(undefined);
   };
-  expect(await watch('log-empty')).toBe(0);
+  expect(await watch('log-empty')).toEqual({ size: 0 });
   await expect(watch('log-empty', 1_000)).rejects.toThrow('could not verify');
   await expect(watch('not-found')).rejects.toThrow('not-found');
 });
@@ -125,7 +125,7 @@ describe('a log whose payloads have expired', () => {
       };
     }
     const read = async (from: number) =>
-      (await source.read(from, await source.watch(undefined), feeds)).sliceOf(feeds[0]!);
+      (await source.read(from, (await source.watch(undefined)).size, feeds)).sliceOf(feeds[0]!);
     return { chains, growTo, read };
   }
 

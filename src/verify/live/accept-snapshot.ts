@@ -22,19 +22,36 @@ const ROLLBACK_BACKOFF = { initialMs: 50, maxMs: 5_000 };
 /** The node reports an empty log, and no verified head contradicts it. */
 export class EmptyLogError extends QedError {}
 
+/** The latest snapshot has passed every check but the maximum age. */
+export class OldSnapshotError extends QedError {
+  readonly #snapshot: AcceptedSnapshot;
+
+  constructor(message: string, snapshot: AcceptedSnapshot, hint?: string) {
+    super('head-stale', message, { hint });
+    this.#snapshot = snapshot;
+  }
+
+  /** It proves its events, but not that there are no later ones. A getter keeps it out of logs. */
+  get snapshot(): AcceptedSnapshot {
+    return this.#snapshot;
+  }
+}
+
 /**
  * The last event exceeds the maximum age, and the client requires no cosignatures that could date
  * the snapshot later. Every honest log causes this while it is idle.
  */
-export class QuietLogError extends QedError {
+export class QuietLogError extends OldSnapshotError {
   /** The size of the rejected snapshot. The log has at least these events. */
   readonly size: number;
 
-  constructor(message: string, size: number) {
-    super('head-stale', message, {
-      hint: 'The log may only be idle. Raise the maximum age, or use a trust file that requires cosignatures.',
-    });
-    this.size = size;
+  constructor(message: string, snapshot: AcceptedSnapshot) {
+    super(
+      message,
+      snapshot,
+      'The log may only be idle. Raise the maximum age, or use a trust file that requires cosignatures.',
+    );
+    this.size = snapshot.signedSnapshot.snapshot.version + 1;
   }
 }
 
@@ -121,8 +138,9 @@ export async function acceptSnapshot(
     waitMs: until - now() - QUORUM_MARGIN_MS,
   });
   if (quorum) checks.push(QUORUM_CHECK);
-  if (since >= 0) checks.push(...checkAge(session, signed, quorum ?? null));
-  return { signedSnapshot: signed, cosigned: quorum?.cosigned, earlier: quorum?.earlier, checks };
+  const accepted = { signedSnapshot: signed, cosigned: quorum?.cosigned, earlier: quorum?.earlier, checks };
+  if (since >= 0) checks.push(...checkAge(session, accepted, quorum ?? null));
+  return accepted;
 }
 
 /** Throws unless a later page is from the pinned snapshot. A fork yields evidence. */
@@ -161,10 +179,11 @@ function readPublished(json: unknown): readonly unknown[] {
  */
 function checkAge(
   { maxAgeMs, now }: VerifierSession,
-  { snapshot }: SignedSnapshot,
+  accepted: AcceptedSnapshot,
   quorum: Quorum | null,
 ): readonly Check[] {
   if (maxAgeMs === undefined) return [];
+  const { snapshot } = accepted.signedSnapshot;
   const time = quorum === null ? snapshot.time : quorum.time && quorum.time * 1000;
   if (time === undefined) {
     throw new QedError(
@@ -184,7 +203,7 @@ function checkAge(
   if (age <= maxAgeMs)
     return [passed('freshness', `at most ${maxAgeMs / 1000} s old, according to ${clock}`)];
   const message = `the latest snapshot is ${age} ms old; the maximum age is ${maxAgeMs} ms`;
-  throw quorum ? new QedError('head-stale', message) : new QuietLogError(message, snapshot.version + 1);
+  throw quorum ? new OldSnapshotError(message, accepted) : new QuietLogError(message, accepted);
 }
 
 export function headSource(session: VerifierSession, until: number, known?: unknown): HeadSource {
