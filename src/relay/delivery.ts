@@ -75,7 +75,7 @@ export async function deliverBatch(
     archivedSize = await log.archivedSize();
     attempts = (await log.lookUp(rows)).map((lookup, i) => ({ row: rows[i]!, ...lookup }));
   } catch (caught) {
-    const failure = unparseableAs('server-failed', toQedError(caught));
+    const failure = toQedError(caught);
     await outbox.postpone(
       rows.map((row) => ({ row, position: row.position, delayMs: 0, error: describe(failure) })),
     );

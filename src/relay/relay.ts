@@ -5,6 +5,7 @@ import { logThrottled, withHint, type Logger } from '../base/logger.ts';
 import { backoffMs } from '../base/retry.ts';
 import { repeat, stopAll, sleep } from '../base/sleep.ts';
 import { RULE_LABELS_MAX } from '../protocol/label-rules/derive.ts';
+import { unparseableAs } from '../verify/live/unparseable.ts';
 import { deliverBatch, isViolation, THROTTLE_MS, toQedError } from './delivery.ts';
 import { createLogClient, createNodeCheck, type Connection, type LogClient } from './log-client.ts';
 import { type Backlog, type Outbox } from './outbox.ts';
@@ -85,7 +86,7 @@ export class Relay {
       this.#hasConnected = true;
       return claimed === 0 ? POLL_MS : 0;
     } catch (caught) {
-      const error = toQedError(caught);
+      const error = unparseableAs('server-failed', toQedError(caught));
       if (isViolation(error) && this.#log) this.#log.violation = error;
       const state = this.#log?.violation
         ? 'delivery has stopped until a restart or a new trust file'
