@@ -18,6 +18,7 @@ export const SECURITY_CODE = [
   'src/features/single-sign-on',
   'src/features/viewer-tokens',
   'src/feed/address-guard.ts',
+  'src/feed/bucket',
   'src/http/auth.ts',
   'src/http/tenant-access.ts',
   'src/node/token-keys',
