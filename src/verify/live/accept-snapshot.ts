@@ -31,7 +31,7 @@ export class OldSnapshotError extends QedError {
     this.#snapshot = snapshot;
   }
 
-  /** It proves its events, but not that there are no later ones. A getter keeps it out of logs. */
+  /** The snapshot proves its events, but not that none follow. A getter keeps it out of logs. */
   get snapshot(): AcceptedSnapshot {
     return this.#snapshot;
   }
