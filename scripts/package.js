@@ -20,7 +20,7 @@ const FILES = [
   'LICENSE',
 ];
 /** Generated secrets, and compiled modules: the bundles replace them. */
-const EXCLUDED = /^deploy[\\/](?:keys$|\.env)|^dist[\\/]src[\\/].*\.(?:js|map)$/;
+const EXCLUDED = /^deploy[\\/](?:cluster[\\/])?(?:keys$|\.env)|^dist[\\/]src[\\/].*\.(?:js|map)$/;
 const IMPORT = /(?:^(?:import|export)\b[^;'"]*\bfrom |^import |\bimport\()['"]([^'"]+)['"]/gm;
 
 /** The packages that type declarations import, transitively. */

@@ -54,7 +54,7 @@ async function deploy(processes: Processes, directory: string, settings: object 
   mkdirSync(join(directory, 'keys'));
   createKeyFiles(join(directory, 'keys/log_key.pem'), { name: 'example.org/audit', type: LOG_KEY });
   createKeyFiles(join(directory, 'keys/log_key_2.pem'), { name: 'example.org/audit/2', type: LOG_KEY });
-  const shipped = Object.entries(readSettings(join(ROOT, 'deploy/qed.json')));
+  const shipped = Object.entries(readSettings(join(ROOT, 'deploy/cluster/qed.json')));
   for (const host of HOSTS) {
     cpSync(join(directory, 'keys'), localize(host, '/etc/qed'), { recursive: true });
     const config = {

@@ -13,7 +13,7 @@ export function releaseNotes({ version, repository, url, server, client, wheel, 
 | The Python client | \`pip install ${wheel}==${version}\` |
 | The Go client | \`go get ${goModule}@v${version}\` |
 | The image, for amd64 and arm64 | \`docker pull ${image}:${version}\` |
-| The [Helm chart](${page('deploy/README.md#kubernetes')}) | \`helm pull ${charts}/qed --version ${version}\` |
+| The [Helm chart](${page('deploy/cluster/README.md#kubernetes')}) | \`helm pull ${charts}/qed --version ${version}\` |
 
 To check and compare exports with only a browser, download [verifier.html](${url}/releases/download/v${version}/verifier.html),
 and see [Keep evidence](${page('docs/guides/keep-evidence.md')}).

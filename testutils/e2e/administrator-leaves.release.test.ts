@@ -47,12 +47,12 @@ async function follow({ hosts, machines }: Scene, steps: readonly Step[]): Promi
 
 async function setUp(scene: Scene, settings: object): Promise<void> {
   const { hosts, machines, directory } = scene;
-  const config = join(directory, 'workshop/deploy/qed.json');
+  const config = join(directory, 'workshop/deploy/cluster/qed.json');
   writeFileSync(
     config,
     JSON.stringify({ ...(JSON.parse(readFileSync(config, 'utf8')) as object), ...settings }, undefined, 2),
   );
-  const [make, install, ...start] = stepsOf('systemd', 'deploy/README.md');
+  const [make, install, ...start] = stepsOf('systemd', 'deploy/cluster/README.md');
   await follow(scene, [make!, ...stepsOf('Prepare a standby key')]);
   for (const machine of machines) await hosts.run(install!, machine);
   await follow(scene, start);

@@ -239,7 +239,7 @@ describeUnless(whyNoContainers())('the image', () => {
   );
 });
 
-/** Follows deploy/README.md. In the Compose file, only the image and the published ports differ. */
+/** Follows deploy/cluster/README.md. Only the image and the published ports differ. */
 async function prepareCompose(directory: string) {
   const keys = join(directory, 'keys');
   mkdirSync(keys, { mode: 0o700 });
@@ -253,7 +253,10 @@ async function prepareCompose(directory: string) {
     join(directory, '.env'),
     `QED_API_KEY=${KEY}\nQED_STORE_KEY=${KEY}s\nQED_AUDITOR_KEY=${KEY}a\n`,
   );
-  let text = readFileSync(join(DEPLOY, 'compose.yaml'), 'utf8').replace('image: qed\n', `image: ${image}\n`);
+  let text = readFileSync(join(DEPLOY, 'cluster/compose.yaml'), 'utf8').replace(
+    'image: qed\n',
+    `image: ${image}\n`,
+  );
   const ports: number[] = [];
   for (const published of [8800, 8801, 8802, 8888]) {
     ports.push(await freePort());

@@ -10,9 +10,9 @@ it('generated keys are excluded from git, the npm package and the image', () =>
     await Promise.resolve();
     for (const name of ['deploy', 'scripts', 'package.json', 'package-lock.json', '.gitignore'])
       cpSync(join(ROOT, name), join(directory, name), { recursive: true });
-    mkdirSync(join(directory, 'deploy', 'keys'), { recursive: true });
+    mkdirSync(join(directory, 'deploy/cluster', 'keys'), { recursive: true });
     for (const name of ['keys/log_key.pem', 'keys/log_key.pem.pub', '.env', '.env.nodes'])
-      writeFileSync(join(directory, 'deploy', name), 'secret');
+      writeFileSync(join(directory, 'deploy/cluster', name), 'secret');
     const list = (program: string, ...args: string[]): string =>
       execFileSync(program, args, { cwd: directory, encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] });
     list('git', 'init');
@@ -32,7 +32,7 @@ it('generated keys are excluded from git, the npm package and the image', () =>
     list(process.execPath, 'scripts/package.js');
     const packed = list('npm', 'pack', './dist/qed', '--dry-run', '--json', '--ignore-scripts');
     for (const found of [added, packed]) {
-      expect(found).toMatch('deploy/compose.yaml');
+      expect(found).toMatch('deploy/cluster/compose.yaml');
       expect(found).not.toMatch(/log_key|\.env/);
     }
   }));

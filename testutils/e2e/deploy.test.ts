@@ -11,14 +11,14 @@ testDeployment(it, readCompose);
 
 it('qed.json has options of qed start only', async () => {
   const known = await optionsOf('start');
-  const named = Object.keys(JSON.parse(read('qed.json')) as object);
+  const named = Object.keys(JSON.parse(read('cluster/qed.json')) as object);
   expect(named.filter((name) => !known.has(name))).toEqual([]);
-  expect(read('qed.service')).toMatch('ExecStart=/usr/bin/env qed start --config /etc/qed/qed.json');
+  expect(read('cluster/qed.service')).toMatch('ExecStart=/usr/bin/env qed start --config /etc/qed/qed.json');
 });
 
 it('the systemd sandbox allows listing interfaces and writing the archive', () => {
-  expect(read('qed.service')).toMatch(/^RestrictAddressFamilies=.*\bAF_NETLINK\b/m);
-  expect(read('qed.service')).toMatch(/^ReadWritePaths=-\/mnt\/archive$/m);
+  expect(read('cluster/qed.service')).toMatch(/^RestrictAddressFamilies=.*\bAF_NETLINK\b/m);
+  expect(read('cluster/qed.service')).toMatch(/^ReadWritePaths=-\/mnt\/archive$/m);
 });
 
 it('the image, the systemd unit and the scale guide give the allocator the same settings', () => {
@@ -26,7 +26,7 @@ it('the image, the systemd unit and the scale guide give the allocator the same 
     .map((pair) => pair.join('='))
     .join(' ');
   expect(read('Dockerfile')).toContain(`\nENV ${settings}\n`);
-  expect(read('qed.service')).toContain(`\nEnvironment=${settings}\n`);
+  expect(read('cluster/qed.service')).toContain(`\nEnvironment=${settings}\n`);
   expect(read('../docs/guides/scale.md')).toContain(settings);
 });
 
@@ -42,8 +42,8 @@ it('each alert has a runbook section', () => {
 it('Compose and systemd run qed feed with options that exist, and without the secrets of nodes', async () => {
   const known = await optionsOf('feed');
   const [service] = readCompose('feed');
-  const unit = read('qed-feed.service');
-  const guide = /^## Feeds$[^]*?^## /m.exec(read('README.md'))![0];
+  const unit = read('cluster/qed-feed.service');
+  const guide = /^## Feeds$[^]*?^## /m.exec(read('cluster/README.md'))![0];
   const names = Array.from(
     [...service!.args, unit, ...guide.match(/QED_\w+/g)!].join(' ').matchAll(/(?:--|QED_)([\w-]+)/g),
     ([, name]) => name!.toLowerCase().replaceAll('_', '-'),

@@ -7,7 +7,7 @@ const FOLDERS = ['.ci', 'agents', 'cmd', 'deploy', 'docs', 'examples', 'scripts'
 /** Installed packages, and caches such as .venv. */
 const GENERATED = /^(?:\.|node_modules$|__pycache__$)/;
 const LINK = /\]\(([^)\s]+)[^)]*\)|\b(?:src|href)="([^"]+)"|^\[[^\]^]+\]: +(\S+)/gm;
-const MENTION = /(?<![\w-])(?:docs\/[\w/-]+|deploy\/README)\.md(?:#[\w-]+)?/g;
+const MENTION = /(?<![\w-])(?:docs\/[\w/-]+|deploy\/(?:cluster\/)?README)\.md(?:#[\w-]+)?/g;
 
 function filesIn(folder: string): string[] {
   return readdirSync(join(ROOT, folder), { withFileTypes: true }).flatMap((entry) => {

@@ -435,7 +435,7 @@ groups:
           summary: 'The log failed verification, so {{ $labels.instance }} has stopped all feeds'
           runbook: docs/guides/operations.md#qedfeedverificationfailed
 
-  # These rules read kube-state-metrics or the node exporter: see deploy/README.md. They look back
+  # These rules read kube-state-metrics or the node exporter: see deploy/cluster/README.md. They look back
   # 14 days, so that they also notice a job that was deleted.
   - name: qed-jobs
     rules:

@@ -58,7 +58,7 @@ export class Compose implements Orchestrator {
         if (verb === 'rm') for (const name of names) this.#created.delete(name);
         return '';
       case 'volume rm':
-        for (const name of names.map((one) => one.replace('deploy_', ''))) {
+        for (const name of names.map((one) => one.replace('qed-cluster_', ''))) {
           assert(!this.#created.has(name), `the volume of ${name} is in use`);
           this.#runtime.deleteVolume(name);
         }
@@ -88,7 +88,7 @@ export class Compose implements Orchestrator {
 
   async #create(name: string): Promise<Container> {
     const { environment, volumes } = services[name]!;
-    const file = readFileSync('deploy/.env', 'utf8');
+    const file = readFileSync('deploy/cluster/.env', 'utf8');
     const lookUp = (key: string): string | undefined =>
       key === 'QED_BOOTSTRAP_NODE' ? this.bootstrapNode : new RegExp(`^${key}=(.*)`, 'm').exec(file)?.[1];
     const env = Object.entries(environment).flatMap(([key, text]) => {
@@ -98,7 +98,9 @@ export class Compose implements Orchestrator {
     });
     const mounts = volumes.map(async (volume) => {
       const [from, target, mode] = volume.includes(':') ? volume.split(':') : [undefined, volume];
-      const source = from?.startsWith('.') ? resolve('deploy', from) : await this.#runtime.volume(from);
+      const source = from?.startsWith('.')
+        ? resolve('deploy/cluster', from)
+        : await this.#runtime.volume(from);
       return { source, target, isReadOnly: mode === 'ro' };
     });
     return this.#runtime.create({ name, env: Object.fromEntries(env), mounts: await Promise.all(mounts) });

@@ -1,4 +1,4 @@
-// `npm run chaos containers`: installs the chart per deploy/README.md, with TLS and an archive, and
+// `npm run chaos containers`: installs the chart per its README, with TLS and an archive, and
 // runs docs/guides/kubernetes.md verbatim under load. After each procedure the cluster must be
 // healthy, and have every acknowledged event once. Needs root, iproute2 and Helm.
 //
@@ -114,8 +114,8 @@ function serveControl(): void {
 }
 
 async function install(): Promise<void> {
-  const readme = readScripts('deploy/README.md');
-  mkdirSync('deploy');
+  const readme = readScripts('deploy/cluster/README.md');
+  mkdirSync('deploy/cluster', { recursive: true });
   if (values.compose) {
     await runtime.connect([...NODES.map((at) => `node${at}`), ...ROLES].map((name) => [name]));
     serveControl();
@@ -150,7 +150,7 @@ async function perform(heading: string, script: string): Promise<void> {
       /qed member remove qed-node-3[^]*delete pvc data-qed-node-4/,
     );
   const resume = script.includes(' recover ') ? guide.get(RESUME)! : '';
-  await runScript(`${values.compose ? 'cd deploy\n' : ''}${script}${resume}`);
+  await runScript(`${values.compose ? 'cd deploy/cluster\n' : ''}${script}${resume}`);
   if (heading === 'Restart the nodes') assert.equal(load.refused, before.refused, 'refused connections');
   if (/^(Add|Remove|Enlarge) /.test(heading))
     assert.deepEqual(

@@ -35,7 +35,7 @@ export async function createHosts(directory: string, machines: readonly string[]
     localAddresses.get(`${machine}:${port}`)!;
 
   cpSync(DEPLOY, join(workshop, 'deploy'), { recursive: true });
-  const config = join(workshop, 'deploy', 'qed.json');
+  const config = join(workshop, 'deploy', 'cluster/qed.json');
   const settings = JSON.parse(readFileSync(config, 'utf8')) as object;
   writeFileSync(config, JSON.stringify({ ...settings, archive: '/mnt/archive' }, undefined, 2));
   for (const machine of machines) {

@@ -29,7 +29,7 @@ export async function startPrometheus(
   directory: string,
   resolveTarget: (target: string) => string,
 ): Promise<Prometheus> {
-  const config = parse(readFileSync(join(DEPLOY, 'prometheus.yaml'), 'utf8')) as object;
+  const config = parse(readFileSync(join(DEPLOY, 'cluster/prometheus.yaml'), 'utf8')) as object;
   const rules = readFileSync(join(MONITORING, 'rules.yaml'), 'utf8').replace(/^ +for: .*\n/gm, '');
   writeFileSync(join(directory, 'rules.yaml'), rules);
   const global = { scrape_interval: '3s', scrape_timeout: '3s', evaluation_interval: '1s' };

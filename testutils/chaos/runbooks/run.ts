@@ -1,5 +1,5 @@
 // `npm run chaos runbooks`: tests the Compose and Helm deployments, then runs the procedures in
-// docs/guides/operations.md verbatim on nodes set up per deploy/README.md.
+// docs/guides/operations.md verbatim on nodes set up per deploy/cluster/README.md.
 // A client appends throughout, and no acknowledged event may be lost.
 //
 //   --only "Upgrade"     one procedure, after the cluster was set up
@@ -67,9 +67,9 @@ async function execute(procedures: readonly Procedure[], directory: string): Pro
   }
 }
 
-/** Follows the systemd section of deploy/README.md. */
+/** Follows the systemd section of deploy/cluster/README.md. */
 async function setUp(hosts: Hosts): Promise<void> {
-  const [make, install, ...start] = read('deploy/README.md').find(
+  const [make, install, ...start] = read('deploy/cluster/README.md').find(
     ({ heading }) => heading === 'systemd',
   )!.steps;
   await hosts.run(make!);

@@ -37,7 +37,7 @@ const composeFile = z.looseObject({
 });
 
 export function readServices(): z.output<typeof composeFile>['services'] {
-  return composeFile.parse(parse(readFileSync(join(DEPLOY, 'compose.yaml'), 'utf8'), { merge: true }))
+  return composeFile.parse(parse(readFileSync(join(DEPLOY, 'cluster/compose.yaml'), 'utf8'), { merge: true }))
     .services;
 }
 

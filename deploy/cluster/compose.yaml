@@ -1,9 +1,11 @@
 # Three nodes, a store for snapshots and alerts, and the agents that watch the log. Read
-# deploy/README.md first: it makes the keys and the .env file.
-#   QED_BOOTSTRAP_NODE=node0 docker compose -f deploy/compose.yaml up --build     the first time
-#   docker compose -f deploy/compose.yaml up                               ever after
-#   docker compose -f deploy/compose.yaml --profile monitoring up          with Prometheus and Grafana
-#   docker compose -f deploy/compose.yaml --profile feed up                with the customers' feeds
+# deploy/cluster/README.md first: it makes the keys and the .env file.
+#   QED_BOOTSTRAP_NODE=node0 docker compose -f deploy/cluster/compose.yaml up --build     the first time
+#   docker compose -f deploy/cluster/compose.yaml up                               ever after
+#   docker compose -f deploy/cluster/compose.yaml --profile monitoring up          with Prometheus and Grafana
+#   docker compose -f deploy/cluster/compose.yaml --profile feed up                with the customers' feeds
+name: qed-cluster
+
 x-service: &service # Built by node0. In a public registry, this name is someone else's.
   image: qed
   pull_policy: never
@@ -56,7 +58,7 @@ x-agent-environment: &agent-environment
 services:
   node0:
     <<: *node
-    build: { context: .., dockerfile: deploy/Dockerfile }
+    build: { context: ../.., dockerfile: deploy/Dockerfile }
     environment: { <<: *node-environment, QED_NODE_ID: node0, QED_ADVERTISE_HOST: node0 }
     ports: ['127.0.0.1:8800:8800']
     volumes: ['node0:/data', 'archive:/archive', './keys:/keys:ro', /tmp]
@@ -101,7 +103,7 @@ services:
       <<: *agent-environment
       QED_METRICS_ADDR: ':18100'
       # A read-only key, for headers and payloads.
-      QED_API_KEY: ${QED_AUDITOR_KEY:?see deploy/README.md}
+      QED_API_KEY: ${QED_AUDITOR_KEY:?see deploy/cluster/README.md}
     # Stores a full replica of the trees.
     deploy: { resources: { limits: { cpus: '1', memory: 2g } } }
     command: >-
@@ -136,7 +138,7 @@ services:
     ports: ['127.0.0.1:9090:9090']
     volumes:
       - ./prometheus.yaml:/etc/prometheus/prometheus.yml:ro
-      - ./chart/monitoring/rules.yaml:/etc/prometheus/rules.yaml:ro
+      - ../chart/monitoring/rules.yaml:/etc/prometheus/rules.yaml:ro
       - prometheus:/prometheus
   grafana:
     image: grafana/grafana:12.3.1
@@ -152,6 +154,6 @@ services:
     volumes:
       - ./grafana/source.yaml:/etc/grafana/provisioning/datasources/source.yaml:ro
       - ./grafana/dashboards.yaml:/etc/grafana/provisioning/dashboards/dashboards.yaml:ro
-      - ./chart/monitoring/dashboard.json:/var/lib/grafana/dashboards/qed.json:ro
+      - ../chart/monitoring/dashboard.json:/var/lib/grafana/dashboards/qed.json:ro
 
 volumes: { node0, node1, node2, node3, node4, archive, store, publisher, auditor, monitor, feed, prometheus }
