@@ -42,6 +42,7 @@ import {
 } from './auth.ts';
 import { AuthFailures } from './auth-failures.ts';
 import { ownerOf } from './owner.ts';
+import { checkPublicAccess, proxiedStrangerOf } from './connections/public-address.ts';
 import { logRequests } from './request-log.ts';
 import { createTenantShare } from './tenant-resource-limit.ts';
 import {
@@ -313,6 +314,7 @@ export async function createApp(options: AppOptions): Promise<App> {
     const confirmsKey = consistency ? consistency === 'stale' : isAdministrative(scope);
     this.credential = await credentialOf(options.access(), this.headers, confirmsKey);
     checkAccess(options.access(), scope, this.credential);
+    checkPublicAccess(this, scope);
   });
   // Rejects unauthorized requests before reading their body.
   app.addHook('onRequest', (request, reply, done) => {
@@ -340,6 +342,7 @@ export async function createApp(options: AppOptions): Promise<App> {
     request.credential = credential;
     openRequests.begin(reply);
     checkAccess(access, scope, request.credential);
+    checkPublicAccess(request, scope);
     if (scope === 'append' || revealsDigests(scope)) checkExpectedBinding(credential, request.headers);
     const isOpen = !hasKeys(access);
     // DNS rebinding could expose open reads. With TLS, certificate validation prevents it.
@@ -395,8 +398,10 @@ export async function createApp(options: AppOptions): Promise<App> {
       max: limits.rateMax,
       timeWindow: 1000,
       // Tenants and their viewers behind one proxy must not use up each other's limit.
-      keyGenerator: ({ ip, credential }) =>
-        isBound(credential) ? `${normalizeIP(ip)} ${ownerOf(credential)}` : normalizeIP(ip),
+      keyGenerator: (request) => {
+        const address = proxiedStrangerOf(request) ?? normalizeIP(request.ip);
+        return isBound(request.credential) ? `${address} ${ownerOf(request.credential)}` : address;
+      },
       errorResponseBuilder: () =>
         new QedError('rate-limited', `rate limit of ${limits.rateMax} requests per second exceeded`),
     });
@@ -522,7 +527,7 @@ export function toPublicError(error: unknown, request: FastifyRequest): QedError
   const known = toQedError(error);
   if (scopeOf(request) === 'append') recordAppendError(request, known.code);
   if (known.code === 'unauthorized' && request.credential.rejection)
-    return request.server.authFailures.record(request.ip, known);
+    return request.server.authFailures.record(proxiedStrangerOf(request) ?? request.ip, known);
   if (errorTable[known.code].status >= 500 && !UNLOGGED.includes(known.code)) logFailure(request, known);
   if (known.kind !== 'bug') return known;
   return new QedError('bug', 'internal error; see the server logs');

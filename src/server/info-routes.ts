@@ -3,6 +3,7 @@ import { z } from 'zod';
 import { errorTable } from '../base/errors.ts';
 import { type App, type AppOptions } from '../http/create-server.ts';
 import { livenessRoute, PROBE } from '../http/monitoring-routes.ts';
+import { isFromPublicAddress } from '../http/connections/public-address.ts';
 import { validate } from '../http/validation.ts';
 import { damageWarning, incompatibilityWarning } from '../node/health.ts';
 import { type Node } from '../node/node.ts';
@@ -38,6 +39,7 @@ export function infoRoutes(app: App, node: Node, options: InfoOptions): void {
         tags: ['node'],
         operationId: 'getInfo',
         summary: 'Get the identity and status of the node',
+        description: 'The public address returns only `origin`, `vkey`, `version` and `embedOrigins`.',
         response: { 200: infoResponse },
       },
     },
@@ -45,6 +47,7 @@ export function infoRoutes(app: App, node: Node, options: InfoOptions): void {
       const { role, term } = node.cluster.status();
       const { origin, nodeId, signer, cosigner } = identity;
       const { keepsEvents, version = null } = node.reader;
+      if (isFromPublicAddress({ headers })) return { origin, vkey: signer.vkey, version, embedOrigins };
       const who = { nodeId, origin, vkey: signer.vkey, nodeVkey: cosigner.vkey };
       const leaderId = node.cluster.leader()?.nodeId ?? null;
       // Tells the console that a proxy signs its requests in.

@@ -1,0 +1,176 @@
+// What the public address passes, and to whom. A route that is not listed here must be private.
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { describeUnless } from '../../fixtures/prerequisites.ts';
+import { OPERATOR_KEY } from '../../fixtures/servers.ts';
+import { freePort } from '../../fixtures/temp.ts';
+import { withProcesses } from '../harness/processes.ts';
+import { noCaddy, startCaddy, type ProxyResponse } from './caddy.ts';
+import { withProxiedLog } from './proxied-log.ts';
+
+/** The weakest credential that each route accepts once the log has a tenant. GET includes HEAD. */
+const PUBLIC: Readonly<Record<string, 'none' | 'viewer' | 'admin'>> = {
+  'GET /': 'none',
+  'GET /console.js': 'none',
+  'GET /console.css': 'none',
+  'GET /console.svg': 'none',
+  'GET /ml-dsa.js': 'none',
+  'GET /viewer.js': 'none',
+  'GET /verifier.html': 'none',
+  'GET /keep-evidence.html': 'none',
+  'GET /info': 'none',
+  'GET /snapshots/latest': 'none',
+  'GET /snapshots/0': 'none',
+  'POST /proofs/incremental': 'none',
+  'GET /snapshots': 'viewer',
+  'GET /snapshots/:version': 'viewer',
+  'GET /search': 'viewer',
+  'POST /search': 'viewer',
+  'GET /search/stats': 'viewer',
+  'POST /search/stats': 'viewer',
+  'POST /proofs/label': 'viewer',
+  'POST /suggestions/labels': 'viewer',
+  'GET /events': 'admin',
+  'GET /events/:version': 'admin',
+  'POST /proofs/membership': 'admin',
+  'POST /proofs/membership/bulk': 'admin',
+  'POST /proofs/blocks': 'admin',
+  'POST /proofs/events': 'admin',
+};
+const EVENT = { action: 'user.login', actor: { id: 'usr_81' } };
+const JSON_TYPE = { 'content-type': 'application/json' };
+const ADMIN = { 'api-key': OPERATOR_KEY };
+const SECRET = 'secret-of-the-monitor';
+const SERVICES = ['node', 'relay', 'feed', 'backup', 'audit'];
+
+/** Only the node sends a content security policy. It validates a body after the credential. */
+function outcomeOf({ status, headers }: ProxyResponse): string {
+  if (!headers['content-security-policy']) return status === 404 ? 'private' : `proxy ${status}`;
+  return status === 200 || status === 400 ? 'served' : String(status);
+}
+
+function expectedOutcome(route: string, who: string): string {
+  const weakest = PUBLIC[route.replace('HEAD', 'GET')];
+  if (weakest === undefined) return 'private';
+  if (weakest === 'none' || weakest === who || who === 'admin') return 'served';
+  return who === 'viewer' ? '403' : '401';
+}
+
+describeUnless(noCaddy)('the public address', () => {
+  it('passes only the listed routes, before and after the first tenant', () =>
+    withProxiedLog({}, async ({ caddy, admin, routes }) => {
+      const all = [...routes, 'GET /snapshots/0'];
+      expect(all).toEqual(expect.arrayContaining([...Object.keys(PUBLIC), 'GET /metrics', 'POST /join']));
+      async function walk(keys: Readonly<Record<string, string | undefined>>): Promise<void> {
+        for (const [who, key] of Object.entries(keys)) {
+          const headers = { ...JSON_TYPE, ...(key && { authorization: `Bearer ${key}` }) };
+          const found: string[] = [];
+          for (const route of all) {
+            const [method = '', path = ''] = route.replace(/:\w+|\*/g, '1').split(' ');
+            const body = method === 'POST' ? '{}' : undefined;
+            found.push(`${who} ${route}: ${outcomeOf(await caddy.send(path, { method, headers, body }))}`);
+          }
+          expect(found).toEqual(all.map((route) => `${who} ${route}: ${expectedOutcome(route, who)}`));
+        }
+      }
+      for (let i = 0; i < 2; i++) await admin.record(EVENT);
+      const keys = { none: undefined, bogus: 'made-up', admin: OPERATOR_KEY };
+      await walk(keys);
+      await walk({ ...keys, viewer: (await admin.createViewerToken({ tenant: 'acme' })).token });
+    }));
+
+  it('gives a stranger no history and no address, however the request is written', () =>
+    withProxiedLog({}, async ({ caddy, admin }) => {
+      for (let i = 0; i < 2; i++) await admin.record(EVENT);
+      const disguised = `/tile/../info /tile/%2e%2e/info /tile/..%2finfo /info/../members /info%2fshards //info
+        /INFO /%69nfo /info/ /info;/shards /info%3f/shards /info#/shards /info%0a /snapshots/0/../1
+        /snapshots/0x1 /snapshots/%31 /members?/info ${caddy.url}/members`;
+      for (const path of disguised.split(/\s+/))
+        expect([path, outcomeOf(await caddy.send(path, { headers: ADMIN }))]).toEqual([path, 'private']);
+      const history = `/snapshots/01 /snapshots/1?version=0 /snapshots?from=0&limit=1&limit=9
+        /snapshots?%66rom=1 /snapshots/1?stale=true /events?from=99&wait=30`;
+      const tricks = [
+        {},
+        { connection: 'qed-public-client' },
+        { 'qed-public-client': '' },
+        { 'api-key': '' },
+      ];
+      for (const path of history.split(/\s+/))
+        for (const headers of tricks)
+          expect([path, outcomeOf(await caddy.send(path, { headers }))]).toEqual([path, '401']);
+      expect((await caddy.send('/snapshots/0?version=1')).status).toBe(400);
+      expect((await caddy.send('/info')).text).not.toMatch(/127\.0\.0\.1|node0/);
+      expect(JSON.parse((await caddy.send('/info/shards')).text)).toEqual({
+        code: 'not-found',
+        message: expect.any(String),
+        hint: expect.stringContaining('private address'),
+      });
+    }));
+
+  it('compresses responses, holds a long poll, and bounds bodies', () =>
+    withProxiedLog({}, async ({ caddy, admin }) => {
+      await admin.record(EVENT);
+      const poll = caddy.send('/events?from=1&wait=30', { headers: ADMIN });
+      expect(await Promise.race([poll, sleep(300, 'waiting')])).toBe('waiting');
+      await admin.record({ ...EVENT, action: 'user.logout' });
+      expect((await poll).text).toContain('user.logout');
+      const page = await caddy.send('/events', { headers: { ...ADMIN, 'accept-encoding': 'gzip' } });
+      expect(page.headers['content-encoding']).toBe('gzip');
+      const headers = { ...ADMIN, ...JSON_TYPE, 'transfer-encoding': 'chunked' };
+      const body = ' '.repeat(256 * 1024 + 1);
+      const large = await caddy.send('/proofs/label', { method: 'POST', headers, body });
+      expect([outcomeOf(large), JSON.parse(large.text).code]).toEqual(['proxy 413', 'body-too-large']);
+    }));
+
+  it('passes health checks with their secret, names the remedy of an outage, and logs no secret', () =>
+    withProcesses(async (processes, directory) => {
+      const ports = new Map<string, number>();
+      for (const name of SERVICES) ports.set(name, await freePort());
+      const addresses = [...ports].map(([name, port]) => [`${name.toUpperCase()}_ADDR`, `127.0.0.1:${port}`]);
+      const variables = { HEALTH_SECRET: SECRET, ...Object.fromEntries(addresses) };
+      const caddy = await startCaddy(processes, directory, variables);
+      for (const [name, port] of ports) {
+        const path = `/health/${SECRET}/${name}`;
+        const down = await caddy.send(path);
+        const { hint } = JSON.parse(down.text) as { hint: string };
+        expect(down.status).toBe(503);
+        expect(hint).toMatch(new RegExp(`compose up -d ${name}.*systemctl restart qed-${name}`));
+        expect(hint.includes('#a-dead-disk')).toBe(name === 'node');
+
+        let status = 200;
+        const service = createServer(({ url }, response) => {
+          // Caddy logs the request of a response that breaks off.
+          if (url === '/health') response.writeHead(status).end(name);
+          else response.write('part', () => response.destroy());
+        });
+        await once(service.listen(port, '127.0.0.1'), 'listening');
+        try {
+          for (status of [200, 503]) {
+            expect(await caddy.send(`${path}?cache=1`)).toMatchObject({ status, text: name });
+            expect(await caddy.send(path, { method: 'HEAD' })).toMatchObject({ status });
+          }
+          expect((await caddy.send(path, { method: 'POST' })).status).toBe(404);
+          for (const wrong of ['', '*', SECRET.toUpperCase(), SECRET.slice(1), '{env.HEALTH_SECRET}'])
+            expect((await caddy.send(`/health/${wrong}/${name}`)).status).toBe(404);
+          await caddy.send('/search?q=alice', { headers: ADMIN }).catch(() => undefined);
+        } finally {
+          service.close().closeAllConnections();
+        }
+      }
+      const { status, text } = await caddy.send('/search?q=alice', { headers: ADMIN });
+      expect([status, JSON.parse(text).code]).toEqual([503, 'unreachable']);
+      expect(text).not.toMatch(/127\.0\.0\.1|systemctl/);
+      await caddy.process.kill('SIGTERM');
+      expect(caddy.process.output()).toContain('admin endpoint disabled');
+      expect(caddy.process.output()).not.toMatch(new RegExp(`${SECRET}|${OPERATOR_KEY}|alice`));
+    }));
+
+  it.each([{}, { HEALTH_SECRET: '' }])('has no health URL with %j', (variables) =>
+    withProcesses(async (processes, directory) => {
+      const caddy = await startCaddy(processes, directory, variables);
+      for (const path of ['/health', '/health/node', '/health//node', '/health/./node', '/health/x/node'])
+        expect([path, outcomeOf(await caddy.send(path))]).toEqual([path, 'private']);
+    }),
+  );
+});
