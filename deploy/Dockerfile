@@ -15,7 +15,7 @@ RUN apt-get update && apt-get install -y --no-install-recommends tini \
   && rm -rf /var/lib/apt/lists/* /var/cache/apt/* /usr/local/lib/node_modules /opt/yarn* \
     /usr/local/bin/npm /usr/local/bin/npx /usr/local/bin/corepack /usr/local/bin/yarn* \
   && ln -s /qed/dist/bin/qed /usr/local/bin/qed \
-  && install -d -o 1000 -g 1000 -m 0700 /data /archive
+  && install -d -o 1000 -g 1000 -m 0700 /data /archive /var/lib/qed /var/lib/qed-backup
 COPY --from=build /qed/dist/image /qed
 WORKDIR /qed
 # A release adds its version and source.

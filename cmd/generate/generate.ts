@@ -1,4 +1,4 @@
-// qed generate: creates a log key or TLS certificates. Never overwrites a file.
+// qed generate: creates a deployment, a signing key or TLS certificates. Never overwrites a file.
 import { join } from 'node:path';
 import { makeDirectorySync } from '../../src/base/make-directory.ts';
 import { createKeyFiles, writeNewFiles } from '../../src/crypto/keys.ts';
@@ -9,6 +9,7 @@ import { usage } from '../cli/flags.ts';
 import { readPassphrase } from '../cli/passphrase.ts';
 import { type Command, type CommandNode } from '../cli/command.ts';
 import { SUMMARIES } from '../cli/summaries.ts';
+import { deploymentCommand } from './deployment.ts';
 
 const keypairOptions = {
   out: { alias: 'o', type: 'string', default: './log_key.pem', describe: 'File for the private key' },
@@ -98,5 +99,5 @@ const certs: Command<typeof certsOptions> = {
 export const generateCommand: CommandNode = {
   command: 'generate',
   describe: SUMMARIES.generate,
-  commands: [keypair, certs],
+  commands: [deploymentCommand, keypair, certs],
 };

@@ -1,11 +1,15 @@
 // qed recover: continues the log under a new key and origin, from a stopped node or an archive.
 import { join } from 'node:path';
-import type { RecoveryReport } from '../../src/recovery/recover.ts';
+import { type InferredOptionTypes } from 'yargs';
+import type { LogSigner } from '../../src/crypto/signer.ts';
+import type { RecoverOptions, RecoveryReport } from '../../src/recovery/recover.ts';
 import type { SignedTree } from '../../src/replay/stored-head.ts';
 import { openFiles } from '../archive/locations.ts';
 import { type Command } from '../cli/command.ts';
 import { restrictNewFiles } from '../cli/daemon.ts';
 import { readText, usage } from '../cli/flags.ts';
+import { readPassphrase } from '../cli/passphrase.ts';
+import { type ProcessContext } from '../cli/process-context.ts';
 import { headOptions, readTrust, readTrustText, trustOption } from '../cli/trust-flag.ts';
 import { startOptions, readNodeOptions } from '../start/flags.ts';
 import { describeGaps } from '../../src/storage/sealed/gaps.ts';
@@ -28,7 +32,11 @@ const options = {
     ...startOptions.archive,
     describe: 'Archive that the node will start with; the new key takes it over',
   },
-  trust: { ...trustOption, demandOption: true },
+  trust: trustOption,
+  deployment: {
+    type: 'string',
+    describe: 'Folder of qed generate deployment; it supplies --path, --trust, --archive and the new key',
+  },
   from: { type: 'string', describe: 'Archive to restore into an empty data directory; it is only read' },
   to: {
     type: 'string',
@@ -45,6 +53,7 @@ const options = {
   },
   'dry-run': { type: 'boolean', default: false, describe: 'Report what would be kept, and change nothing' },
 } as const;
+type Flags = InferredOptionTypes<typeof options>;
 
 export const recoverCommand: Command<typeof options> = {
   command: 'recover',
@@ -55,6 +64,7 @@ export const recoverCommand: Command<typeof options> = {
     'It prints the new trust file; repeat it if it is interrupted. It accepts all flags of qed start, and compares ' +
     'the data with --etcd-endpoints, --archive and --mirror-url. The new key takes over --archive. See docs/guides/recovery.md.',
   examples: [
+    ['$0 recover --deployment /etc/qed --accept-data-loss', 'after one machine has lost its disk'],
     ['$0 recover --trust key-1.pem.pub -y key-2.pem > trust.txt', 'change the key of a single node'],
     [
       '$0 recover --trust key-1.pem.pub -y key-2.pem --from s3://backups/audit --archive s3://backups/audit --accept-data-loss > trust.txt',
@@ -63,38 +73,80 @@ export const recoverCommand: Command<typeof options> = {
   ],
   async run(flags, context) {
     restrictNewFiles();
-    const keyPath = flags['private-key'];
-    if (keyPath === undefined)
-      throw usage('--private-key is required', { hint: 'Create a new key with qed generate keypair.' });
-    const { recover } = await import('../../src/recovery/recover.ts');
-    const { readLogKey } = await import('../../src/node/startup/identity.ts');
     context.defer(await limitMemory(readMemory(flags.memory), context.err));
-    const node = await readNodeOptions(flags);
-    const signer = readLogKey(keyPath, node, readTrust(flags.trust).next);
-    const head =
-      flags.head === undefined ? undefined : readText(flags.head, '--head', 'Expected a signed checkpoint.');
-    const from = flags.from === undefined ? undefined : await openFiles(flags.from, '--from', flags, context);
-    /** For --from without --head, which overrides a stored head that a thief may have signed. */
-    async function checkHistory(signed: SignedTree): Promise<void> {
-      const { openStoredHeads } = await import('../archive/stored-heads.ts');
-      const heads = openStoredHeads(flags.from!, readTrust(flags.trust), flags, context);
-      await heads.check(signed);
-      for (const caveat of heads.caveats()) context.err(`Not checked: ${describeCaveat(caveat)}.`);
-    }
-    async function storedHeads(): Promise<readonly string[]> {
-      const { openStoredHeads } = await import('../archive/stored-heads.ts');
-      return openStoredHeads(flags.path, readTrust(flags.trust), flags, context).checkpoints;
-    }
-    const report = await recover({
+    await (flags.deployment === undefined
+      ? recoverNode(flags, context)
+      : recoverFolder(flags.deployment, flags, context));
+  },
+};
+
+async function recoverNode(flags: Flags, context: ProcessContext): Promise<void> {
+  const { trust, 'private-key': keyPath } = flags;
+  if (trust === undefined) throw usage('--trust is required', { hint: "Pass the log's current trust file." });
+  if (keyPath === undefined)
+    throw usage('--private-key is required', { hint: 'Create a new key with qed generate keypair.' });
+  const { readLogKey } = await import('../../src/node/startup/identity.ts');
+  const identity = { origin: flags.origin, passphrase: readPassphrase() };
+  const signer = readLogKey(keyPath, identity, readTrust(trust).next);
+  const report = await runRecovery({ ...flags, trust }, signer, context, (recover) => recover());
+  if (flags['dry-run']) return;
+  context.out(report.trust.trimEnd());
+  printSteps(signer.verifier.name, remainingSteps(report, flags.path, keyPath, flags.archive), context);
+}
+
+async function recoverFolder(folder: string, flags: Flags, context: ProcessContext): Promise<void> {
+  for (const name of ['to', 'archive', 'origin', 'raftpath'] as const)
+    if (flags[name] !== undefined)
+      throw usage(`--${name} cannot be combined with --deployment`, {
+        hint: `The node's settings are in ${join(folder, 'node.env')}.`,
+      });
+  const { asOwnerOf, deploymentSteps, recoverDeployment, refuseDamaged } = await import('./deployment.ts');
+  const origin = await recoverDeployment({
+    folder,
+    keyPath: flags['private-key'],
+    isDryRun: flags['dry-run'],
+    async recover(settings, signer) {
+      const merged = { ...flags, ...settings, from: flags.from ?? settings.from };
+      const report = await runRecovery(merged, signer, context, (recover) =>
+        asOwnerOf(settings.path, () => recover({ needsArchive: true, onDamage: refuseDamaged })),
+      );
+      return report.trust;
+    },
+  });
+  if (origin !== undefined) printSteps(origin, deploymentSteps(folder, flags['accept-data-loss']), context);
+}
+
+/** Reads the flags and the files that they name, lets `start` begin, and prints the findings. */
+async function runRecovery(
+  flags: Flags & { readonly trust: string },
+  signer: LogSigner,
+  context: ProcessContext,
+  start: (recover: (more?: Partial<RecoverOptions>) => Promise<RecoveryReport>) => Promise<RecoveryReport>,
+): Promise<RecoveryReport> {
+  const { recover } = await import('../../src/recovery/recover.ts');
+  const { openStoredHeads } = await import('../archive/stored-heads.ts');
+  const node = await readNodeOptions(flags);
+  const head =
+    flags.head === undefined ? undefined : readText(flags.head, '--head', 'Expected a signed checkpoint.');
+  const from = flags.from === undefined ? undefined : await openFiles(flags.from, '--from', flags, context);
+  const headsOf = (location: string) => openStoredHeads(location, readTrust(flags.trust), flags, context);
+  // --head overrides a stored head, which a thief may have signed.
+  const heads = flags.from !== undefined && head === undefined ? headsOf(flags.from) : undefined;
+  async function checkHistory(signed: SignedTree): Promise<void> {
+    await heads?.check(signed);
+    for (const caveat of heads?.caveats() ?? []) context.err(`Not checked: ${describeCaveat(caveat)}.`);
+  }
+  const report = await start((more) =>
+    recover({
       ...node,
       archive: node.archive?.store,
       trust: readTrustText(flags.trust),
       signer,
       from,
       to: flags.to,
-      storedHeads,
+      storedHeads: () => Promise.resolve(headsOf(flags.path).checkpoints),
       head,
-      checkHistory: head === undefined ? checkHistory : undefined,
+      checkHistory: heads && checkHistory,
       isRevoked: flags.revoke,
       acceptsDataLoss: flags['accept-data-loss'],
       isDryRun: flags['dry-run'],
@@ -103,20 +155,22 @@ export const recoverCommand: Command<typeof options> = {
       onSkippedSnapshot: (reason) => context.err(`ATTENTION: skipped a state snapshot: ${reason}.`),
       onGaps: (lost) =>
         context.err(`ATTENTION: ${describeGaps(lost)}; not checked: ${describeCaveat('lost-state')}.`),
-    }).finally(() => node.archive?.store.close());
-    context.err(formatFindings(report));
-    if (flags['dry-run']) {
-      const consent = report.warnings.length > 0 ? ' A recovery requires --accept-data-loss.' : '';
-      const place = report.to === undefined ? '' : ` The log would continue in ${report.to}.`;
-      context.err(`Dry run: nothing was changed.${place}${consent}`);
-      return;
-    }
-    context.out(report.trust.trimEnd());
-    context.err(`The log continues as ${signer.verifier.name}. Remaining steps:`);
-    for (const [at, step] of remainingSteps(report, flags.path, keyPath, flags.archive).entries())
-      context.err(`  ${at + 1}. ${step}`);
-  },
-};
+      ...more,
+    }),
+  ).finally(() => node.archive?.store.close());
+  context.err(formatFindings(report));
+  if (flags['dry-run']) {
+    const consent = report.warnings.length > 0 ? ' A recovery requires --accept-data-loss.' : '';
+    const place = report.to === undefined ? '' : ` The log would continue in ${report.to}.`;
+    context.err(`Dry run: nothing was changed.${place}${consent}`);
+  }
+  return report;
+}
+
+function printSteps(origin: string, steps: readonly string[], { err }: ProcessContext): void {
+  err(`The log continues as ${origin}. Remaining steps:`);
+  for (const [at, step] of steps.entries()) err(`  ${at + 1}. ${step}`);
+}
 
 function formatFindings({ cut, time, term, warnings, notes = [] }: RecoveryReport): string {
   const facts = [`Cut: size ${cut}`];

@@ -95,6 +95,10 @@ export interface RecoverOptions
   readonly to?: string | undefined;
   /** The checkpoints that commands on this machine have verified. Such a copy must match them. */
   readonly storedHeads?: (() => Promise<readonly string[]>) | undefined;
+  /** Called if the data in `path` does not open. It can throw, to prevent the copy. */
+  readonly onDamage?: ((path: string) => void) | undefined;
+  /** Fails, instead of warning, if the new key cannot take over `archive`. */
+  readonly needsArchive?: boolean | undefined;
   /** The etcd that the node was on. */
   readonly etcd?: EtcdConfig | undefined;
   readonly acceptsDataLoss?: boolean | undefined;
@@ -173,6 +177,7 @@ async function recoverIfDamaged(context: Context): Promise<RecoveryReport | unde
     const to = context.to ?? `${resolve(path)}-recovered`;
     const target = isDryRun ? join(scratch.path, 'recovered') : to;
     const source = { path, scratch, damage };
+    if (damage) context.onDamage?.(path);
     return { ...(await run({ ...context, source, path: target, raftPath: join(target, 'raft') })), to };
   }
   return withScratchCopy(context, inspect).catch((error: unknown) => {
@@ -420,7 +425,7 @@ async function carryOut(plan: RecoveryPlan, state: StateMachine, context: Contex
 /** A failure is only a warning if the node has all events, and so can fill a new location. */
 async function takeOverArchive(
   state: StateMachine,
-  { archive, signer, trustRoot, isDryRun = false }: Context,
+  { archive, needsArchive, signer, trustRoot, isDryRun = false }: Context,
 ): Promise<string[]> {
   if (!archive) return [];
   const tree = treeOf(state);
@@ -436,6 +441,7 @@ async function takeOverArchive(
   } catch (error) {
     if (!(error instanceof QedError)) throw error;
     const message = `the new key has not taken over the archive: ${error.message}`;
+    if (needsArchive) throw new QedError(error.code, message, { hint: error.hint ?? 'Repeat this command.' });
     if (state.sealed.evictedEnd === 0)
       return [`${message}. Repeat this command, if necessary with a new --archive`];
     throw new QedError(error.code, message, {

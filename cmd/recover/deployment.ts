@@ -1,0 +1,192 @@
+// qed recover --deployment: recovers the node of a deployment folder under its standby key, and
+// then gives the folder that signing key, the new trust file and the next standby key.
+//
+// Replacing the trust file is the commit point. Before it, a repeated command resumes the recovery.
+// After it, the command only installs the signing key, without which the node does not start.
+import { chmodSync, existsSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { parseEnv } from 'node:util';
+import { writeFileAtomicSync } from '../../src/base/atomic-file.ts';
+import { QedError } from '../../src/base/errors.ts';
+import { makeDirectorySync } from '../../src/base/make-directory.ts';
+import { publicKeyOf } from '../../src/crypto/ed25519-node.ts';
+import { equalBytes } from '../../src/crypto/encoding.ts';
+import { readPrivateKey } from '../../src/crypto/keys.ts';
+import { createLogSigner, type LogSigner } from '../../src/crypto/signer.ts';
+import { formatVkey, type Verifier } from '../../src/crypto/vkey.ts';
+import { readState } from '../../src/node/startup/directory-state.ts';
+import { hasIdentity, readLogKey } from '../../src/node/startup/identity.ts';
+import { parseTrust, type TrustRoot } from '../../src/verify/trust.ts';
+import { readText, usage } from '../cli/flags.ts';
+import { readPassphrase } from '../cli/passphrase.ts';
+import {
+  API_KEYS,
+  FOLDER_MODES,
+  giveToImageUser,
+  newSigningKey,
+  nextOrigin,
+  NODE_SETTINGS,
+  OFFLINE,
+  PUBLIC_MODE,
+  SECRET_MODE,
+  SIGNING_KEY,
+  signingKeyFiles,
+  standbyFile,
+  standbyPath,
+  TRUST_FILE,
+  trustFile,
+  type FolderFile,
+  type SigningKey,
+  type Variables,
+} from '../generate/deployment-folder.ts';
+
+/** The flags of `qed recover` that a deployment folder decides. */
+export interface FolderFlags {
+  readonly path: string;
+  readonly archive: string;
+  readonly 'cache-size': string | undefined;
+  /** The archive, unless the node still has its data. */
+  readonly from: string | undefined;
+  /** The text of the trust file. */
+  readonly trust: string;
+}
+
+export interface DeploymentRecovery {
+  readonly folder: string;
+  /** The path of a key to use instead of the standby key. */
+  readonly keyPath: string | undefined;
+  readonly isDryRun: boolean;
+  /** Recovers the data directory, and resolves with the new trust file. */
+  readonly recover: (flags: FolderFlags, signer: LogSigner) => Promise<string>;
+}
+
+/** Resolves with the log's new origin, or with undefined after a dry run. */
+export async function recoverDeployment(options: DeploymentRecovery): Promise<string | undefined> {
+  const { folder, isDryRun } = options;
+  const flags = readFolder(folder);
+  const trust = parseTrust(flags.trust);
+  const phase = phaseOf(folder, flags.path, trust);
+  if (phase !== 'unrecovered') {
+    if (isDryRun) return undefined;
+    if (phase === 'committed') installKey(folder, readStandby(folder, trust.log));
+    return trust.log.name;
+  }
+  const key = options.keyPath === undefined ? readStandby(folder, trust.next) : readKey(options.keyPath);
+  const continued = await options.recover(flags, createLogSigner(key.verifier.name, key.privateKey));
+  if (isDryRun) return undefined;
+  restoreModes(folder);
+  // A trust file that requires cosignatures cannot list a standby key.
+  const next = /^quorum none$/m.test(continued) ? newSigningKey(nextOrigin(key.verifier.name)) : undefined;
+  for (const kept of next ? [key, next] : [key]) write(folder, standbyFile(kept, readPassphrase()));
+  write(folder, trustFile(continued, next?.verifier));
+  installKey(folder, key);
+  return key.verifier.name;
+}
+
+export function deploymentSteps(folder: string, mayHaveLost: boolean): string[] {
+  return [
+    'Restart the services: docker compose up --detach --wait --force-recreate, or systemctl restart qed.target',
+    `Give your application ${join(folder, TRUST_FILE)}, and restart it. Its API key still works.`,
+    `The next standby key is in ${join(folder, OFFLINE)}. Save ${folder} off this machine again, and delete that subfolder here. Your earlier copy is out of date.`,
+    ...(mayHaveLost
+      ? [
+          'Repeat any erasures, holds, retention policies and revocations since the last entry. The relay repeats its events by itself.',
+          'API keys from qed key create are suspended. Review qed key list, then run qed key confirm.',
+        ]
+      : []),
+  ];
+}
+
+/** The services expect the data at one path, so a damaged directory is not copied to another. */
+export function refuseDamaged(path: string): never {
+  throw new QedError('node-mismatch', `cannot recover ${path}: its data is damaged`, {
+    hint: 'Stop the node, move the contents of that directory or volume elsewhere, and repeat this command. It then reads the archive.',
+  });
+}
+
+/** Runs `work` as the owner of a data directory, so that the node can open what root recovers. */
+export async function asOwnerOf<Result>(path: string, work: () => Promise<Result>): Promise<Result> {
+  const owner = statSync(path, { throwIfNoEntry: false });
+  if (!owner || process.geteuid?.() !== 0) return work();
+  const group = process.getegid!();
+  process.setegid!(owner.gid);
+  process.seteuid!(owner.uid);
+  try {
+    return await work();
+  } finally {
+    process.seteuid!(0);
+    process.setegid!(group);
+  }
+}
+
+/** Also gives this process the node's access to the bucket, instead of that of the user's shell. */
+function readFolder(folder: string): FolderFlags {
+  const hint = `Copy your saved folder back to ${folder}, and run this command as root.`;
+  const read = (name: string) => readText(join(folder, name), '--deployment', hint);
+  const settings = parseEnv(read(NODE_SETTINGS)) as Variables;
+  const { QED_PATH: path, QED_ARCHIVE: archive, QED_CACHE_SIZE: cacheSize } = settings;
+  if (!path || !archive) throw usage(`${join(folder, NODE_SETTINGS)} must set QED_PATH and QED_ARCHIVE`);
+  for (const name of Object.keys(process.env))
+    if (name.startsWith('AWS_')) Reflect.deleteProperty(process.env, name);
+  for (const [name, value] of Object.entries(settings)) if (!name.startsWith('QED_')) process.env[name] = value;
+  const from = hasIdentity(path) ? undefined : archive;
+  return { path, archive, 'cache-size': cacheSize, from, trust: read(TRUST_FILE) };
+}
+
+/** How far an earlier run has come. Once the node has started, the next run is a new recovery. */
+function phaseOf(folder: string, path: string, { log }: TrustRoot): 'unrecovered' | 'committed' | 'installed' {
+  const { state, vkey } = readState(path) ?? {};
+  if (state !== 'recovered' || vkey !== formatVkey(log)) return 'unrecovered';
+  const publicKey = join(folder, `${SIGNING_KEY}.pub`);
+  return existsSync(publicKey) && readFileSync(publicKey, 'utf8').trim() === vkey ? 'installed' : 'committed';
+}
+
+function readStandby(folder: string, verifier: Verifier | undefined): SigningKey {
+  const instead = `run qed generate keypair --origin NEW_ORIGIN -o ${join(folder, 'new_key.pem')}, and pass that file as --private-key. Clients then stop until they have the new trust file.`;
+  if (!verifier)
+    throw usage(`${join(folder, TRUST_FILE)} lists no standby key`, { hint: `Instead, ${instead}` });
+  const path = join(folder, standbyPath(verifier));
+  if (!existsSync(path))
+    throw new QedError('key-missing', `the standby key ${path} is missing`, {
+      hint: `Copy the subfolder ${OFFLINE} back from your saved folder. If it is lost, ${instead}`,
+    });
+  // The key has been on other machines and media, which may not keep modes.
+  chmodSync(path, SECRET_MODE);
+  const privateKey = readPrivateKey(path, readPassphrase());
+  if (equalBytes(publicKeyOf(privateKey), verifier.publicKey)) return { privateKey, verifier };
+  throw new QedError('key-malformed', `${path} is not the key that the trust file lists`, {
+    hint: `Copy the subfolder ${OFFLINE} back from your saved folder.`,
+  });
+}
+
+function readKey(path: string): SigningKey {
+  const passphrase = readPassphrase();
+  return { privateKey: readPrivateKey(path, passphrase), verifier: readLogKey(path, { passphrase }).verifier };
+}
+
+/** A folder that was copied back may have any modes. */
+function restoreModes(folder: string): void {
+  for (const [name, mode] of Object.entries(FOLDER_MODES)) {
+    makeDirectorySync(join(folder, name));
+    chmodSync(join(folder, name), mode);
+  }
+  if (existsSync(join(folder, API_KEYS))) chmodSync(join(folder, API_KEYS), PUBLIC_MODE);
+}
+
+function installKey(folder: string, key: SigningKey): void {
+  for (const file of signingKeyFiles(key)) {
+    write(folder, file);
+    giveToImageUser(join(folder, file.path));
+  }
+  rmSync(join(folder, standbyPath(key.verifier)));
+}
+
+function write(folder: string, { path, content, mode }: FolderFile): void {
+  // With the command's strict umask, a service would find a new public file unreadable.
+  const umask = process.umask(0o022);
+  try {
+    writeFileAtomicSync(join(folder, path), content, mode);
+  } finally {
+    process.umask(umask);
+  }
+}

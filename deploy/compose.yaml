@@ -1,0 +1,130 @@
+# qed in production, on one machine. docs/guides/production.md has the commands, and /etc/qed the
+# keys and settings. An optional file .env, beside this one, can set:
+#   COMPOSE_PROFILES=relay,feed    the optional services to run
+#   PRIVATE_IP=10.0.0.5            where the application reaches the node; the default is 127.0.0.1
+name: qed
+
+x-service: &service
+  restart: unless-stopped
+  # Allows time to finish requests, and to upload the last events.
+  stop_grace_period: 40s
+  # A process cannot exit during a name lookup, which by default takes up to 40 s without a response.
+  dns_opt: ['timeout:2']
+  read_only: true
+  cap_drop: [ALL]
+  security_opt: ['no-new-privileges:true']
+  logging: { driver: json-file, options: { max-size: 10m, max-file: '5' } }
+
+x-qed: &qed
+  <<: *service
+  # The services node and setup build it. In a public registry, this name is someone else's.
+  image: qed
+  pull_policy: never
+
+x-build: &build { context: .., dockerfile: deploy/Dockerfile }
+
+# The whole subfolder is mounted, so that a service sees a trust file that a recovery has replaced.
+x-trust: &trust /etc/qed/trust:/etc/qed/trust:ro
+
+x-client: &client
+  QED_TRUST: /etc/qed/trust/trust.txt
+  QED_ENDPOINT: http://node:8800
+
+# The files of settings are optional here, because the command that writes them runs from this file too.
+services:
+  node:
+    <<: *qed
+    build: *build
+    command: >-
+      start --http-addr :8800 --gossip-addr off
+      --private-key /etc/qed/node/log_key.pem --api-keys-file /etc/qed/node/api_keys
+    env_file: [{ path: /etc/qed/node.env, required: false }]
+    environment:
+      QED_RECOVER_COMMAND: docker compose run --rm setup recover --deployment /etc/qed --accept-data-loss
+    ports: ['${PRIVATE_IP:-127.0.0.1}:8800:8800']
+    volumes: ['node:/var/lib/qed', '/etc/qed/node:/etc/qed/node:ro', /tmp]
+
+  proxy:
+    <<: *service
+    image: caddy:2.10
+    cap_add: [NET_BIND_SERVICE]
+    env_file: [{ path: /etc/qed/proxy.env, required: false }]
+    environment:
+      NODE_ADDR: node:8800
+      RELAY_ADDR: relay:18400
+      FEED_ADDR: feed:18500
+      BACKUP_ADDR: backup:18600
+      AUDIT_ADDR: audit:18700
+    ports: ['80:80', '443:443']
+    volumes: ['./Caddyfile:/etc/caddy/Caddyfile:ro', 'proxy:/data', /config]
+
+  backup:
+    <<: *qed
+    command: archive copy --every 1d --state-dir /var/lib/qed-backup/state --metrics-addr :18600
+    env_file: [{ path: /etc/qed/backup.env, required: false }]
+    environment: { QED_TRUST: /etc/qed/trust/trust.txt, XDG_CONFIG_HOME: /var/lib/qed-backup }
+    volumes: ['backup:/var/lib/qed-backup', *trust, /tmp]
+
+  audit:
+    <<: *qed
+    # The shell supplies the archive, which is an argument.
+    entrypoint: [tini, -s, --, sh, -c]
+    command: ['exec qed audit "$$ARCHIVE" --every 7d --state-dir /data/state --metrics-addr :18700']
+    env_file: [{ path: /etc/qed/audit.env, required: false }]
+    environment: { QED_TRUST: /etc/qed/trust/trust.txt, XDG_CONFIG_HOME: /data }
+    volumes: ['audit:/data', *trust, /tmp]
+
+  relay:
+    <<: *qed
+    profiles: [relay]
+    command: relay --no-discover --metrics-addr :18400
+    env_file: [{ path: /etc/qed/relay.env, required: false }]
+    environment: *client
+    volumes: [*trust]
+
+  feed:
+    <<: *qed
+    profiles: [feed]
+    command: feed --no-discover --state-dir /data --metrics-addr :18500
+    env_file: [{ path: /etc/qed/feed.env, required: false }]
+    environment: *client
+    ports: ['${PRIVATE_IP:-127.0.0.1}:18500:18500']
+    volumes: ['feed:/data', *trust]
+
+  # The administrator's commands, as in: docker compose run --rm qed status
+  qed:
+    <<: *qed
+    profiles: [commands]
+    restart: 'no'
+    # It shares the node's loopback interface, which has the management port.
+    network_mode: service:node
+    dns_opt: []
+    env_file: [{ path: /etc/qed/admin.env, required: false }]
+    environment: { XDG_CONFIG_HOME: /data }
+    working_dir: /data
+    command: status
+    volumes: ['admin:/data', *trust, /tmp]
+
+  # The two commands that write /etc/qed: generate and recover. No running service sees that folder.
+  setup:
+    image: qed
+    pull_policy: never
+    build: *build
+    profiles: [commands]
+    user: root
+    command: generate deployment --help
+    # These come from your shell, if they are set there.
+    environment:
+      - AWS_REGION
+      - AWS_DEFAULT_REGION
+      - AWS_ENDPOINT_URL
+      - AWS_ALLOW_HTTP
+      - AWS_ACCESS_KEY_ID
+      - AWS_SECRET_ACCESS_KEY
+      - AWS_SESSION_TOKEN
+      - READER_ACCESS_KEY_ID
+      - READER_SECRET_ACCESS_KEY
+      - QED_KEY_PASSPHRASE
+    volumes: ['/etc/qed:/etc/qed', 'node:/var/lib/qed', 'backup:/var/lib/qed-backup:ro']
+
+volumes: { node, proxy, backup, audit, feed, admin }
