@@ -128,13 +128,18 @@ function readFolder(folder: string): FolderFlags {
   if (!path || !archive) throw usage(`${join(folder, NODE_SETTINGS)} must set QED_PATH and QED_ARCHIVE`);
   for (const name of Object.keys(process.env))
     if (name.startsWith('AWS_')) Reflect.deleteProperty(process.env, name);
-  for (const [name, value] of Object.entries(settings)) if (!name.startsWith('QED_')) process.env[name] = value;
+  for (const [name, value] of Object.entries(settings))
+    if (!name.startsWith('QED_')) process.env[name] = value;
   const from = hasIdentity(path) ? undefined : archive;
   return { path, archive, 'cache-size': cacheSize, from, trust: read(TRUST_FILE) };
 }
 
 /** How far an earlier run has come. Once the node has started, the next run is a new recovery. */
-function phaseOf(folder: string, path: string, { log }: TrustRoot): 'unrecovered' | 'committed' | 'installed' {
+function phaseOf(
+  folder: string,
+  path: string,
+  { log }: TrustRoot,
+): 'unrecovered' | 'committed' | 'installed' {
   const { state, vkey } = readState(path) ?? {};
   if (state !== 'recovered' || vkey !== formatVkey(log)) return 'unrecovered';
   const publicKey = join(folder, `${SIGNING_KEY}.pub`);
@@ -161,7 +166,10 @@ function readStandby(folder: string, verifier: Verifier | undefined): SigningKey
 
 function readKey(path: string): SigningKey {
   const passphrase = readPassphrase();
-  return { privateKey: readPrivateKey(path, passphrase), verifier: readLogKey(path, { passphrase }).verifier };
+  return {
+    privateKey: readPrivateKey(path, passphrase),
+    verifier: readLogKey(path, { passphrase }).verifier,
+  };
 }
 
 /** A folder that was copied back may have any modes. */

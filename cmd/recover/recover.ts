@@ -108,7 +108,7 @@ async function recoverFolder(folder: string, flags: Flags, context: ProcessConte
     async recover(settings, signer) {
       const merged = { ...flags, ...settings, from: flags.from ?? settings.from };
       const report = await runRecovery(merged, signer, context, (recover) =>
-        asOwnerOf(settings.path, () => recover({ needsArchive: true, onDamage: refuseDamaged })),
+        asOwnerOf(settings.path, () => recover({ needsArchive: true, beforeCopy: refuseDamaged })),
       );
       return report.trust;
     },

@@ -429,7 +429,9 @@ export function readOrigins(list: readonly string[] | undefined): readonly strin
   );
 }
 
-export function readEmbedOrigins({ 'embed-origin': lists = [] }: Pick<StartFlags, 'embed-origin'>): readonly string[] {
+export function readEmbedOrigins({
+  'embed-origin': lists = [],
+}: Pick<StartFlags, 'embed-origin'>): readonly string[] {
   return lists
     .flatMap((list) => list.split(','))
     .map((origin) => {

@@ -96,7 +96,7 @@ export interface RecoverOptions
   /** The checkpoints that commands on this machine have verified. Such a copy must match them. */
   readonly storedHeads?: (() => Promise<readonly string[]>) | undefined;
   /** Called if the data in `path` does not open. It can throw, to prevent the copy. */
-  readonly onDamage?: ((path: string) => void) | undefined;
+  readonly beforeCopy?: ((path: string) => void) | undefined;
   /** Fails, instead of warning, if the new key cannot take over `archive`. */
   readonly needsArchive?: boolean | undefined;
   /** The etcd that the node was on. */
@@ -177,7 +177,7 @@ async function recoverIfDamaged(context: Context): Promise<RecoveryReport | unde
     const to = context.to ?? `${resolve(path)}-recovered`;
     const target = isDryRun ? join(scratch.path, 'recovered') : to;
     const source = { path, scratch, damage };
-    if (damage) context.onDamage?.(path);
+    if (damage) context.beforeCopy?.(path);
     return { ...(await run({ ...context, source, path: target, raftPath: join(target, 'raft') })), to };
   }
   return withScratchCopy(context, inspect).catch((error: unknown) => {

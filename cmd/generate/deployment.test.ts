@@ -1,0 +1,93 @@
+import { hash } from 'node:crypto';
+import { existsSync, mkdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { MANIFEST } from '../../src/archive/object-names.ts';
+import { openStore } from '../../src/archive/store/open-store.ts';
+import { withTempDir } from '../../testutils/fixtures/temp.ts';
+import {
+  ARCHIVE,
+  filesIn,
+  generate,
+  modeOf,
+  settingsOf,
+  withBucket,
+  type TestBucket,
+} from './deployment.suite.ts';
+
+const withFolder = (work: (folder: string, bucket: TestBucket) => Promise<void>) =>
+  withBucket((bucket) => withTempDir((directory) => work(join(directory, 'qed'), bucket)));
+
+it('gives each part only its own secrets, with the least scopes', () =>
+  withFolder(async (folder) => {
+    const { out, exitCode } = await generate(folder, { 'minimum-age': '90d' });
+    expect(exitCode).toBe(0);
+    const files = filesIn(folder);
+    const holders = (secret = '') => Object.keys(files).filter((name) => files[name]!.includes(secret));
+    const scopes = { admin: 'admin', application: 'append,read', relay: 'append,read', feed: 'read' };
+    for (const [part, scope] of Object.entries(scopes)) {
+      const key = settingsOf(folder, part)['QED_API_KEY']!;
+      expect(holders(key)).toEqual([`${part}.env`]);
+      expect(files['node/api_keys']).toContain(`${part} ${scope} ${hash('sha256', key)}\n`);
+      expect(out).not.toContain(key);
+    }
+    expect(holders('writer-$ecret #1')).toEqual(['node.env']);
+    expect(holders('reader-secret')).toEqual(['audit.env', 'backup.env']);
+    expect(holders(settingsOf(folder, 'feed')['QED_FEED_SECRET'])).toEqual(['application.env', 'feed.env']);
+    expect(holders(settingsOf(folder, 'proxy')['HEALTH_SECRET'])).toEqual(['proxy.env']);
+    expect(holders('PRIVATE KEY')).toEqual(['node/log_key.pem', expect.stringMatching(/^offline\//)]);
+    expect(settingsOf(folder, 'node')).toMatchObject({
+      QED_PRESET: 'audit',
+      QED_LIFETIME: '365d',
+      QED_MINIMUM_AGE: '90d',
+      AWS_SECRET_ACCESS_KEY: 'writer-$ecret #1',
+    });
+  }));
+
+it('closes a folder that Docker has created, and keeps only the public files readable', () =>
+  withFolder(async (folder) => {
+    process.umask(0o022);
+    mkdirSync(join(folder, 'trust'), { recursive: true });
+    process.umask(0o077);
+    expect(await generate(folder)).toMatchObject({ exitCode: 0 });
+    expect(['.', 'offline', 'node', 'trust'].map((name) => modeOf(folder, name)).join()).toBe(
+      '700,700,755,755',
+    );
+    const readable = Object.keys(filesIn(folder)).filter((name) => modeOf(folder, name) !== '600');
+    expect(readable).toEqual(['node/api_keys', 'node/log_key.pem.pub', 'trust/trust.txt']);
+  }));
+
+it('changes nothing in a second run', () =>
+  withFolder(async (folder) => {
+    await generate(folder);
+    const before = filesIn(folder);
+    expect((await generate(folder)).err).toMatch(/is not empty.*edit its \.env file/s);
+    expect(filesIn(folder)).toEqual(before);
+  }));
+
+it.each([
+  [{ domain: 'https://audit.example.org' }, {}, /not a host name/],
+  [{ archive: '/mnt/archive' }, {}, /not a bucket/],
+  [{ lifetime: 'a year' }, {}, /not a duration/],
+  [{ lifetime: '12m' }, {}, /m means minutes/],
+  [{ 'minimum-age': '400d' }, {}, /exceeds/],
+  [{ 'embed-origin': 'app.example.org' }, {}, /not an origin/],
+  [{}, { READER_ACCESS_KEY_ID: '' }, /READER_ACCESS_KEY_ID must be set/],
+  [{}, { AWS_SESSION_TOKEN: 'token' }, /temporary credentials/],
+  [{}, { READER_SECRET_ACCESS_KEY: "a'\nQED_TO='/b" }, /has a quote/],
+])('writes nothing for %j with %j', (flags, env, message) =>
+  withFolder(async (folder) => {
+    Object.assign(process.env, env);
+    expect((await generate(folder, flags)).err).toMatch(message);
+    expect(existsSync(folder)).toBe(false);
+  }),
+);
+
+it('writes nothing unless the bucket answers that it has no log', () =>
+  withFolder(async (folder, { denied }) => {
+    const store = await openStore(ARCHIVE);
+    await store.create(MANIFEST, new Uint8Array(1)).finally(() => store.close());
+    expect((await generate(folder)).err).toMatch(/already holds a log.*A dead disk/s);
+    denied.add('GET');
+    expect((await generate(folder, { archive: 's3://audit/other' })).err).toMatch(/AccessDenied/);
+    expect(existsSync(folder)).toBe(false);
+  }));

@@ -1,0 +1,159 @@
+import {
+  appendFileSync,
+  chmodSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { join } from 'node:path';
+import { openStore } from '../../src/archive/store/open-store.ts';
+import { parseTrust } from '../../src/verify/trust.ts';
+import { newKey } from '../../testutils/fixtures/recovery.ts';
+import { runQed } from '../../testutils/fixtures/run-client.ts';
+import { add, has, isReady, withTestCluster, type TestCluster } from '../../testutils/fixtures/servers.ts';
+import { until } from '../../testutils/fixtures/wait-until.ts';
+import {
+  ARCHIVE,
+  filesIn,
+  generate,
+  modeOf,
+  withBucket,
+  type TestBucket,
+} from '../generate/deployment.suite.ts';
+
+const LOSSY = '--accept-data-loss';
+
+/** A stopped node with one event, and its folder. */
+async function deploy(cluster: TestCluster, bucket: TestBucket) {
+  const [folder, data] = [join(cluster.path, 'qed'), join(cluster.path, 'a')];
+  await generate(folder);
+  appendFileSync(join(folder, 'node.env'), `QED_PATH='${data}'\n`);
+  const events: string[] = [];
+  /** Starts the node with the folder's key, finds all events, and adds another. */
+  async function serve(): Promise<void> {
+    const archive = { store: await openStore(ARCHIVE), everyMs: 20 };
+    const server = await cluster.start('a', { logKeyPath: join(folder, 'node/log_key.pem'), archive });
+    await until('it is ready', () => isReady(server));
+    expect(events.filter((event) => !has(server, event))).toEqual([]);
+    events.push(`event ${events.length}`);
+    expect(await add(server, events.at(-1)!)).toEqual({ status: 201 });
+    await cluster.stopGracefully(server);
+  }
+  await serve();
+  return {
+    ...bucket,
+    cluster,
+    folder,
+    data,
+    serve,
+    loseDisk: () => rmSync(data, { recursive: true }),
+    recover: (...flags: string[]) => runQed(['recover', '--deployment', folder, ...flags]),
+    trust: () => parseTrust(filesIn(folder)['trust/trust.txt']!),
+  };
+}
+
+const withDeployment = (work: (deployment: Awaited<ReturnType<typeof deploy>>) => Promise<void>) =>
+  withBucket((bucket) => withTestCluster(async (cluster) => work(await deploy(cluster, bucket))));
+
+it('continues under the standby key after each dead disk, from a copy with any modes', () =>
+  withDeployment(async ({ folder, serve, loseDisk, recover, trust }) => {
+    for (const [generation, mode] of [
+      [2, 0o777],
+      [3, 0o700],
+    ] as const) {
+      const { next } = trust();
+      loseDisk();
+      for (const name of ['.', 'node', 'trust', ...Object.keys(filesIn(folder))])
+        chmodSync(join(folder, name), mode);
+      process.env['AWS_ENDPOINT_URL_S3'] = 'http://127.0.0.1:1';
+      const { err, exitCode } = await recover(LOSSY);
+      expect(err).toMatch(`continues as audit.example.org/audit/${generation}.`);
+      expect(exitCode).toBe(0);
+      expect(trust()).toMatchObject({
+        log: next,
+        next: { name: `audit.example.org/audit/${generation + 1}` },
+      });
+      expect(readdirSync(join(folder, 'offline'))).toHaveLength(1);
+      const shared = ['.', 'node', 'node/api_keys', 'trust/trust.txt'];
+      expect(shared.map((name) => modeOf(folder, name)).join()).toBe('700,755,644,644');
+      await serve();
+    }
+  }));
+
+it('changes the key of an intact node without consent, and only once when repeated', () =>
+  withDeployment(async ({ folder, serve, recover }) => {
+    const first = await recover();
+    expect(first.exitCode).toBe(0);
+    expect(first.err).not.toContain('suspended');
+    const files = filesIn(folder);
+    expect(await recover()).toMatchObject({ exitCode: 0 });
+    expect(filesIn(folder)).toEqual(files);
+    await serve();
+  }));
+
+it('leaves the folder as it is without consent, in a dry run, and until it owns the archive', () =>
+  withDeployment(async ({ folder, denied, serve, loseDisk, recover }) => {
+    const files = filesIn(folder);
+    loseDisk();
+    expect((await recover()).err).toMatch(`${LOSSY} is required`);
+    expect((await recover('--dry-run')).err).toMatch('nothing was changed');
+    for (const method of ['GET', 'PUT']) {
+      denied.add(method);
+      expect((await recover(LOSSY)).exitCode).not.toBe(0);
+      denied.clear();
+    }
+    expect(filesIn(folder)).toEqual(files);
+    expect(await recover(LOSSY)).toMatchObject({ exitCode: 0 });
+    await serve();
+  }));
+
+it.each(['log_key.pem', 'log_key.pem.pub'])('resumes after it could not install %s', (name) =>
+  withDeployment(async ({ folder, serve, loseDisk, recover, trust }) => {
+    const { next } = trust();
+    const obstacle = join(folder, 'node', name);
+    loseDisk();
+    rmSync(obstacle);
+    mkdirSync(obstacle);
+    expect(await recover(LOSSY).catch(() => ({}))).not.toMatchObject({ exitCode: 0 });
+    rmSync(obstacle, { recursive: true });
+    expect(await recover(LOSSY)).toMatchObject({ exitCode: 0 });
+    expect(trust().log).toEqual(next);
+    await serve();
+  }),
+);
+
+it('asks for the standby key, and takes another key if that is lost', () =>
+  withDeployment(async ({ cluster, folder, serve, loseDisk, recover, trust }) => {
+    loseDisk();
+    rmSync(join(folder, 'offline'), { recursive: true });
+    expect((await recover(LOSSY)).err).toMatch(/standby key .* is missing.*Copy .* back.*--private-key/s);
+    expect(await recover(LOSSY, '-y', newKey(cluster).logKeyPath)).toMatchObject({ exitCode: 0 });
+    expect(trust()).toMatchObject({ log: { name: 'log/2' }, next: { name: 'log/3' } });
+    await serve();
+  }));
+
+it('refuses the spent standby key of a copy that is out of date', () =>
+  withDeployment(async ({ cluster, folder, serve, loseDisk, recover }) => {
+    cpSync(folder, `${folder}.saved`, { recursive: true });
+    await recover();
+    await serve();
+    loseDisk();
+    rmSync(folder, { recursive: true });
+    cpSync(`${folder}.saved`, folder, { recursive: true });
+    expect((await recover(LOSSY)).exitCode).not.toBe(0);
+    expect(await recover(LOSSY, '-y', newKey(cluster).logKeyPath)).toMatchObject({ exitCode: 0 });
+    await serve();
+  }));
+
+it('does not continue a damaged node in a directory that no service uses', () =>
+  withDeployment(async ({ data, serve, loseDisk, recover }) => {
+    writeFileSync(join(data, 'db/CURRENT'), 'damaged');
+    expect((await recover(LOSSY)).err).toMatch(/its data is damaged.*move the contents/s);
+    expect(existsSync(`${data}-recovered`)).toBe(false);
+    loseDisk();
+    expect(await recover(LOSSY)).toMatchObject({ exitCode: 0 });
+    await serve();
+  }));
