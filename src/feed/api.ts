@@ -4,8 +4,9 @@ import { QedError } from '../base/errors.ts';
 import { gauge, gauges } from '../base/metrics.ts';
 import { singleKey } from '../http/auth.ts';
 import { createApp, type App, type AppOptions } from '../http/create-server.ts';
-import { livenessRoute, metricsRoute, PROBE } from '../http/monitoring-routes.ts';
+import { healthRoute, livenessRoute, metricsRoute, PROBE } from '../http/monitoring-routes.ts';
 import { type Daemon, type DaemonStatus } from './daemon.ts';
+import { problemsOf } from './problems.ts';
 import { FEED_STATES } from './status.ts';
 
 /** A failover, or a restart of the application, may take this long without failing the check. */
@@ -30,6 +31,7 @@ export async function buildFeedApi(
       const health = healthOf(daemon.status());
       return reply.code(health.status === 'ready' ? 200 : 503).send(health);
     });
+  healthRoute(app, () => problemsOf(daemon.status(), Date.now()));
   metricsRoute(app, createRegistry(daemon));
 
   const config = { scope: 'admin' } as const;

@@ -69,8 +69,17 @@ export class BatchEncoder {
     { readonly at: number; readonly prepared: readonly Prepared[] }
   >();
 
+  /** One ID of the latest lookup that the route for names has answered. */
+  #answered: { readonly tenant: string | null; readonly ids: readonly string[] } | undefined;
+
   constructor(askNames?: Ask) {
-    this.#askNames = askNames;
+    this.#askNames =
+      askNames &&
+      (async (tenant, ids, signal) => {
+        const reply = await askNames(tenant, ids, signal);
+        if (reply.kind === 'found' && ids.length > 0) this.#answered = { tenant, ids: ids.slice(0, 1) };
+        return reply;
+      });
   }
 
   async encode(feed: EncodedFeed, attempt: Attempt, signal: AbortSignal): Promise<Batch> {
@@ -92,9 +101,19 @@ export class BatchEncoder {
       this.#late.set(feed, { at: Date.now(), prepared: prepared.slice(batch.skipped, batch.covered) });
     if (!failure || batch.events.length > 0) return batch;
     const tenant = selected[batch.skipped]?.match?.tenant ?? null;
-    const probe = failure.kind === 'failed' ? await this.#askNames?.(tenant, [], signal) : undefined;
+    const dependsOnData = failure.kind === 'failed' && (await this.#isRouteWorking(tenant, signal));
     const message = `The provider's route for names ${failure.reason}`;
-    return { ...batch, refusal: { kind: 'provider', message, dependsOnData: probe?.kind === 'found' } };
+    return { ...batch, refusal: { kind: 'provider', message, dependsOnData } };
+  }
+
+  /**
+   * Repeats a lookup that has worked for another tenant. A request without IDs is the second
+   * choice, because a route whose database is down may still answer it.
+   */
+  async #isRouteWorking(failing: string | null, signal: AbortSignal): Promise<boolean> {
+    const known = this.#answered;
+    const { tenant, ids } = known && known.tenant !== failing ? known : { tenant: failing, ids: [] };
+    return (await this.#askNames?.(tenant, ids, signal))?.kind === 'found';
   }
 
   /** If the items were late, returns the results for those first ones that are unchanged. */

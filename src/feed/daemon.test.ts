@@ -12,7 +12,7 @@ import { type Candidate } from './source.ts';
 const SIZE = 3_000;
 
 /** One event in 100 matches. */
-const candidateAt = (version: number): Candidate => ({
+const candidateAt = (version: number, tenant: string | undefined): Candidate => ({
   version,
   time: 0,
   bytes: 2_000,
@@ -20,7 +20,7 @@ const candidateAt = (version: number): Candidate => ({
   match: () => ({
     next: () => ({
       done: true,
-      value: version % 100 === 0 ? ({ version, text: '{"actor":{"id":"u"}}' } as Match) : undefined,
+      value: version % 100 === 0 ? ({ version, tenant, text: '{"actor":{"id":"u"}}' } as Match) : undefined,
     }),
   }),
 });
@@ -51,8 +51,9 @@ function open(pace: FeedEntry['pace'], answer: Answer, tenants = ['acme'], askNa
       watch: () => Promise.resolve({ size: SIZE, ...log }),
       locate: () => Promise.resolve(0),
       read(from, end) {
-        const items = Array.from({ length: end - from }, (_, n) => candidateAt(from + n));
-        return Promise.resolve({ end, time: 0, sliceOf: () => ({ items, end }) });
+        const itemsOf = ({ tenant }: FeedEntry) =>
+          Array.from({ length: end - from }, (_, n) => candidateAt(from + n, tenant));
+        return Promise.resolve({ end, time: 0, sliceOf: (entry) => ({ items: itemsOf(entry), end }) });
       },
     },
     store: { saved: new Map(), save: () => Promise.resolve() },
@@ -105,7 +106,7 @@ it.each([
 
 it.each([
   ["one tenant's IDs", 'warning', ['acme', 'acme'], 'failed', 1],
-  ['the IDs of several tenants', 'reason', ['acme', 'globex'], 'failed', 1],
+  ['the IDs of several tenants', 'warning', ['acme', 'globex'], 'failed', 1],
   ['every request', 'reason', ['acme'], 'failed', 0],
   ['a cause that it calls its own', 'reason', ['acme'], 'unavailable', 1],
 ] as const)(
@@ -124,11 +125,35 @@ it.each([
     const later = Date.now() + 60_000;
     const clock = jest.spyOn(Date, 'now').mockReturnValue(later);
     const health = await app.inject('/healthcheck');
+    const { statusCode } = await app.inject('/health');
     clock.mockRestore();
     await app.close();
+    expect(statusCode).toBe(member === 'warning' ? 200 : 503);
     expect(health.json()).toMatchObject({
       status: member === 'warning' ? 'ready' : 'not ready',
       [member]: "cannot deliver events. The provider's route for names fails",
     });
   },
 );
+
+it.each([
+  ['still answers', Infinity, undefined],
+  ['no longer answers', 1, 'delivery'],
+])('blames the data or the route for names, which %s for another tenant', async (_, answersMax, source) => {
+  let answers = 0;
+  const { daemon, stop } = open('stream', {}, ['acme', 'globex', 'initech'], async (tenant, ids) => {
+    if (ids.length === 0 || (tenant === 'acme' && answers++ < answersMax))
+      return { kind: 'found', findings: new Map() };
+    await until('a lookup has worked', () => daemon.status().delivered > 0);
+    return { kind: 'failed', reason: 'fails' };
+  });
+  const running = daemon.run(1_000);
+  const isPaused = () =>
+    daemon
+      .feeds()
+      .slice(1)
+      .every(({ state }) => state === 'paused');
+  await until('two feeds wait', () => answers > 0 && isPaused()).finally(() => stop.abort());
+  await running;
+  expect(daemon.status().problem?.source).toBe(source);
+});

@@ -56,12 +56,14 @@ export interface DaemonStatus {
   /** Set while the log's last event exceeds the maximum age, which is not a problem. */
   readonly quiet: QedError | undefined;
   /** The oldest problem that the operator has to solve. */
-  readonly problem: Problem | undefined;
-  /** A fault of the provider that holds back only one tenant, whose data may cause it. */
+  readonly problem: (Problem & { readonly source: ProblemSource }) | undefined;
+  /** A fault of the provider that holds back only the tenants whose data causes it. */
   readonly warning: QedError | undefined;
   readonly delivered: number;
   readonly failures: number;
 }
+
+export type ProblemSource = 'log' | 'cosignatures' | 'state' | 'list' | 'events' | 'delivery';
 
 type Problem = Pick<Trouble<QedError>, 'cause' | 'since'>;
 
@@ -135,13 +137,24 @@ export class FeedDaemon<E extends FeedEntry> implements Daemon {
 
   status(): DaemonStatus {
     const { size, violation, logTrouble, ageTrouble, saveTrouble, feeds } = this.#schedule;
-    const isolated = this.#isolatedFeeds();
-    const [first] = isolated;
+    const isIsolated = ({ refused }: Feed<E, Candidate>) =>
+      refused?.cause.dependsOnData === true && !this.#options.ownsDestination;
+    const first = [...feeds.values()].find(isIsolated);
     const warning = first && this.#operatorsRefusal(first)?.cause;
+    const from = (source: ProblemSource, one: Problem | undefined) =>
+      one && { source, cause: one.cause, since: one.since };
     const ofFeeds = [...feeds.values()].map(
-      (feed) => feed.unreadable ?? (isolated.has(feed) ? undefined : this.#operatorsRefusal(feed)),
+      (feed) =>
+        from('events', feed.unreadable) ??
+        (isIsolated(feed) ? undefined : from('delivery', this.#operatorsRefusal(feed))),
     );
-    const [problem] = [logTrouble, ageTrouble, saveTrouble, this.#listProblem, ...ofFeeds]
+    const [problem] = [
+      from('log', logTrouble),
+      from('cosignatures', ageTrouble),
+      from('state', saveTrouble),
+      from('list', this.#listProblem),
+      ...ofFeeds,
+    ]
       .filter((one) => one !== undefined)
       .sort((one, other) => one.since - other.since);
     const list = { readAt: this.#listReadAt, error: this.#listProblem?.cause };
@@ -276,16 +289,6 @@ export class FeedDaemon<E extends FeedEntry> implements Daemon {
     if (warning !== undefined && ownsDestination) logThrottled(logger, 'warn', warning);
     this.#checkpoints.set(entry, batch.checkpoint);
     return { done: batch.covered, sent };
-  }
-
-  /**
-   * The feeds that wait because of one customer's data. Several customers indicate an outage,
-   * because a route whose database is down may still answer a request without IDs.
-   */
-  #isolatedFeeds(): ReadonlySet<Feed<E, Candidate>> {
-    const feeds = [...this.#schedule.feeds.values()].filter(({ refused }) => refused?.cause.dependsOnData);
-    const isOneTenant = feeds.every(({ entry }) => entry.tenant === feeds[0]!.entry.tenant);
-    return new Set(isOneTenant && !this.#options.ownsDestination ? feeds : []);
   }
 
   /** The feed's refusal, if it is the operator who has to solve it. */

@@ -7,6 +7,7 @@ import { affordableConnections } from '../base/file-descriptors.ts';
 import { limitConnections } from './connections/connection-limit.ts';
 import { paceConnections } from './connections/pacing.ts';
 import { errorBody, plainHeaders, type Tls } from './create-server.ts';
+import { reportHealth, STARTING } from './monitoring-routes.ts';
 
 const CONNECTIONS_MAX = 1_024;
 /** Every connection is unauthenticated, and carries one short request. */
@@ -41,6 +42,7 @@ const respond: RequestListener = (request, response) => {
 
 function responseTo(path: string | undefined): readonly [status: number, body: object] {
   if (path === '/livez') return [200, { status: 'alive' }];
+  if (path === '/health') return reportHealth([STARTING]);
   const error = new QedError('busy', 'this node is starting: it is joining its cluster or loading its data', {
     hint: 'Retry later or on another node. The logs of this node show its progress.',
   });

@@ -2,7 +2,8 @@
 import { Counter, Registry } from 'prom-client';
 import { gauge } from '../base/metrics.ts';
 import { createApp, type App, type AppOptions } from '../http/create-server.ts';
-import { livenessRoute, metricsRoute, PROBE } from '../http/monitoring-routes.ts';
+import { healthRoute, livenessRoute, metricsRoute, PROBE } from '../http/monitoring-routes.ts';
+import { problemsOf } from './problems.ts';
 import { type RelayStatus } from './relay.ts';
 
 /** A failover of the database or the log may take this long without failing the health check. */
@@ -16,6 +17,7 @@ export async function buildRelayApi(status: () => RelayStatus, logger: AppOption
       const health = healthOf(status());
       return reply.code(health.status === 'ready' ? 200 : 503).send(health);
     });
+  healthRoute(app, () => problemsOf(status()));
   metricsRoute(app, createRegistry(status));
   return app;
 }

@@ -32,7 +32,7 @@ const now = (): number => Date.now() + skippedMs;
 const admin = (): Client => clientOf(api, { apiKey: 'admin', now });
 const deliver = (log = logClient(), excluded?: string[]) => deliverBatch(outbox, log, excluded);
 const claim = (leaseMs = LEASE_MS) => outbox.claim({ leaseMs, tenant: undefined, excludedTenants: [] });
-const EMPTY = { waiting: 0, retained: 0, oldestSeconds: 0 };
+const EMPTY = { waiting: 0, retained: 0, rejected: 0, oldestSeconds: 0 };
 
 async function openLog(options: Parameters<typeof openTestApi>[0] = {}): Promise<void> {
   const access = administrators('admin', 'other');
@@ -307,7 +307,8 @@ function errors(): void {
       unindexed: [],
       rejection,
     });
-    expect(outbox.errors()).toEqual(['too large (body-too-large)']);
+    expect(outbox.errors()).toEqual(['rejected: too large (body-too-large)']);
+    expect(await outbox.backlog()).toMatchObject({ rejected: 1 });
     expect(await claim()).toEqual([]);
   });
 

@@ -16,7 +16,7 @@ import { mayBeLogged } from '../client/append/send.ts';
 import { isRejection } from '../client/transport/classify-response.ts';
 import { unparseableAs } from '../verify/live/unparseable.ts';
 import { type LogClient } from './log-client.ts';
-import { type LogPosition, type Outbox, type OutboxRow, type Postponement } from './outbox.ts';
+import { REJECTED, type LogPosition, type Outbox, type OutboxRow, type Postponement } from './outbox.ts';
 
 export const LEASE_MS = 60_000;
 const APPENDS_MAX = 256;
@@ -130,7 +130,8 @@ async function appendAll(log: LogClient, attempts: readonly Attempt[]) {
 
 function postponementOf(attempt: Attempt): Postponement {
   const { row, position, error } = attempt;
-  return { row, position, delayMs: delayOf(attempt), error: error && describe(error) };
+  const prefix = isRowRejected(error) ? REJECTED : '';
+  return { row, position, delayMs: delayOf(attempt), error: error && prefix + describe(error) };
 }
 
 function delayOf({ row, isDigestAbsent, position, error }: Attempt): number {

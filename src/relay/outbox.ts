@@ -1,4 +1,8 @@
 // The outbox as the relay sees it: committed events that the log has not archived yet.
+import { QedError } from '../base/errors.ts';
+
+/** A failure of the database, as opposed to the log. Its hint quotes nothing. */
+export class OutboxError extends QedError {}
 
 /** Identifies an entry of the log. A version alone does not, because a recovery reuses versions. */
 export interface LogPosition {
@@ -36,11 +40,16 @@ export interface Postponement {
   readonly error: string | undefined;
 }
 
+/** Begins the error of a row that the log will not accept as it is. */
+export const REJECTED = 'rejected: ';
+
 export interface Backlog {
   /** Rows that are not known to be in the log. */
   readonly waiting: number;
   /** The age of the oldest of those; 0 if there is none. */
   readonly oldestSeconds: number;
+  /** The waiting rows whose last attempt the log has rejected. */
+  readonly rejected: number;
   /** Rows that are in the log, and wait for the archive. */
   readonly retained: number;
 }

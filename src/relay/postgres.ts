@@ -1,10 +1,17 @@
 // The outbox in PostgreSQL. Each call is one statement without session state, so it also works
 // through a connection pooler in transaction mode.
 import pg from 'pg';
-import { QedError, reasonOf } from '../base/errors.ts';
+import { reasonOf } from '../base/errors.ts';
 import { fieldOf } from '../base/json.ts';
 import { MEMBERSHIPS_MAX } from '../protocol/proofs/multiproof.ts';
-import { type Backlog, type LogPosition, type Outbox, type OutboxRow } from './outbox.ts';
+import {
+  OutboxError,
+  REJECTED,
+  type Backlog,
+  type LogPosition,
+  type Outbox,
+  type OutboxRow,
+} from './outbox.ts';
 
 /** A claim ends with the row that reaches this size. */
 const CLAIM_BYTES = 8 * 1024 * 1024;
@@ -37,6 +44,7 @@ const REMOVE = 'DELETE FROM qed.outbox WHERE id = ANY($1) AND salt = ANY($2)';
 
 const BACKLOG = `
   SELECT (count(*) - count(version))::float8 AS waiting, count(version)::float8 AS retained,
+    (count(*) FILTER (WHERE error LIKE '${REJECTED}%'))::float8 AS rejected,
     greatest(extract(epoch FROM now() - min(created_at) FILTER (WHERE version IS NULL)), 0)::float8 AS "oldestSeconds"
   FROM qed.outbox`;
 
@@ -73,7 +81,7 @@ export function openPostgresOutbox(url: string): Outbox {
     } catch (cause) {
       const hint =
         HINTS[String(fieldOf(cause, 'code'))] ?? 'Check DATABASE_URL, and that PostgreSQL is running.';
-      throw new QedError('store-failed', `cannot use the table qed.outbox: ${reasonOf(cause)}`, {
+      throw new OutboxError('store-failed', `cannot use the table qed.outbox: ${reasonOf(cause)}`, {
         hint,
         cause,
       });

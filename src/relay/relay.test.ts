@@ -103,8 +103,12 @@ it.each(['the log', 'the database'])('reports a long outage of %s, and resumes',
       'qed_relay_waiting 1',
     ]),
   );
+  expect((await get('/health')).statusCode).toBe(200);
+  world.time += 50_000;
+  expect((await get('/health')).statusCode).toBe(503);
   world.down = '';
   await appended(2);
+  expect((await get('/health')).json()).toEqual({ status: 'ok', problems: [] });
   expect((await get('/healthcheck')).json()).toEqual({ status: 'ready' });
 });
 

@@ -36,6 +36,8 @@ export interface RelayStatus {
   readonly appended: number;
   /** The latest measurement of the whole outbox. */
   readonly backlog: Backlog | undefined;
+  /** For how long measurements have been failing; 0 if the latest has succeeded. */
+  readonly unmeasuredSeconds: number;
 }
 
 /** Runs from its construction until `stop`. */
@@ -52,6 +54,7 @@ export class Relay {
   #hasConnected = false;
   #appended = 0;
   #backlog: Backlog | undefined;
+  #unmeasuredSince: number | undefined;
 
   constructor(options: RelayOptions) {
     this.#options = options;
@@ -63,11 +66,18 @@ export class Relay {
   }
 
   status(): RelayStatus {
+    const now = this.#options.connection.now();
     const failure = this.#failure && {
       error: this.#failure.error,
-      seconds: (this.#options.connection.now() - this.#failure.since) / 1000,
+      seconds: (now - this.#failure.since) / 1000,
     };
-    return { hasConnected: this.#hasConnected, failure, appended: this.#appended, backlog: this.#backlog };
+    return {
+      hasConnected: this.#hasConnected,
+      failure,
+      appended: this.#appended,
+      backlog: this.#backlog,
+      unmeasuredSeconds: (now - (this.#unmeasuredSince ?? now)) / 1000,
+    };
   }
 
   /** Finishes the current batch, so that its rows need not wait for their lease to end. */
@@ -133,7 +143,9 @@ export class Relay {
   async #measure(): Promise<void> {
     try {
       this.#backlog = await this.#options.outbox.backlog();
+      this.#unmeasuredSince = undefined;
     } catch (error) {
+      this.#unmeasuredSince ??= this.#options.connection.now();
       logThrottled(this.#options.logger, 'warn', 'cannot measure the backlog', error);
     }
   }

@@ -1019,6 +1019,7 @@ describe('API documentation', () => {
       'GET /events/{version}',
       'GET /gateways',
       'GET /gateways/{range}',
+      'GET /health',
       'GET /healthcheck',
       'GET /info',
       'GET /info/shards',

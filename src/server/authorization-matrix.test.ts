@@ -34,7 +34,7 @@ type Group = 'snapshots' | 'offsets' | 'proofs';
 
 /** A mode may open a `group` to everyone. */
 const POLICIES: readonly { allowed: readonly string[]; group?: Group; get?: string; post?: string }[] = [
-  { allowed: EVERYONE, get: '/info /info/shards /healthcheck /livez /readyz /metrics /openapi.json' },
+  { allowed: EVERYONE, get: '/info /info/shards /health /healthcheck /livez /readyz /metrics /openapi.json' },
   {
     allowed: VALID,
     group: 'snapshots',

@@ -8,6 +8,8 @@ import { validate } from '../http/validation.ts';
 import { damageWarning, incompatibilityWarning } from '../node/health.ts';
 import { type Node } from '../node/node.ts';
 import { healthResponse, infoResponse, shardsResponse } from '../http/schemas.ts';
+import { type StatusOptions } from './node-status.ts';
+import { nodeHealthRoute } from './status/health-route.ts';
 
 /** Listen addresses: `host:port`, `:port` for all interfaces, or null if not listening. */
 export interface Addresses {
@@ -28,7 +30,7 @@ export interface InfoOptions extends Pick<AppOptions, 'tls' | 'access'> {
 
 const config = { scope: 'anyone' } as const;
 
-export function infoRoutes(app: App, node: Node, options: InfoOptions): void {
+export function infoRoutes(app: App, node: Node, options: InfoOptions & StatusOptions): void {
   const { access, addresses, tls, software, embedOrigins = [] } = options;
   const { identity } = node;
   app.get(
@@ -88,11 +90,12 @@ export function infoRoutes(app: App, node: Node, options: InfoOptions): void {
       return { nodeId, leaderId, uriScheme, shards };
     },
   );
-  healthRoutes(app, node);
+  healthRoutes(app, node, options);
 }
 
-export function healthRoutes(app: App, node: Node): void {
+export function healthRoutes(app: App, node: Node, options: StatusOptions): void {
   livenessRoute(app);
+  nodeHealthRoute(app, node, options);
   readinessRoute(app, '/readyz', 'getReadiness', node);
   readinessRoute(app, '/healthcheck', 'getHealth', node);
 }

@@ -194,10 +194,10 @@ function checkReachable(node: Node, raftAddr: string, ip: string): void {
 
 export async function buildMetrics(
   node: Node,
-  options: AppOptions & { readonly metrics: Metrics },
+  options: AppOptions & StatusOptions & { readonly metrics: Metrics },
 ): Promise<App> {
   const app = await createOperatorApp(options);
   metricsRoute(app, options.metrics.registry);
-  healthRoutes(app, node);
+  healthRoutes(app, node, options);
   return app;
 }

@@ -56,7 +56,7 @@ export const repairStatus = z.object({
 
 export interface StatusOptions extends ArchiveProgress {
   readonly software: string;
-  readonly archiveWarning?: (() => Warning | undefined) | undefined;
+  readonly archiveWarning?: ((graceMs?: number) => Warning | undefined) | undefined;
   readonly archiveLoss?: (() => AcceptedLoss) | undefined;
 }
 

@@ -58,7 +58,7 @@ it('has an example of every JSON body, except those of log shippers', () => {
 });
 
 it.each([
-  ['constructor=1', ['/ingest', '/v1/logs', '/checkpoint', '/tile/{path}']],
+  ['constructor=1', ['/ingest', '/v1/logs', '/health', '/checkpoint', '/tile/{path}']],
   ['stale=true', undefined],
 ])('lets only the expected routes ignore ?%s', async (query, expected) => {
   const accepting: string[] = [];

@@ -10,7 +10,10 @@ import { REAUTHORIZE_AFTER_MS } from '../http/create-server.ts';
 import { erasureEvent, type InclusiveRange } from '../protocol/system-events/erasure.ts';
 import { randomSeed } from '../state/request.ts';
 
-const PROBES = ['/healthcheck', '/livez', '/readyz'].flatMap((path) => [`GET ${path}`, `HEAD ${path}`]);
+const PROBES = ['/health', '/healthcheck', '/livez', '/readyz'].flatMap((path) => [
+  `GET ${path}`,
+  `HEAD ${path}`,
+]);
 const APPENDS = [
   'POST /add',
   'POST /audit-events',

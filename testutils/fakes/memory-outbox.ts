@@ -1,6 +1,6 @@
 // The relay's outbox in memory. Its clock advances only with `makeDue`.
 import { randomBytes } from 'node:crypto';
-import { type Outbox, type OutboxRow } from '../../src/relay/outbox.ts';
+import { REJECTED, type Outbox, type OutboxRow } from '../../src/relay/outbox.ts';
 
 /** An outbox, and what the application and the administrator do to its database. */
 export interface TestOutbox extends Outbox {
@@ -40,7 +40,8 @@ export function memoryOutbox(): TestOutbox {
     },
     backlog() {
       const retained = all().filter(({ position }) => position).length;
-      return Promise.resolve({ waiting: rows.size - retained, retained, oldestSeconds: 0 });
+      const rejected = all().filter(({ error }) => error?.startsWith(REJECTED)).length;
+      return Promise.resolve({ waiting: rows.size - retained, retained, rejected, oldestSeconds: 0 });
     },
     close: () => Promise.resolve(),
     commit(tenant, ...actions) {

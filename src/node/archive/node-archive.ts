@@ -65,8 +65,11 @@ export interface NodeArchive {
   readonly lastErasure: (events: VersionRange, pause: Pause) => Promise<number | undefined>;
   /** What Object Lock retains in the segments that the erasures within the range name. */
   readonly locks: (erasures: VersionRange, pause: Pause) => Promise<Locks | undefined>;
-  /** A failure, or missing payloads. Undefined on followers, which do not write the archive. */
-  readonly warning: () => Warning | undefined;
+  /**
+   * A failure that has recurred over `graceMs`, a long delay, or missing payloads. Undefined on
+   * followers, which do not write the archive.
+   */
+  readonly warning: (graceMs?: number) => Warning | undefined;
   /** What the archive lacks with the operator's consent. Empty on followers. */
   readonly acceptedLoss: () => AcceptedLoss;
 }
@@ -149,7 +152,8 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
     }),
     lastErasure,
     locks: async (erasures, pause) => findLocked(store, key, await erasedSegments(state, erasures, pause)),
-    warning: () => loop?.failure() ?? missingWarning(writer.contents, store),
+    warning: (graceMs = 0) =>
+      loop?.failure(graceMs) ?? loop?.delay() ?? missingWarning(writer.contents, store),
     acceptedLoss: () => ({
       entries: writer.contents?.lost ?? [],
       payloads: acceptedParts(writer.contents),

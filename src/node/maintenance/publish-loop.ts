@@ -9,12 +9,17 @@ import { type TieringOptions } from './tiering.ts';
 import { counter } from '../../base/metrics.ts';
 
 export interface PublishLoop {
-  readonly failure: () => Warning | undefined;
+  /** The current failure, if its first and latest occurrence are at least `graceMs` apart. */
+  readonly failure: (graceMs: number) => Warning | undefined;
+  /** Set while events wait too long, as they do for a slow store or for witnesses. */
+  readonly delay: () => Warning | undefined;
   /** Runs a last round, so that a stopping log is fully archived. */
   readonly close: () => Promise<void>;
 }
 
 const GRACE_MS = 10_000;
+/** How long events may wait for the archive, beyond the publishing interval. */
+const DELAY_MINUTES_MAX = 15;
 /** The longest backoff, in publishing intervals. */
 const BACKOFF_INTERVALS = 6;
 
@@ -23,7 +28,7 @@ export function startPublishLoop(
   round: (isLast: boolean) => Promise<Round>,
 ): PublishLoop {
   const { writer, store, everyMs, node } = options;
-  const { health, metrics, logger } = options.context;
+  const { health, metrics, logger, monotonic = () => performance.now() } = options.context;
   const failures = counter(
     metrics.registry,
     'qed_archive_failures_total',
@@ -34,6 +39,21 @@ export function startPublishLoop(
   /** Failed publications in a row. A failed sweep does not stop them. */
   let attempts = 0;
   let term = 0;
+  let failed = { firstAt: 0, lastAt: 0 };
+  const logSize = (): number => (node.reader.version ?? -1) + 1;
+  const archivedSize = (): number => writer.contents?.size ?? 0;
+  /** The size of the log at a past time. It is renewed once the archive has reached it. */
+  let goal = { size: 0, at: monotonic() };
+
+  function delay(): Warning | undefined {
+    const isLate = monotonic() - goal.at > DELAY_MINUTES_MAX * 60_000 + 2 * everyMs;
+    if (!isLate || !mayWrite() || archivedSize() >= logSize()) return undefined;
+    return {
+      code: 'archive-behind',
+      message: `${store.name} is more than ${DELAY_MINUTES_MAX} minutes behind`,
+      hint: 'Check the connection to the archive. If the log has witnesses, check that a quorum cosigns.',
+    };
+  }
 
   function failureOf(error: unknown): Warning {
     const { message, hint } = error instanceof QedError ? error : { message: String(error) };
@@ -46,6 +66,8 @@ export function startPublishLoop(
     if (error === undefined) logger.info(`archiving to ${store.name} recovered`);
     else {
       failures.inc();
+      const lastAt = monotonic();
+      failed = { firstAt: lastError === undefined ? lastAt : failed.firstAt, lastAt };
       const { message } = failureOf(error);
       if (message !== failureOf(lastError).message) logger.error({ err: error }, `${message}; retrying`);
     }
@@ -63,7 +85,9 @@ export function startPublishLoop(
 
   /** Returns the pause before the next step. */
   async function step(): Promise<number> {
-    if (!mayWrite()) {
+    const isWriter = mayWrite();
+    if (!isWriter || archivedSize() >= goal.size) goal = { size: logSize(), at: monotonic() };
+    if (!isWriter) {
       writer.release();
       lastError = undefined;
       return Math.min(POLL_MS, everyMs);
@@ -90,7 +114,9 @@ export function startPublishLoop(
 
   const running = run();
   return {
-    failure: () => (lastError === undefined ? undefined : failureOf(lastError)),
+    failure: (graceMs) =>
+      lastError === undefined || failed.lastAt - failed.firstAt < graceMs ? undefined : failureOf(lastError),
+    delay,
     close: async () => {
       stop.abort();
       await waitAtMost(GRACE_MS, running);

@@ -76,12 +76,7 @@ export function diagnose(responses: Responses, agentsReport: AgentsReport | Faul
   const isAvailable = nodes.some(({ state }) => state === 'ready');
   const problems = [...responses].flatMap(([nodeId, response]) => {
     const node = nodes.find((one) => one.nodeId === nodeId);
-    return faultsOf(node, response).map((fault) => ({
-      nodeId,
-      code: fault.code,
-      message: fault.message,
-      next: nextStep(nodeId, fault, isAvailable, node?.role === 'learner'),
-    }));
+    return problemsOf(nodeId, node, response, isAvailable);
   });
   const unread = nodes.filter(({ state }) => state === 'unknown').map(({ nodeId }) => nodeId);
   const all = [
@@ -109,6 +104,28 @@ export function diagnose(responses: Responses, agentsReport: AgentsReport | Faul
       ...agents.warnings,
     ],
   };
+}
+
+/** The problems of one node, from its own report alone. */
+export function diagnoseNode(report: Report): Finding[] {
+  const { nodeId, members, leaderId, status } = report;
+  const member = members.find((one) => one.nodeId === nodeId);
+  const node = member && summarize(member, report, leaderId, status.events);
+  return problemsOf(nodeId, node, report, node?.state === 'ready');
+}
+
+function problemsOf(
+  nodeId: string,
+  node: NodeSummary | undefined,
+  response: Report | Fault,
+  isAvailable: boolean,
+): Problem[] {
+  return faultsOf(node, response).map((fault) => ({
+    nodeId,
+    code: fault.code,
+    message: fault.message,
+    next: nextStep(nodeId, fault, isAvailable, node?.role === 'learner'),
+  }));
 }
 
 /** An accepted loss may last for ever, and must not hide problems or block a rolling restart. */
@@ -236,7 +253,10 @@ function nextStep(nodeId: string, { code, hint }: Fault, isAvailable: boolean, i
     case 'disk-low':
       return 'Enlarge the disk. To limit its growth, run qed retention set --lifetime.';
     case 'archive-failing':
-      return hint ?? `Restore the access of ${nodeId} to the archive, or run qed member transfer-leadership.`;
+      return (
+        hint ??
+        `Restore the access of ${nodeId} to the archive. In a cluster, you can also run qed member transfer-leadership.`
+      );
     case 'block-damaged':
       return `Repair is automatic. If this persists, run qed archive repair on ${nodeId}.`;
     case 'record-malformed':
