@@ -1,9 +1,12 @@
 // qed archive copy: updates a verified backup of an archive.
+import { type InferredOptionTypes } from 'yargs';
 import { copyVerdict, describeEvents, withLost } from '../../src/archive/copy-verdict.ts';
 import type { Reread } from '../../src/archive/copy/reread.ts';
 import { UNIT_MS } from '../../src/base/duration.ts';
-import { type CheckResult } from '../../src/base/verdict.ts';
+import { type CheckResult, type Verdict } from '../../src/base/verdict.ts';
 import { type Command } from '../cli/command.ts';
+import { everyOptions, runOnceOrEvery } from '../cli/every/every.ts';
+import { type ProcessContext } from '../cli/process-context.ts';
 import { headOptions, readTrust, trustOption } from '../cli/trust-flag.ts';
 import { openStoreAt } from './locations.ts';
 import { printVerdict } from './print-verdict.ts';
@@ -13,6 +16,8 @@ const options = {
   to: { type: 'string', demandOption: true, describe: 'The backup: an empty location or an earlier copy' },
   trust: { ...trustOption, demandOption: true },
   ...headOptions,
+  ...everyOptions('backup'),
+  'state-dir': { type: 'string', describe: 'With --every: directory for the result of the last run' },
   json: { type: 'boolean', default: false, describe: 'Print JSON' },
 } as const;
 
@@ -24,49 +29,58 @@ export const copyCommand: Command<typeof options> = {
     'Copies and verifies what has changed, rereads what it checked longest ago, and replaces damaged objects. ' +
     'The backup loses a payload only through a logged erasure or expiry.\n\n' +
     'Exit codes: 0 copied, 1 rejected, 2 incomplete, 64 usage error.',
-  examples: [['$0 archive copy --from s3://audit/log --to /mnt/backup --trust log.pub', 'run periodically']],
-  async run(flags, context) {
-    const trust = readTrust(flags.trust);
-    const { copyArchive } = await import('../../src/archive/copy/copy-archive.ts');
-    const { openStoredHeads } = await import('./stored-heads.ts');
-    const heads = openStoredHeads(flags.from, trust, flags, context);
-    const from = await openStoreAt(flags.from, '--from');
-    const to = await openStoreAt(flags.to, '--to');
-    context.defer(() => Promise.all([from.close(), to.close()]));
-    const result = await copyArchive({
-      from,
-      to,
-      trust,
-      checkHistory: heads.check,
-      now: context.now,
-      onProgress: context.progress,
-    });
-    const { copied, deleted, locked } = result.objects;
-    const skipped = result.skipped.map((name): CheckResult => ({
-      name: 'checkpoints',
-      status: 'incomplete',
-      message: `${name} is corrupt, and could not be copied from ${from.name}. Run qed archive repair. If it is of an earlier key, delete it.`,
-    }));
-    const uncompared = [...heads.caveats(), ...result.uncompared];
-    printVerdict(
-      context,
-      flags.json,
-      copyVerdict({ ...result, uncompared }, 'payloads', [
-        ...rereadCheck(result.reread, context.now()),
-        ...skipped,
-      ]),
-      {
-        json: { archive: to.name, ...result, payloads: withLost(result.payloads, result.lost) },
-        uncompared: heads.caveats(),
-        heading: `${to.name} holds ${describeEvents(result)} of ${trust.log.name}; ${copied} objects copied, ${deleted} deleted`,
-        footer:
-          locked > 0
-            ? [`Object Lock retains ${locked} replaced objects, which may hold erased payloads.`]
-            : [],
-      },
-    );
+  examples: [
+    ['$0 archive copy --from s3://audit/log --to /mnt/backup --trust log.pub', 'once'],
+    [
+      '$0 archive copy --from s3://audit/log --to /mnt/backup --trust log.pub --every 1d --state-dir state',
+      'every day',
+    ],
+  ],
+  run(flags, context) {
+    const subject = `${flags.from} to ${flags.to}`;
+    return runOnceOrEvery({ name: 'backup', subject, run: (own) => copyOnce(flags, own) }, flags, context);
   },
 };
+
+async function copyOnce(
+  flags: InferredOptionTypes<typeof options>,
+  context: ProcessContext,
+): Promise<Verdict> {
+  const trust = readTrust(flags.trust);
+  const { copyArchive } = await import('../../src/archive/copy/copy-archive.ts');
+  const { openStoredHeads } = await import('./stored-heads.ts');
+  const heads = openStoredHeads(flags.from, trust, flags, context);
+  const from = await openStoreAt(flags.from, '--from');
+  const to = await openStoreAt(flags.to, '--to');
+  context.defer(() => Promise.all([from.close(), to.close()]));
+  const result = await copyArchive({
+    from,
+    to,
+    trust,
+    checkHistory: heads.check,
+    now: context.now,
+    onProgress: context.progress,
+  });
+  const { copied, deleted, locked } = result.objects;
+  const skipped = result.skipped.map((name): CheckResult => ({
+    name: 'checkpoints',
+    status: 'incomplete',
+    message: `${name} is corrupt, and could not be copied from ${from.name}. Run qed archive repair. If it is of an earlier key, delete it.`,
+  }));
+  const uncompared = [...heads.caveats(), ...result.uncompared];
+  const verdict = copyVerdict({ ...result, uncompared }, 'payloads', [
+    ...rereadCheck(result.reread, context.now()),
+    ...skipped,
+  ]);
+  printVerdict(context, flags.json, verdict, {
+    json: { archive: to.name, ...result, payloads: withLost(result.payloads, result.lost) },
+    uncompared: heads.caveats(),
+    heading: `${to.name} holds ${describeEvents(result)} of ${trust.log.name}; ${copied} objects copied, ${deleted} deleted`,
+    footer:
+      locked > 0 ? [`Object Lock retains ${locked} replaced objects, which may hold erased payloads.`] : [],
+  });
+  return verdict;
+}
 
 /** Empty for a first copy. */
 function rereadCheck({ objects, of, bytes, damaged, oldestCheck }: Reread, now: number): CheckResult[] {

@@ -1,7 +1,7 @@
 // qed audit: replays a log from a node, mirror or archive and reports a verdict.
 import { stat } from 'node:fs/promises';
 import { hostname, userInfo } from 'node:os';
-import { resolve } from 'node:path';
+import { join, resolve } from 'node:path';
 import { type InferredOptionTypes } from 'yargs';
 import type { Audit } from '../../agents/auditor/one-shot/audit.ts';
 import type { ExternalSource } from '../../agents/auditor/one-shot/external-checkpoints.ts';
@@ -14,6 +14,7 @@ import { listCaveats } from '../../src/verify/caveats.ts';
 import { isUrl, openFiles, locationOptions } from '../archive/locations.ts';
 import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { type Command } from '../cli/command.ts';
+import { everyOptions, runOnceOrEvery } from '../cli/every/every.ts';
 import { readSeconds, splitList, usage, listOption } from '../cli/flags.ts';
 import { temporaryDirectory } from '../cli/temporary-directory.ts';
 import { limitMemory, memoryOption, readMemory } from '../cli/memory-flag.ts';
@@ -55,10 +56,11 @@ const options = {
     describe: 'State directory from which an interrupted or later audit resumes',
     defaultDescription: 'a temporary directory',
   },
+  ...everyOptions('audit'),
   report: { type: 'string', describe: 'Write an HTML report to this file' },
   evidence: {
     type: 'string',
-    default: EVIDENCE_PATH,
+    defaultDescription: `${EVIDENCE_PATH}; with --every, in --state-dir`,
     describe: 'Output file for verifiable evidence of tampering',
   },
   ...scopeOptions,
@@ -88,62 +90,72 @@ export const auditCommand: Command<typeof options> = {
       '$0 audit http://log:8800 --trust trust.txt --state-dir ./audited --compare http://store:8888',
       'every night, by cron',
     ],
+    ['$0 audit s3://audit/log --trust trust.txt --state-dir ./audited --every 7d', 'all files, every week'],
   ],
-  async run(flags, context) {
-    const named = flags.target;
-    // Use an absolute path, since the report is read elsewhere.
-    const target = /^[a-z0-9]+:\/\//i.test(named) ? named : resolve(named);
-    if (await isFile(target))
-      throw usage(
-        `${named} is a file, not a log. To check a saved proof, run: qed verify ${shellQuote(named)} --trust ${shellQuote(flags.trust)}`,
-      );
-    const trust = readTrust(flags.trust);
-    context.defer(await limitMemory(readMemory(flags.memory), context.err));
-    const waitMs = readSeconds(flags.wait, '--wait', 0);
-    const { audit } = await import('../../agents/auditor/one-shot/audit.ts');
-    const { nativeHash: hash } = await import('../../src/crypto/hash-node.ts');
-    const { openStoredHeads } = await import('../archive/stored-heads.ts');
-    const heads = openStoredHeads(target, trust, flags, context);
-    const open = (location: string, flag: string) => openFiles(location, flag, flags, context);
-    const scope = readScope(flags);
-    const files = await open(target, 'TARGET');
-    const others: ExternalSource[] = [{ files, isCompared: false, publishes: isUrl(target) }];
-    for (const one of splitList(flags.compare)) {
-      if (/^(?:file|sqlite|ws):/.test(one)) {
-        others.push(await sinkSourceOf(one));
-        continue;
-      }
-      if (await isFile(one)) {
-        const { checkpointFileSource } = await import('../../agents/auditor/one-shot/checkpoint-file.ts');
-        others.push(checkpointFileSource(resolve(one)));
-        continue;
-      }
-      others.push({ files: await open(one, '--compare'), isCompared: true, publishes: isUrl(one) });
-    }
-    // The file to be overwritten may be the only record of a history that this log contradicts.
-    if (flags.save !== undefined && (await hasContent(flags.save))) {
-      const saved = resolve(flags.save);
-      const { checkpointFileSource } = await import('../../agents/auditor/one-shot/checkpoint-file.ts');
-      if (others.every((one) => one.files.name !== saved)) others.push(checkpointFileSource(saved));
-    }
-    const audited = await audit({
-      files,
-      trust,
-      hash,
-      others,
-      heads,
-      ...scope,
-      waitMs,
-      sleep: context.network?.sleep,
-      isArchive: !isUrl(target),
-      statePath: flags['state-dir'],
-      temporaryPath: (size) => (size > inMemoryMax() ? temporaryDirectory(context) : undefined),
-      now: context.now,
-      onProgress: context.progress,
-    });
-    await reportAudit(audited, { ...flags, target }, context);
-  },
+  run: (flags, context) =>
+    runOnceOrEvery(
+      { name: 'audit', subject: flags.target, run: (own) => auditOnce(flags, own) },
+      flags,
+      context,
+    ),
 };
+
+async function auditOnce(flags: AuditFlags, context: ProcessContext): Promise<Audit> {
+  const named = flags.target;
+  // Use an absolute path, since the report is read elsewhere.
+  const target = /^[a-z0-9]+:\/\//i.test(named) ? named : resolve(named);
+  if (await isFile(target))
+    throw usage(
+      `${named} is a file, not a log. To check a saved proof, run: qed verify ${shellQuote(named)} --trust ${shellQuote(flags.trust)}`,
+    );
+  const trust = readTrust(flags.trust);
+  context.defer(await limitMemory(readMemory(flags.memory), context.err));
+  const waitMs = readSeconds(flags.wait, '--wait', 0);
+  const { audit } = await import('../../agents/auditor/one-shot/audit.ts');
+  const { nativeHash: hash } = await import('../../src/crypto/hash-node.ts');
+  const { openStoredHeads } = await import('../archive/stored-heads.ts');
+  const heads = openStoredHeads(target, trust, flags, context);
+  const open = (location: string, flag: string) => openFiles(location, flag, flags, context);
+  const scope = readScope(flags);
+  const files = await open(target, 'TARGET');
+  const others: ExternalSource[] = [{ files, isCompared: false, publishes: isUrl(target) }];
+  for (const one of splitList(flags.compare)) {
+    if (/^(?:file|sqlite|ws):/.test(one)) {
+      others.push(await sinkSourceOf(one));
+      continue;
+    }
+    if (await isFile(one)) {
+      const { checkpointFileSource } = await import('../../agents/auditor/one-shot/checkpoint-file.ts');
+      others.push(checkpointFileSource(resolve(one)));
+      continue;
+    }
+    others.push({ files: await open(one, '--compare'), isCompared: true, publishes: isUrl(one) });
+  }
+  // The file to be overwritten may be the only record of a history that this log contradicts.
+  if (flags.save !== undefined && (await hasContent(flags.save))) {
+    const saved = resolve(flags.save);
+    const { checkpointFileSource } = await import('../../agents/auditor/one-shot/checkpoint-file.ts');
+    if (others.every((one) => one.files.name !== saved)) others.push(checkpointFileSource(saved));
+  }
+  const audited = await audit({
+    files,
+    trust,
+    hash,
+    others,
+    heads,
+    ...scope,
+    waitMs,
+    sleep: context.network?.sleep,
+    isArchive: !isUrl(target),
+    statePath: flags['state-dir'],
+    rereadsAll: flags.every !== undefined,
+    temporaryPath: (size) => (size > inMemoryMax() ? temporaryDirectory(context) : undefined),
+    now: context.now,
+    onProgress: context.progress,
+  });
+  await reportAudit(audited, { ...flags, target }, context);
+  return audited;
+}
 
 async function isFile(path: string): Promise<boolean> {
   return (await stat(path).catch(() => undefined))?.isFile() === true;
@@ -157,10 +169,10 @@ async function sinkSourceOf(name: string): Promise<ExternalSource> {
   return sinkSource({ ...sink, path: resolve(sink.path) });
 }
 
-type ReportFlags = InferredOptionTypes<typeof options>;
+type AuditFlags = InferredOptionTypes<typeof options>;
 
 /** The command that repeats this audit with the same scope. */
-function commandLine(flags: ReportFlags): string {
+function commandLine(flags: AuditFlags): string {
   return [
     `qed audit ${shellQuote(flags.target)} --trust ${shellQuote(flags.trust)}`,
     ...splitList(flags.compare).map((location) => `--compare ${shellQuote(location)}`),
@@ -169,7 +181,7 @@ function commandLine(flags: ReportFlags): string {
   ].join(' ');
 }
 
-async function reportAudit(audit: Audit, flags: ReportFlags, context: ProcessContext): Promise<void> {
+async function reportAudit(audit: Audit, flags: AuditFlags, context: ProcessContext): Promise<void> {
   const { formatReport, summary, verdictOf } = await import('../../agents/auditor/one-shot/html-report.ts');
   const { summarizeChanges } = await import('../../agents/auditor/one-shot/changes.ts');
   const evidence = audit.checks.flatMap((check) => check.evidence ?? []);
@@ -185,8 +197,9 @@ async function reportAudit(audit: Audit, flags: ReportFlags, context: ProcessCon
     }
   }
 
+  const directory = flags.every === undefined ? undefined : flags['state-dir'];
   for (const one of evidence) {
-    const path = await writeEvidence(flags.evidence, one, context);
+    const path = await writeEvidence(flags.evidence ?? join(directory ?? '', EVIDENCE_PATH), one, context);
     if (path !== undefined) evidencePaths.push(path);
   }
   const command = commandLine(flags);

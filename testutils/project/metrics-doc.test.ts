@@ -16,6 +16,7 @@ const TABLES = [
   /^src\/relay\//,
   /^src\/feed\//,
   /^agents\/store\//,
+  /^cmd\/cli\/every\//,
 ];
 
 const NAME = /'(qed_\w+)'/g;

@@ -77,6 +77,8 @@ export interface AuditOptions extends AuditScope {
   readonly heads?: StoredHeads | undefined;
   /** State directory for incremental audits. */
   readonly statePath?: string | undefined;
+  /** With `statePath`: also reads the files that earlier audits have verified. */
+  readonly rereadsAll?: boolean | undefined;
   /** Without `statePath`: a directory for the trees of a log of this size. Default: memory. */
   readonly temporaryPath?: ((size: number) => Promise<string> | undefined) | undefined;
   /** True for an archive, which may be of an earlier origin and must not serve erased payloads. */
@@ -365,7 +367,7 @@ async function checkLog(
 function freshTally(options: ReplayContext, before: SavedAudit | undefined, replicaSize: number): Tally {
   const { size, payloadsSize, changeIndex, firstTime } = before ?? NO_PROGRESS;
   const payloads = options.publicOnly || options.skipsPayloads ? undefined : emptyCounts();
-  const first = Math.min(payloads ? payloadsSize : size, replicaSize);
+  const first = options.rereadsAll ? 0 : Math.min(payloads ? payloadsSize : size, replicaSize);
   return {
     source: options.files.name,
     first,
