@@ -71,7 +71,7 @@ import {
 } from './damaged/copy-intact.ts';
 import { repeatErasures } from './damaged/dropped-changes.ts';
 import { applyRecord } from './damaged/wal-tail.ts';
-import { readCheckpoint, restore, type RestoreOptions } from './restore.ts';
+import { readCheckpoint, restoreForRecovery, type RestoreOptions } from './restore.ts';
 import { withScratchCopy, type ScratchCopy } from './scratch-copy.ts';
 import { type Gaps } from '../storage/sealed/gaps.ts';
 
@@ -304,7 +304,7 @@ async function restoreArchive(files: Files, context: Context): Promise<void> {
   const leavesSegments = context.cacheBytes !== undefined && context.archive?.name === files.name;
   const lacksManifest = isArchiveFiles(files) && !(await files.store.get(MANIFEST));
   const source = lacksManifest ? (await discoverArchive(files.store, log, head)).files : files;
-  const { skipped, lost } = await restore({
+  const { skipped, lost } = await restoreForRecovery({
     ...context,
     tables: TABLES,
     files: source,
@@ -343,7 +343,7 @@ async function planRecovery(state: StateMachine, vkey: string, context: Context,
   const { risks, term } = copied
     ? { risks: [...copied.risks, ...(await scanData(state, context.now(), copied.erased))], term: undefined }
     : await drainEngine(state, vkey, context);
-  if (stateOf(source?.path ?? path) === 'read-only') risks.push(FROM_ARCHIVE);
+  if (context.from || stateOf(source?.path ?? path) === 'read-only') risks.push(FROM_ARCHIVE);
   const warnings = [...new Set([...risks, ...(await checkTree())])].map(
     source?.scratch.withOriginalPaths ?? String,
   );

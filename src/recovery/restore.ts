@@ -102,6 +102,13 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
   return restored;
 }
 
+/** Leaves the directory marked incomplete, so that no node starts on it during the recovery. */
+export async function restoreForRecovery(options: RestoreOptions): Promise<Restored> {
+  const { state, ...restored } = await importArchive(options, options.method ?? { kind: 'snapshot' });
+  await state.close();
+  return restored;
+}
+
 /**
  * Opens an archive quickly, in a temporary directory: it neither verifies the state snapshot nor
  * downloads its segments. The directory is never marked complete, so no node starts on it.
