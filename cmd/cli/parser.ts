@@ -7,6 +7,7 @@ import {
   checkNotRepeated,
   checkValues,
   checkVariableNames,
+  ignoreNewLogVariables,
   toDashed,
   WRONG_NAMES,
   type TypedNames,
@@ -30,6 +31,7 @@ export function createParser(given: readonly string[]): Argv {
       .locale('en')
       .wrap(Math.min(process.stdout.columns || WIDTH_MAX, WIDTH_MAX))
       .strict()
+      .middleware((flags) => ignoreNewLogVariables(args, flags), true)
       // The typings misdeclare the command's options as its aliases.
       .check((flags, options: unknown) => {
         // `--version` is a boolean of yargs, and QED_VERSION often names a release.

@@ -1,6 +1,6 @@
 // An option comes from the command line, else from an environment variable, else from the file in
 // --config. For --http-addr, the variable is QED_HTTP_ADDR, and the file is {"http-addr": ":8800"}.
-import { type Argv, type InferredOptionTypes, type Options } from 'yargs';
+import { type Arguments, type Argv, type InferredOptionTypes, type Options } from 'yargs';
 import { isObject } from '../../src/base/json.ts';
 import { reasonOf } from '../../src/base/errors.ts';
 import { readText, usage } from './flags.ts';
@@ -84,6 +84,18 @@ export function checkNotRepeated(
     const counts = [given, variables].map((all) => all.filter((one) => spellings.includes(one)).length);
     if (Array.isArray(flags[name]) || counts.some((count) => count > 1))
       throw usage(`--${name} is given more than once`);
+  }
+}
+
+/**
+ * These variables describe a new log to qed start. Without this exception, `retention set --hold`
+ * in a node's environment would also bring back the lifetime that the log began with.
+ */
+export function ignoreNewLogVariables(args: readonly string[], flags: Arguments): void {
+  if (flags._[0] !== 'retention' && flags._[0] !== 'rules') return;
+  for (const name of ['preset', 'lifetime', 'minimum-age']) {
+    const isFlag = args.some((arg) => toDashed(arg.split('=')[0]!) === `--${name}`);
+    if (!isFlag && variableOf(name) in process.env) flags[name] = undefined;
   }
 }
 

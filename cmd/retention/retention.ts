@@ -11,7 +11,7 @@ import {
   formatKeepUntil,
 } from '../../src/client/admin/earlier-events.ts';
 import { print, type Command, type CommandNode } from '../cli/command.ts';
-import { parseDuration, UNIT_MS } from '../../src/base/duration.ts';
+import { UNIT_MS } from '../../src/base/duration.ts';
 import { usage } from '../cli/flags.ts';
 import { formatTable } from '../cli/table.ts';
 import {
@@ -25,6 +25,7 @@ import { adminUrls, apiOptions, parseResponse, printUnverified, EXIT_CODES_HELP 
 import { SUMMARIES } from '../cli/summaries.ts';
 import { settingVerdictLines } from '../client/setting-history.ts';
 import { apiRequest } from '../client/admin-request.ts';
+import { readDurations } from './durations.ts';
 
 const DAY_MS = 86_400_000;
 
@@ -66,8 +67,7 @@ const set: Command<typeof setOptions> = {
   ],
   async run(flags, context) {
     const change = {
-      lifetimeMs: readDuration(flags.lifetime, '--lifetime', 'forever'),
-      minimumAgeMs: readDuration(flags['minimum-age'], '--minimum-age', '0'),
+      ...readDurations(flags),
       hold: flags.hold,
     };
     if (Object.values(change).every((value) => value === undefined))
@@ -178,17 +178,6 @@ const confirmClock: Command<typeof confirmOptions> = {
     printUnverified(context, flags.json, { time }, text);
   },
 };
-
-/** Only the word `zero` yields 0, which a lifetime uses for "never expires". */
-function readDuration(text: string | undefined, flag: string, zero: string): number | undefined {
-  if (text === undefined) return undefined;
-  if (text === zero) return 0;
-  const ms = parseDuration(text);
-  if (ms !== undefined) return ms;
-  throw usage(`${flag}: ${JSON.stringify(text)} is not a duration`, {
-    hint: `Example: 365d, 12h, 30m, 90s or ${zero}.`,
-  });
-}
 
 function formatDuration(ms: number, zero: string): string {
   const [unit, unitMs] = [...UNIT_MS].find(([, size]) => ms % size === 0) ?? ['ms', 1];

@@ -3,7 +3,7 @@ import { type InferredOptionTypes } from 'yargs';
 import { VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { rulesChange } from '../../src/client/admin/setting-changes.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
-import { PRESET_NAMES, PRESETS } from '../../src/features/label-rules/presets.ts';
+import { PRESET_NAMES, presetRules } from '../../src/features/label-rules/presets.ts';
 import { previewRules } from '../../src/features/label-rules/preview.ts';
 import { isPointer, isRuleName, RULES_MAX, type LabelRule } from '../../src/protocol/label-rules/rule.ts';
 import { readRecords } from '../../src/import/read-records.ts';
@@ -126,7 +126,7 @@ async function fetchRules(flags: InferredOptionTypes<typeof showOptions>, contex
 
 function readRules({ preset = [], rule = [], date = [] }: InferredOptionTypes<typeof ruleOptions>) {
   const rules = [
-    ...PRESET_NAMES.filter((name) => preset.includes(name)).flatMap((name) => PRESETS[name]),
+    ...presetRules(preset),
     ...rule.map((text) => parseRule(text, 'value')),
     ...date.map((text) => parseRule(text, 'date')),
   ];

@@ -33,6 +33,9 @@ import {
   inGroup,
 } from '../cli/flags.ts';
 import { tlsOptions } from '../cli/tls-flags.ts';
+import { readDurations } from '../retention/durations.ts';
+import { PRESET_NAMES, presetRules } from '../../src/features/label-rules/presets.ts';
+import { RULES_MAX } from '../../src/protocol/label-rules/rule.ts';
 import { openMirrors } from './mirrors.ts';
 import { oidcOptions } from './oidc-flags.ts';
 
@@ -70,6 +73,23 @@ export const startOptions = {
     defaultDescription: 'as at the last start, in the joined cluster or in the restored log, else true',
   },
   ...logOption,
+  ...inGroup('Settings of a new log (later, use qed rules set and qed retention set):', {
+    preset: {
+      ...listOption,
+      choices: PRESET_NAMES,
+      describe: 'Begin a new log with the label rules for a log format',
+    },
+    lifetime: {
+      type: 'string',
+      describe: 'Time after which the payloads of a new log expire, such as 365d',
+      defaultDescription: 'forever',
+    },
+    'minimum-age': {
+      type: 'string',
+      describe: 'Earliest erasure or expiry in a new log, such as 90d',
+      defaultDescription: '0',
+    },
+  }),
   ...inGroup('Addresses:', {
     'http-addr': {
       type: 'string',
@@ -261,6 +281,15 @@ export async function readNodeOptions(flags: StartFlags) {
     archive: await readArchive(flags),
     isArchiveDisabled: flags.archive === 'none',
   };
+}
+
+export function readInitialSettings(flags: StartFlags): ServerOptions['initialSettings'] {
+  const rules = flags.preset && presetRules(flags.preset);
+  if (rules && rules.length > RULES_MAX)
+    throw usage(`--preset: got ${rules.length} rules; the maximum is ${RULES_MAX}`);
+  if ((flags.lifetime ?? flags['minimum-age']) === undefined) return rules && { rules };
+  const { lifetimeMs = 0, minimumAgeMs = 0 } = readDurations(flags);
+  return { rules, retention: { lifetimeMs, minimumAgeMs } };
 }
 
 /** A rebuild renames this directory, so it must not contain the node's keys. */

@@ -1,6 +1,6 @@
 // qed start, in this process.
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import net from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -274,4 +274,15 @@ describe('a forward proxy', () => {
       hint: expect.stringContaining('percent-encode') as string,
     });
   });
+});
+
+it.each([
+  ['--lifetime 0', 'is not a duration'],
+  ['--minimum-age forever', 'is not a duration'],
+  ['--preset audits', 'audits'],
+  ['--preset audit --preset cloudtrail --preset kubernetes', 'the maximum is 15'],
+])('rejects %s before it writes anything', async (flags, message) => {
+  const path = join(directory, 'data');
+  const { code, errors } = await runHere(['start', '-p', path, ...flags.split(' ')]);
+  expect([code, errors, existsSync(path)]).toEqual([64, expect.stringContaining(message), false]);
 });

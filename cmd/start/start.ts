@@ -12,6 +12,7 @@ import {
   readEmbedOrigins,
   readGossip,
   readHost,
+  readInitialSettings,
   readJoin,
   readListeners,
   readOrigins,
@@ -23,6 +24,7 @@ import {
   readNodeOptions,
 } from './flags.ts';
 import { readOidc } from './oidc-flags.ts';
+import { recoveryHint } from './recovery-hint.ts';
 import { reportAllocator } from './allocator.ts';
 import { formatBanner } from './banner.ts';
 import { software } from '../version/version.ts';
@@ -37,6 +39,7 @@ export const startCommand: Command<typeof startOptions> = {
   options: startOptions,
   examples: [
     ['$0 start', 'a log in ./qed-data, for this machine only'],
+    ['$0 start --preset audit --lifetime 365d', 'a new log indexes audit events, and keeps them for a year'],
     ['$0 start -k "$KEY" --http-addr :8800', 'accept remote clients; requires an API key'],
     [
       '$0 start -p /var/lib/qed -y ~/.ssh/qed_ed25519 --origin example.org/audit',
@@ -55,7 +58,8 @@ export const startCommand: Command<typeof startOptions> = {
       'run on etcd; start the other nodes the same way',
     ],
   ],
-  epilogue: 'Every flag is also read from the environment: --http-addr as QED_HTTP_ADDR.',
+  epilogue:
+    'Every flag is also read from the environment: --http-addr as QED_HTTP_ADDR. qed rules and qed retention ignore the variables for the settings of a new log.',
   hasVerdict: false,
   run: runServer,
 };
@@ -82,6 +86,7 @@ async function runServer(flags: StartFlags, context: ProcessContext): Promise<vo
     throw usage('--etcd-endpoints is set, but the engine is embedded', {
       hint: 'Add --engine etcd, or remove the endpoints.',
     });
+  const initialSettings = readInitialSettings(flags);
   restrictNewFiles();
   const logger = createLogger(flags.log, { hasBanner: true });
   const memory = readMemory(flags.memory);
@@ -116,6 +121,8 @@ async function runServer(flags: StartFlags, context: ProcessContext): Promise<vo
   const starting = startServer({
     ...(await readNodeOptions(flags)),
     storePayloads: flags['store-payloads'],
+    initialSettings,
+    recoveryHint: (log) => recoveryHint(log, flags),
     now: Date.now,
     ...listeners,
     advertisedHost: readHost(flags['advertise-host']),
@@ -141,7 +148,7 @@ async function runServer(flags: StartFlags, context: ProcessContext): Promise<vo
     software,
   });
   const server = await starting.catch((error: unknown) => {
-    // The node was stopped while it waited for a cluster to join.
+    // The node was stopped while it waited for a cluster to join, or for its archive.
     if (stopping.signal.aborted) return undefined;
     throw error;
   });

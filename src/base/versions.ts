@@ -10,7 +10,7 @@ export const STORAGE_VERSION = 2;
  * changes any of them raises this number, and uses the change only once the cluster version has
  * reached it (node/cluster-version.ts).
  */
-export const PEER_VERSION = 5;
+export const PEER_VERSION = 6;
 /** The oldest supported peer version. Every member supports it, so its features need no gate. */
 export const PEER_VERSION_MIN = 4;
 

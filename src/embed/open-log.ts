@@ -13,8 +13,6 @@ import { openGuarded } from '../storage/disk.ts';
 import { isEmbedOrigin } from '../base/address.ts';
 import { PRESETS } from '../features/label-rules/presets.ts';
 import { readConsole } from '../server/console-routes.ts';
-import { rulesEvent } from '../protocol/system-events/label-rules.ts';
-import { SYSTEM_SALT_BYTES } from '../protocol/system-events/codec.ts';
 
 export interface LogOptions extends Pick<ClientOptions, 'allowIncomplete'> {
   /** The data directory. It is created if it does not exist. */
@@ -88,6 +86,7 @@ async function startLog(options: LogOptions): Promise<Log> {
     origin,
     logKeyPath: privateKey,
     passphrase,
+    initialSettings: preset && { rules: PRESETS[preset] },
     http: LOOPBACK,
     management: LOOPBACK,
     metrics: LOOPBACK,
@@ -101,10 +100,7 @@ async function startLog(options: LogOptions): Promise<Log> {
   try {
     const { reader, writer } = server.node;
     await reader.linearize(AbortSignal.timeout(OPEN_TIMEOUT_MS));
-    if (preset !== undefined && reader.version === undefined) {
-      const rules = { rules: PRESETS[preset], tenant: null, salt: randomBytes(SYSTEM_SALT_BYTES) };
-      await writer.addSystemEvent(rulesEvent, rules, key.name);
-    }
+    await writer.ensureInitialSettings();
   } catch (error) {
     await server.close();
     throw error;

@@ -172,6 +172,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     archive: options.archive,
     cacheBytes: options.cacheBytes,
     compareMs: options.compareMs,
+    initialSettings: options.initialSettings,
     tenantRateMax: options.tenantRateMax,
     onApplied: options.onApplied,
     onReopenDue: options.onReopenDue,

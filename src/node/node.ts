@@ -31,8 +31,11 @@ import { type PeerRoute } from '../consensus/peers/peer-call.ts';
 import { type Losses } from './maintenance/repair/losses.ts';
 import { type AppendRequest } from '../state/request.ts';
 import { type Pause } from '../base/clock.ts';
+import { type InitialSettings } from './write/initial-settings.ts';
 
 export interface NodeOptions {
+  /** The first entries of a new log. They have no effect on a log that has others. */
+  readonly initialSettings?: InitialSettings | undefined;
   /** Client events per second and tenant that this node accepts. Default: no limit. */
   readonly tenantRateMax?: number | undefined;
   /** Supplies evicted segments. */
@@ -162,6 +165,8 @@ export interface Sender {
 
 /** `add` and `addSystemEvent` log the tenant secret before the first event of a named tenant. */
 export interface Writer {
+  /** Logs the initial settings that a new log lacks. Every other write does so first. */
+  readonly ensureInitialSettings: () => Promise<void>;
   readonly ensureTenantSecret: (writer: string) => Promise<void>;
   /** Counts an erasure, or throws `rate-limited`. Appends cannot use up this allowance. */
   readonly chargeErasure: (tenant: string) => void;

@@ -1,5 +1,5 @@
 // Complete servers on a real etcd: detection of and recovery from etcd data loss.
-import { renameSync, writeFileSync } from 'node:fs';
+import { existsSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import Fastify from 'fastify';
 import { z } from 'zod';
@@ -19,6 +19,7 @@ import { manifestIn } from '../../testutils/fixtures/store-contents.ts';
 import { archiveFiles } from '../archive/open-archive.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
+import { PRESETS } from '../features/label-rules/presets.ts';
 import { openLevelStore } from '../storage/level.ts';
 import { base64, formatEpoch, LogKeys } from '../consensus/etcd/key-layout.ts';
 import { expectCopy, grow, joinWith } from '../node/snapshot/join.suite.ts';
@@ -349,5 +350,22 @@ itHere('does not register a node to which a proxy claims that no payloads are st
     const joined = cluster.start('b', { ...on, join: { ...joining(a).join!, addresses } });
     expect(await codeOfPromise(joined).finally(() => proxy.close())).toBe('option-malformed');
     expect((await inspectEtcd(etcdTarget(on.etcd!, identity)))?.members).toHaveLength(1);
+  }),
+);
+
+itHere('creates one log from identical nodes, and no second one beside its archive', () =>
+  withEtcd(async (cluster, etcd, on) => {
+    const store = memoryObjectStore();
+    const initialSettings = { rules: PRESETS.audit, retention: { lifetimeMs: 0, minimumAgeMs: 1 } };
+    const same = { ...on, initialSettings, archive: { store, everyMs: 20 } };
+    const servers = await Promise.all(['a', 'b', 'c'].map((name) => cluster.start(name, same)));
+    await until('the settings are archived', () => manifestIn(store)?.size === 2);
+    const late = await cluster.start('d', same);
+    await untilAdded(late, 'one');
+    expect(late.node.reader.version).toBe(2);
+    await cluster.stop(...servers, late);
+    const empty = { endpoints: [etcd.url], prefix: 'other' };
+    expect(await codeOfPromise(cluster.start('e', { ...same, etcd: empty }))).toBe('archive-foreign');
+    expect(existsSync(join(cluster.path, 'e'))).toBe(false);
   }),
 );

@@ -21,6 +21,7 @@ import { reopenable, type Reopenable } from './reopenable.ts';
 import { buildManagement, buildMetrics } from './management.ts';
 import { createMetrics, registerProcessMetrics } from '../http/metrics.ts';
 import { type Node } from '../node/node.ts';
+import { initialize } from '../node/startup/initialize.ts';
 import { openNode, type OpenNodeOptions } from '../node/startup/open-node.ts';
 import { openPublishing, type Publishing, type PublishingOptions } from '../node/publish/publishing.ts';
 import { type StatusOptions } from './node-status.ts';
@@ -200,6 +201,7 @@ async function composeServer(options: ServerOptions, { defer, close }: Cleanup):
   const { outbox } = publishing;
   // After the rollback check has begun, so that the node does not sign while it waits.
   await archive?.checkLocation();
+  if (options.initialSettings) defer((await initialize(node, options.initialSettings, logger)).close);
   defer(startArchiving(() => outbox.newest()?.checkpoint).close);
   const accessLog = options.logsAccess ? startAccessLog(node, node.clock.now, logger) : undefined;
   defer(() => accessLog?.close());

@@ -1,5 +1,6 @@
 // Decides which requests of a well-formed record may be appended.
 import { KIND } from '../protocol/entry-kinds.ts';
+import { inherited } from '../protocol/system-events/log-view.ts';
 import { effectivePolicy } from '../protocol/system-events/retention.ts';
 import { tenantIdOf } from '../protocol/tenant.ts';
 import { BatchBuilder, type BatchContext } from './batch-builder.ts';
@@ -50,6 +51,8 @@ function systemEventIn(
     return 'another admin key was revoked concurrently';
   if (kind === KIND.retention && (effectivePolicy(view, tenantId)?.version ?? -1) >= readAtSize)
     return 'the retention policy was changed concurrently';
+  if (kind === KIND.rules && (inherited(view.rules, tenantId)?.version ?? -1) >= readAtSize)
+    return 'the label rules were changed concurrently';
   const event = { kind, version, time, tenantId, payload };
   const planned = planSystemEvent(hash, event, view, () => scope?.referencedTime ?? 0);
   if (typeof planned === 'string' || kind !== KIND.erasure) return planned;

@@ -5,7 +5,7 @@
 //             ‖ for an erasure: (0 | 1 ‖ u64 referenced time ‖ u16 count ‖ u64 covered versions)
 //   source    0 ‖ idempotency key[16], zeros if none
 //           | 1 ‖ u64 range ‖ u64 offset ‖ salt key[32] ‖ u8 length ‖ owner
-//           | 2 ‖ u64 readAtSize, for a credential event
+//           | 2 ‖ u64 readAtSize, for a credential event or label rules
 //           | 3 ‖ idempotency key[16], for a client event with `ifAbsent`
 //   content   u16 number of events ‖ digests ‖ flags(payload was sent)
 //             ‖ (0 | 1 ‖ names(tenants)) ‖ (0 | 1 ‖ u8 number of labels per event ‖ names(labels))
@@ -37,6 +37,7 @@ const LENGTH_BYTES = 4;
 const FIXED_BYTES = 1 + 1 + SEED_BYTES + 1 + 2 + 4;
 const GATEWAY_BYTES = 2 * U64_BYTES + DIGEST_BYTES + 1;
 const SOURCE = { client: 0, gateway: 1, readAtSize: 2, ifAbsent: 3 } as const;
+const hasSizeInSource = (kind?: number): boolean => kind === KIND.credential || kind === KIND.rules;
 
 type Payload = Uint8Array | null | undefined;
 const isSent = (payload: Payload): boolean => payload !== undefined;
@@ -64,7 +65,7 @@ export function requestBytes({
   labels,
 }: AppendRequest): number {
   let bytes = FIXED_BYTES + writer.length + eventDigests.length;
-  if (kind === KIND.credential && readAtSize !== undefined) bytes += U64_BYTES;
+  if (hasSizeInSource(kind) && readAtSize !== undefined) bytes += U64_BYTES;
   else bytes += gateway ? GATEWAY_BYTES + gateway.owner.length : REQUEST_KEY_BYTES;
   if (kind === KIND.retention) bytes += readAtSize === undefined ? 1 : 1 + U64_BYTES;
   if (kind === KIND.erasure) bytes += scope ? 1 + U64_BYTES + 2 + scope.covered.length * U64_BYTES : 1;
@@ -112,7 +113,7 @@ function writeSource(
   if (gateway) {
     const { range, offset, saltKey, owner } = gateway;
     out.u8(SOURCE.gateway).u64(range).u64(offset).bytes(saltKey).u8(owner.length).bytes(owner);
-  } else if (kind === KIND.credential && readAtSize !== undefined) out.u8(SOURCE.readAtSize).u64(readAtSize);
+  } else if (hasSizeInSource(kind) && readAtSize !== undefined) out.u8(SOURCE.readAtSize).u64(readAtSize);
   else out.u8(ifAbsent ? SOURCE.ifAbsent : SOURCE.client).bytes(key);
 }
 
@@ -184,7 +185,7 @@ export function readRequest(reader: ByteReader): () => AppendRequest {
   const writer = String.fromCharCode(...reader.bytes(reader.u8()));
   const seed = reader.bytes(SEED_BYTES);
   const source = reader.u8();
-  if (source > SOURCE.ifAbsent || (source === SOURCE.readAtSize && kind !== KIND.credential))
+  if (source > SOURCE.ifAbsent || (source === SOURCE.readAtSize && !hasSizeInSource(kind)))
     reader.fail('unknown source');
   const gateway = source === SOURCE.gateway ? readGateway(reader) : undefined;
   const condition = source === SOURCE.readAtSize ? reader.u64() : undefined;
@@ -274,7 +275,7 @@ function isConditionValid(request: AppendRequest): boolean {
   const { kind, gateway, ifAbsent, readAtSize } = request;
   if (ifAbsent && (kind || gateway || entryCountOf(request) > 1)) return false;
   if (readAtSize === undefined) return true;
-  return (kind === KIND.retention || kind === KIND.credential) && isSize(readAtSize);
+  return (kind === KIND.retention || hasSizeInSource(kind)) && isSize(readAtSize);
 }
 
 function isDelivery({ range, offset, saltKey, owner }: GatewayDelivery, count: number): boolean {

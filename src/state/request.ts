@@ -31,9 +31,9 @@ export interface AppendRequest {
   /** The kind of a system event, which must be alone in its record. Undefined for client events. */
   readonly kind?: number | undefined;
   /**
-   * A log size that covers the state on which the request is based. A retention policy is rejected
-   * if the tenant's effective policy has changed since, and a credential event if an admin key was
-   * revoked since. It is not logged, so replay does not depend on it.
+   * A log size that covers the state on which the request is based. A retention policy or label
+   * rules are rejected if the tenant's effective ones have changed since, and a credential event if
+   * an admin key was revoked since. It is not logged, so replay does not depend on it.
    */
   readonly readAtSize?: number | undefined;
   /** What an erasure covers (erasure-scope.ts). An erasure is rejected without it. */

@@ -39,3 +39,8 @@ export const PRESETS: Readonly<Record<(typeof PRESET_NAMES)[number], readonly La
     value('service', '/resource/attributes/service.name'),
   ],
 };
+
+/** The rules of the named presets, in a fixed order. */
+export function presetRules(names: readonly string[]): readonly LabelRule[] {
+  return PRESET_NAMES.filter((name) => names.includes(name)).flatMap((name) => PRESETS[name]);
+}

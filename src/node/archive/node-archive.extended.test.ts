@@ -95,7 +95,7 @@ it.each(['intact', 'corrupt'])(
     }),
 );
 
-it('first starts during an outage, but not on a copy, an unsafe store or the archive of another key', () =>
+it('restarts during an outage, but does not start on a copy, an unsafe store or the archive of another key', () =>
   withTestCluster(async (cluster) => {
     const { store, options } = newArchive();
     store.onCall = ({ name }) => Promise.reject(new QedError('store-failed', `cannot read ${name}`));
@@ -108,13 +108,17 @@ it('first starts during an outage, but not on a copy, an unsafe store or the arc
     // A failed first start does not turn the next one into a restart.
     expect(await codeOfPromise(cluster.start('a', options))).toBe('store-failed');
     expect(store.content.size).toBe(0);
+    store.onCall = undefined;
+    await cluster.stop(await cluster.start('a', options));
     store.onCall = () => 'lost';
     await cluster.stop(await cluster.start('a', options));
     store.onCall = undefined;
     const server = await cluster.start('a', options);
     await addMany(server, 1);
     await cluster.stop(server);
-    await expect(cluster.start('b', { ...options, ...newKey(cluster) })).rejects.toThrow('another log');
+    await expect(cluster.start('b', { ...options, ...newKey(cluster) })).rejects.toThrow(
+      'another signing key',
+    );
     store.content.set(COPY_MARK, new Uint8Array(0));
     await expect(cluster.start('a', options)).rejects.toThrow('is a copy');
   }));

@@ -164,6 +164,11 @@ export async function hasWal(raftPath: string): Promise<boolean> {
   return (await walFiles(raftPath)).some((name) => name.endsWith('.wal'));
 }
 
+/** True if no start, join, restore or recovery has claimed the directory. */
+export async function isUnclaimed(path: string, raftPath: string): Promise<boolean> {
+  return !(await hasWal(raftPath)) && engineOf(path) === undefined && stateOf(path) === undefined;
+}
+
 /** Keeps the directory, which may be a mount point. */
 export async function removeWal(raftPath: string): Promise<void> {
   const names = await walFiles(raftPath);

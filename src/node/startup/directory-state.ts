@@ -76,7 +76,7 @@ export async function clearState(path: string): Promise<void> {
 export function checkRestoreFinished(path: string): void {
   if (stateOf(path) !== 'restoring') return;
   throw new QedError('node-mismatch', `cannot open ${path}: the restore is incomplete`, {
-    hint: 'Repeat the interrupted qed archive restore or qed recover --from to resume it.',
+    hint: 'Wait for qed archive restore or qed recover to finish. If it was interrupted, repeat it to resume.',
   });
 }
 

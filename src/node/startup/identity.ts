@@ -97,18 +97,7 @@ export function openIdentity(options: IdentityOptions): Identity {
     });
   }
   const known = readIdentity(path);
-  const state = readState(path);
-  const stored = known?.vkey ?? (state?.state === 'joining' ? undefined : state?.vkey);
-  const logKeyPath = options.logKeyPath ?? ensureOwnKeyFile(options, stored);
-  const logKey = readKey(logKeyPath, passphrase, stored === undefined ? undefined : LOST_LOG_KEY);
-  const publicKey = publicKeyOf(logKey);
-  const origin =
-    options.origin ??
-    nameOf(stored === undefined ? undefined : parseVkey(stored), publicKey) ??
-    cluster?.origin ??
-    originOfKeyFile(logKeyPath, publicKey);
-  const signer = createLogSigner(origin, logKey);
-  if (stored !== undefined && !options.isRebuilt) checkStoredKey(path, stored, signer.vkey);
+  const { origin, logKey, signer } = loadLogKey(options.logKeyPath ?? ensureOwnKeyFile(options), options);
   if (cluster) checkLogKey(cluster.vkey, signer.vkey, cluster.url);
   const nodeKeyPath = join(path, 'node_key.pem');
   if (known === undefined && !existsSync(nodeKeyPath)) {
@@ -137,6 +126,38 @@ export function openIdentity(options: IdentityOptions): Identity {
   };
   if (known !== undefined) checkSame(path, known, fileOf(identity));
   return identity;
+}
+
+type LogKey = Pick<Identity, 'origin' | 'logKey' | 'signer'>;
+
+/**
+ * The log key that `openIdentity` would use, or undefined if it has no file yet. Writes nothing,
+ * and needs no lock. Throws if the data belongs to another key.
+ */
+export function findLogKey(options: IdentityOptions): LogKey | undefined {
+  const ownPath = join(options.path, LOG_KEY_FILE);
+  const file = options.logKeyPath ?? (existsSync(ownPath) ? ownPath : undefined);
+  return file === undefined ? undefined : loadLogKey(file, options);
+}
+
+function loadLogKey(logKeyPath: string, options: IdentityOptions): LogKey {
+  const { path, passphrase, cluster } = options;
+  const stored = storedVkey(path);
+  const logKey = readKey(logKeyPath, passphrase, stored === undefined ? undefined : LOST_LOG_KEY);
+  const publicKey = publicKeyOf(logKey);
+  const origin =
+    options.origin ??
+    nameOf(stored === undefined ? undefined : parseVkey(stored), publicKey) ??
+    cluster?.origin ??
+    originOfKeyFile(logKeyPath, publicKey);
+  const signer = createLogSigner(origin, logKey);
+  if (stored !== undefined && !options.isRebuilt) checkStoredKey(path, stored, signer.vkey);
+  return { origin, logKey, signer };
+}
+
+function storedVkey(path: string): string | undefined {
+  const state = readState(path);
+  return readIdentity(path)?.vkey ?? (state?.state === 'joining' ? undefined : state?.vkey);
 }
 
 /** `lostHint` replaces the advice to generate a key, which existing data would reject. */
@@ -234,10 +255,8 @@ function checkStoredKey(path: string, stored: string, given: string): void {
 }
 
 /** Returns the path of the key in the data directory. Only a new log may create it. */
-function ensureOwnKeyFile(
-  { path, passphrase, origin, cluster }: IdentityOptions,
-  stored: string | undefined,
-): string {
+function ensureOwnKeyFile({ path, passphrase, origin, cluster }: IdentityOptions): string {
+  const stored = storedVkey(path);
   const ownPath = join(path, LOG_KEY_FILE);
   if (existsSync(ownPath)) return ownPath;
   if (cluster !== undefined && stored === undefined) {

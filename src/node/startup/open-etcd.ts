@@ -83,8 +83,16 @@ export async function prepareEtcd(context: StartupContext): Promise<EngineOpener
 }
 
 /** Values in etcd are authenticated with a secret derived from the log key. */
-export function etcdTarget(etcd: EtcdConfig, { origin, logKey }: Identity): EtcdTarget {
+export function etcdTarget(
+  etcd: EtcdConfig,
+  { origin, logKey }: Pick<Identity, 'origin' | 'logKey'>,
+): EtcdTarget {
   return { etcd, origin, mac: createByteMac(logKey) };
+}
+
+/** True if a node has created this log in etcd. */
+export async function hasLog(etcd: EtcdConfig, key: Pick<Identity, 'origin' | 'logKey'>): Promise<boolean> {
+  return (await inspectEtcd(etcdTarget(etcd, key)))?.life !== undefined;
 }
 
 async function register(

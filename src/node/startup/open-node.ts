@@ -17,6 +17,7 @@ import { openLevelStore } from '../../storage/level.ts';
 import { makeDirectory } from '../../base/make-directory.ts';
 import {
   changeLogKey,
+  findLogKey,
   hasIdentity,
   openIdentity,
   readIdentity,
@@ -53,6 +54,7 @@ import {
   engineOf,
   etcdFolder,
   isRestored,
+  isUnclaimed,
   writeRegistration,
   restoredCannotJoin,
   type StartupContext,
@@ -61,6 +63,7 @@ import {
   type StateOptions,
   stateOnDisk,
 } from './data-directory.ts';
+import { checkNewLog, type NewLogOptions } from './new-log.ts';
 import { prepareEmbedded } from './open-embedded.ts';
 import { resolveStorePayloads } from './store-payloads.ts';
 import { checkStopped, REQUEST_FILE, setAside, type NodeData } from './rebuild.ts';
@@ -79,7 +82,8 @@ import { type ArchiveConfig } from '../archive/node-archive.ts';
 import { watchUnconfigured, type UnconfiguredWatch } from '../archive/unconfigured.ts';
 import { createMaintenance, type Maintenance } from '../maintenance/maintenance.ts';
 
-export interface OpenNodeOptions extends IdentityOptions, NodeOptions, Omit<StateOptions, 'disk'> {
+export interface OpenNodeOptions
+  extends IdentityOptions, NodeOptions, Omit<StateOptions, 'disk'>, Pick<NewLogOptions, 'recoveryHint'> {
   readonly archive?: ArchiveConfig | undefined;
   /** The operator has stopped archiving, rather than omitted the archive. */
   readonly isArchiveDisabled?: boolean | undefined;
@@ -100,7 +104,7 @@ export interface OpenNodeOptions extends IdentityOptions, NodeOptions, Omit<Stat
   readonly isRebuilt?: boolean | undefined;
   /** Where a new member looks for a state snapshot. Default: the archive. */
   readonly bootstrapFrom?: ObjectStore | undefined;
-  /** Ends the wait for a cluster to join. */
+  /** Ends the wait for a cluster to join, or for the archive of a new log. */
   readonly signal?: AbortSignal | undefined;
   /** See `Identity.keepsEvents`. For the default, see store-payloads.ts. */
   readonly storePayloads?: boolean | undefined;
@@ -135,25 +139,25 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenedNode> {
     return part;
   }
   try {
+    const isFirstStart = !options.isRebuilt && (await isUnclaimed(path, raftPath));
+    const found = isFirstStart ? await findClusterOrCheckNewLog(options) : undefined;
+    // A supervisor may restart the node during a recovery, so these checks neither write nor lock.
+    checkRestoreFinished(path);
+    if (!options.isRebuilt) await checkState(options);
     // A first start with wrong credentials must not fix the origin and the keys.
     if (options.archive && !hasIdentity(path)) {
       const isWriter = stateOf(path) !== 'read-only';
       await waitAtMost(STARTUP_CHECK_MS, checkLocation(options.archive.store, undefined, isWriter));
     }
     await makeDataDirectory(path);
-    checkRestoreFinished(path);
     const rejoined = options.isRebuilt ? await discardData(raftPath, options) : undefined;
-    checkState(options);
     checkEngine(path, engine);
     const isReadOnly = stateOf(path) === 'read-only';
     const space = () => leastSpace(path, options.raftPath);
     const reserve = await openDiskReserve(path, space, options.reserveBytes);
     const store = await keep(openLevelStore(join(path, 'db'), { checkedLater: VERIFIED_ROWS }));
-    const cluster = rejoined?.cluster ?? (await discoverCluster(raftPath, options));
+    const cluster = rejoined?.cluster ?? (isFirstStart ? found : await discoverCluster(raftPath, options));
     const identity = identityIn(cluster, options);
-    // After the first start, a recovery can no longer be repeated to take over the archive.
-    if (options.archive && stateOf(path) === 'recovered')
-      await waitAtMost(STARTUP_CHECK_MS, checkOwnLocation(options.archive.store, identity.signer.verifier));
     const { release, config } = options.listeners.raft;
     const context: StartupContext = {
       path,
@@ -328,6 +332,20 @@ async function readPosition(path: string): Promise<number> {
   }
 }
 
+/** The cluster at --join-addr. Without one, rejects if the node would fork an archived log. */
+async function findClusterOrCheckNewLog(options: OpenNodeOptions): Promise<FoundCluster | undefined> {
+  const { join, archive, engine, etcd } = options;
+  const cluster = join && (await findClusterOrBootstrap(join, createJoinContext(options)));
+  if (cluster) return cluster;
+  if (engine !== 'etcd') checkBootstrap(options);
+  if (!archive) return undefined;
+  const logKey = findLogKey(options);
+  const hasCluster = async () =>
+    engine === 'etcd' && etcd && logKey ? (await loadEtcd()).hasLog(etcd, logKey) : false;
+  await checkNewLog({ ...options, store: archive.store, key: logKey?.signer.verifier, hasCluster });
+  return undefined;
+}
+
 /** Finds the cluster to join. A node that already has a log uses its stored membership instead. */
 async function discoverCluster(
   raftPath: string,
@@ -401,13 +419,18 @@ async function sizeOf(directory: string): Promise<number> {
   return sizes.reduce((sum, size) => sum + size, 0);
 }
 
-function checkState({ path, engine }: OpenNodeOptions): void {
+async function checkState(options: OpenNodeOptions): Promise<void> {
+  const { path, engine, archive } = options;
   if (stateOf(path) === 'recovering')
     throw new QedError('node-mismatch', `cannot open ${path}: the recovery is incomplete`, {
       hint: 'Run qed recover again. If another node was recovered instead, run qed rebuild.',
     });
   // On etcd, any other node could register itself and append.
   if (engine === 'etcd' && stateOf(path) === 'read-only') throw readOnlyError('start with --engine etcd');
+  const logKey = stateOf(path) === 'recovered' ? findLogKey(options) : undefined;
+  // After the first start, a recovery can no longer be repeated to take over the archive.
+  if (archive && logKey)
+    await waitAtMost(STARTUP_CHECK_MS, checkOwnLocation(archive.store, logKey.signer.verifier));
 }
 
 function checkBootstrap({ bootstrapFrom }: OpenNodeOptions): void {

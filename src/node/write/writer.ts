@@ -5,6 +5,7 @@ import { KIND } from '../../protocol/entry-kinds.ts';
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
 import { QedError } from '../../base/errors.ts';
 import { type Backpressure } from './backpressure.ts';
+import { createInitializer } from './initial-settings.ts';
 import { proposerLimits, type Added } from './proposer.ts';
 import { checkRequest } from './validate-request.ts';
 import { type NodeContext, type Sender, type Writer } from '../node.ts';
@@ -27,6 +28,7 @@ export function createWriter(context: NodeContext, backpressure: Pick<Backpressu
     storedKeys: () => state.idempotency.table.keys,
     now: nodeClock.now,
   });
+  const logInitialSettings = createInitializer(context);
   let loggingSecret: Promise<unknown> | undefined;
 
   /** May throw synchronously. Each `async` function on this path costs every append. */
@@ -36,6 +38,8 @@ export function createWriter(context: NodeContext, backpressure: Pick<Backpressu
     // Rejected before it is proposed, so that the client can safely retry on another node.
     const { alarm } = engine.status();
     if (alarm) throw alarm;
+    const initializing = logInitialSettings();
+    if (initializing) return initializing.then(() => propose(request));
     const { add } = pipeline().proposer;
     const lacksSecret = request.tenants?.some(Boolean) && !state.view.tenantSecret;
     return lacksSecret ? logTenantSecret(request.writer).then(() => add(request)) : add(request);
@@ -76,6 +80,7 @@ export function createWriter(context: NodeContext, backpressure: Pick<Backpressu
   async function ensureTenantSecret(writer: string): Promise<void> {
     if (state.view.tenantSecret) return;
     health.checkWritable();
+    await logInitialSettings();
     await logTenantSecret(writer);
   }
 
@@ -99,6 +104,7 @@ export function createWriter(context: NodeContext, backpressure: Pick<Backpressu
   }
 
   return {
+    ensureInitialSettings: async () => logInitialSettings(),
     ensureTenantSecret,
     chargeErasure: (tenant) => void chargeErasure?.(1, [tenant]),
     async add({

@@ -239,6 +239,7 @@ function nodeOf(served: ServedState): Node {
     writer: {
       add: none,
       chargeErasure: none,
+      ensureInitialSettings: none,
       ensureTenantSecret: none,
       addSystemEvent: none,
     },
