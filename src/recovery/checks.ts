@@ -1,5 +1,8 @@
-// The checks of `qed recover`. A check throws if the data must not be continued. Otherwise it
-// returns the reasons why acknowledged events may be missing, which need the operator's consent.
+// Compares the data of a recovery with what else is known of its log: the trust file, checkpoints
+// and etcd. Verifiers accept the recovered log only if their head and the `past` tree are prefixes
+// of it (docs/reference/spec.md, section 6, "Trust files", rules 2 and 3). So a contradiction ends
+// the recovery, whereas missing events can be declared lost: a check returns those as risks, which
+// need the operator's consent. The archive has stricter rules, in archive-limit.ts.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { readNote } from '../archive/signed-notes.ts';
@@ -7,28 +10,21 @@ import { QedError, reasonOf } from '../base/errors.ts';
 import { type EtcdConfig, type Registration } from '../consensus/etcd/etcd-engine.ts';
 import { inspectEpoch } from '../consensus/etcd/registration.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
+import { formatVkey } from '../crypto/vkey.ts';
 import { lastPublishedHead } from '../node/publish/outbox.ts';
 import { type Mirror } from '../node/publish/publishing.ts';
-import { payloadMatches } from '../node/read/payload-matches.ts';
 import { relationOf, type LocalTree, type TreeHead } from '../node/safety/fork-guard.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
-import { decodeHeader } from '../protocol/header.ts';
-import { SKEW_MS } from '../protocol/limits.ts';
 import { recoveryEvent } from '../protocol/system-events/recovery.ts';
-import { isRequired } from '../state/retention.ts';
 import { type StateReader } from '../state/state-machine.ts';
 import { type Files } from '../storage/archive-files.ts';
 import { openLevelStore } from '../storage/level.ts';
-import { DamageError } from '../storage/sealed/damage.ts';
-import { split } from '../storage/segments/layout.ts';
 import { emptyRoot } from '../trees/history/merkle.ts';
-import { TILE_WIDTH } from '../trees/history/position.ts';
 import { listedKey, openHead, pastOf } from '../verify/head.ts';
-import { type PastKey, type TrustRoot } from '../verify/trust.ts';
-import { describeGaps, gapAt, unlessLost } from '../storage/sealed/gaps.ts';
+import { continueTrust, parseTrust, type PastKey, type TrustRoot } from '../verify/trust.ts';
+import { unlessLost } from '../storage/sealed/gaps.ts';
 
 const TIMEOUT_MS = 30_000;
-const SCAN_BYTES = 4 * 1024 * 1024;
 
 export function treeOf({ balloon, entries }: StateReader): LocalTree {
   return {
@@ -62,9 +58,26 @@ export async function checkLineage(trust: TrustRoot, vkey: string, tree: LocalTr
 
 /** A key that is missing from the new trust file would invalidate the proofs saved under it. */
 export async function checkEarlierKeys(trust: TrustRoot, state: StateReader): Promise<void> {
+  for await (const { previousVkey } of recoveriesIn(state)) lineOf(trust, previousVkey);
+}
+
+/**
+ * The trust file after a logged recovery under its standby key, or else `text`. Clients follow that
+ * key without a new file (rule 6), so the only copy of the new one may have been on the lost disk.
+ */
+export async function followStandby(text: string, state: StateReader): Promise<string> {
+  const { log, next } = parseTrust(text);
+  if (!next) return text;
+  for await (const { previousVkey, vkey, cut, isRevoked } of recoveriesIn(state))
+    if (previousVkey === formatVkey(log) && vkey === formatVkey(next))
+      return continueTrust(text, next, { size: cut, root: await treeOf(state).rootAt(cut) }, isRevoked);
+  return text;
+}
+
+async function* recoveriesIn(state: StateReader) {
   for await (const { kind, payload } of state.systemEvents(0, state.balloon.size)) {
     const recovery = kind === KIND.recovery ? recoveryEvent.decode(payload) : undefined;
-    if (recovery) lineOf(trust, recovery.previousVkey);
+    if (recovery) yield recovery;
   }
 }
 
@@ -77,32 +90,32 @@ export interface HeadSources {
   readonly isRevoked?: boolean | undefined;
 }
 
-export interface KnownHead {
-  readonly source: string;
-  readonly head?: TreeHead | undefined;
-  readonly error?: string;
-  /** A thief could have signed it, so it must not be able to prevent the recovery. */
-  readonly isForgeable?: boolean | undefined;
-  readonly isUnsigned?: boolean;
-  readonly isArchive?: boolean;
-}
+/**
+ * Who vouches for a head.
+ * - `signed`: the old key, or the operator's own auditor.
+ * - `forgeable`: a revoked key, so a thief could have signed it.
+ * - `unsigned`: the database of a damaged node.
+ */
+type Authority = 'signed' | 'forgeable' | 'unsigned';
+
+export type KnownHead = { readonly source: string } & (
+  | { readonly kind: Authority; readonly head: TreeHead | undefined }
+  | { readonly kind: 'unreadable'; readonly head?: undefined; readonly reason: string }
+);
 
 export async function fetchHeads(trust: TrustRoot, sources: HeadSources): Promise<readonly KnownHead[]> {
   const { path, archive, mirrors = [], head, isRevoked } = sources;
   const open = (note?: string) => (note === undefined ? undefined : openHead(trust, note, 'stored'));
   const read = (source: string, fetched: Promise<TreeHead | undefined>): Promise<KnownHead> =>
     fetched.then(
-      (found) => ({ source, head: found, isForgeable: isRevoked }),
-      (error: unknown) => ({ source, error: reasonOf(error) }),
+      (found) => ({ source, kind: isRevoked ? 'forgeable' : 'signed', head: found }),
+      (error: unknown) => ({ source, kind: 'unreadable', reason: reasonOf(error) }),
     );
-  const own = { source: '--head', head: open(head) };
+  const own: KnownHead = { source: '--head', kind: 'signed', head: open(head) };
   const reads = [read('the outbox', readOutbox(join(path, 'outbox')))];
   for (const { name, checkpoint } of mirrors)
     reads.push(read(name, checkpoint(AbortSignal.timeout(TIMEOUT_MS)).then(open)));
-  if (archive) {
-    const archived = read(`the archive ${archive.name}`, readNote(archive).then(open));
-    reads.push(archived.then((known) => ({ ...known, isArchive: true })));
-  }
+  if (archive) reads.push(read(`the archive ${archive.name}`, readNote(archive).then(open)));
   return [own, ...(await Promise.all(reads))];
 }
 
@@ -113,23 +126,49 @@ export async function readOutbox(directory: string, sizeMax?: number): Promise<T
   return lastPublishedHead(store, sizeMax).finally(() => store.close());
 }
 
+/** What one source says about the data. */
+type Finding =
+  | { readonly kind: 'agrees' }
+  | { readonly kind: 'unchecked'; readonly reason: string }
+  | { readonly kind: 'ahead'; readonly size: number }
+  /** Another history under a revoked key: a thief must not be able to prevent the recovery. */
+  | { readonly kind: 'disputes' }
+  | { readonly kind: 'contradicts' };
+
+async function findingOf(known: KnownHead, tree: LocalTree): Promise<Finding> {
+  if (known.kind === 'unreadable') return { kind: 'unchecked', reason: known.reason };
+  const { head } = known;
+  if (!head) return { kind: 'agrees' };
+  const relation = await unlessLost(() => relationOf(head, tree));
+  if (!relation) return { kind: 'unchecked', reason: 'its checkpoint ends among lost versions' };
+  if (relation === 'extends') return { kind: 'agrees' };
+  if (head.size > tree.size) return { kind: 'ahead', size: head.size };
+  return { kind: known.kind === 'forgeable' ? 'disputes' : 'contradicts' };
+}
+
+function risksOf(source: string, finding: Finding, size: number): string[] {
+  switch (finding.kind) {
+    case 'agrees':
+      return [];
+    case 'unchecked':
+      return [`${source} cannot be checked: ${finding.reason}`];
+    case 'ahead':
+      return [`${source} shows ${finding.size} entries, but the data has ${size}`];
+    case 'disputes':
+      return [`${source} shows a different history`];
+    case 'contradicts':
+      throw otherHistory(`the checkpoint of ${source}`);
+  }
+}
+
 export async function checkHeads(heads: readonly KnownHead[], tree: LocalTree): Promise<string[]> {
-  const risks = heads.map(async ({ source, head, error, isForgeable }) => {
-    if (error !== undefined) return `${source} cannot be checked: ${error}`;
-    if (!head) return [];
-    const relation = await unlessLost(() => relationOf(head, tree));
-    if (!relation) return `${source} cannot be checked: its checkpoint ends among lost versions`;
-    if (relation === 'extends') return [];
-    if (head.size > tree.size) return `${source} shows ${head.size} entries, but the data has ${tree.size}`;
-    if (isForgeable) return `${source} shows a different history`;
-    throw otherHistory(`the checkpoint of ${source}`);
-  });
+  const risks = heads.map(async (known) => risksOf(known.source, await findingOf(known, tree), tree.size));
   return (await Promise.all(risks)).flat();
 }
 
 function otherHistory(what: string): QedError {
   return new QedError('consistency-mismatch', `cannot recover: the data contradicts ${what}`, {
-    hint: 'Recover another node, or use --from with an archive.',
+    hint: 'Recover another node, or use --from with an archive and an empty --path.',
   });
 }
 
@@ -149,56 +188,4 @@ export async function checkEtcd(
   } catch (error) {
     return [`etcd cannot be checked: ${reasonOf(error)}`];
   }
-}
-
-/**
- * Reads all local data, because the other nodes will copy it from this one. Damage does not end the
- * recovery: the log opens, so it can continue around the lost blocks.
- */
-export async function scanData(
-  state: StateReader,
-  now: number,
-  erased?: ReadonlySet<number>,
-): Promise<string[]> {
-  let missing = 0;
-  const damage: DamageError[] = [];
-  const lost = state.sealed.lost();
-  for (const [first, end] of split(state.sealed.evictedEnd, state.balloon.size, TILE_WIDTH)) {
-    if (gapAt(lost, first)) continue;
-    try {
-      missing += (await missingIn(state, first, end, now)).filter((version) => !erased?.has(version)).length;
-    } catch (error) {
-      if (!(error instanceof DamageError)) throw error;
-      damage.push(error);
-    }
-  }
-  return [
-    lost.length > 0 && describeGaps(lost),
-    missing > 0 && `missing payloads that are neither erased nor expired: ${missing}`,
-    damage.length > 0 &&
-      `damaged bundles of ${TILE_WIDTH} events: ${damage.length}, such as "${damage[0]!.message}". After the start, run qed archive repair`,
-  ].filter((warning) => warning !== false);
-}
-
-async function missingIn(state: StateReader, first: number, end: number, now: number): Promise<number[]> {
-  const { entries, payloads } = state;
-  // The list of missing payloads would lack those that were deleted while the clock was ahead.
-  const mustExist = (version: number): boolean =>
-    entries.kind(version) === KIND.client &&
-    decodeHeader(entries.header(version))!.stored &&
-    isRequired(state, version, now - SKEW_MS);
-  const missing: number[] = [];
-  for (let from = first; from < end;) {
-    const { rows, next } = await payloads.page(from, end, SCAN_BYTES);
-    entries.headerBytes(from, next);
-    const wrong = rows.find((row) => !payloadMatches(state, row));
-    if (wrong)
-      throw new QedError(
-        'store-corrupt',
-        `the payload of version ${wrong.version} does not match its digest`,
-      );
-    const present = new Set(rows.map(({ version }) => version));
-    for (; from < next; from++) if (!present.has(from) && mustExist(from)) missing.push(from);
-  }
-  return missing;
 }

@@ -74,7 +74,7 @@ describe('from a node', () => {
       expect(await attempt({ ...mirrorWith(head), isRevoked: true })).toBe('accepted');
     }));
 
-  it('requires consent if the archive, a mirror or the outbox is ahead or unreadable', () =>
+  it('requires consent if a mirror or the outbox is ahead or unreadable', () =>
     withTestCluster(async (cluster) => {
       await oneEvent(cluster);
       await cluster.copy('a');
@@ -83,7 +83,7 @@ describe('from a node', () => {
       const checkpoint = await append(a, 'two');
       await until('it is published', () => manifestIn(store)?.size === 2);
       await cluster.stop(a);
-      for (const sources of [{ archive: store }, mirrorWith(checkpoint), mirrorWith('corrupt')])
+      for (const sources of [mirrorWith(checkpoint), mirrorWith('corrupt')])
         await expect(recoverIn(cluster, 'a.copy', sources)).rejects.toThrow('--accept-data-loss');
       // As after a crash on etcd, where only the outbox is written durably.
       await rm(join(cluster.path, 'a.copy/outbox'), { recursive: true });

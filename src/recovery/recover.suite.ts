@@ -1,5 +1,6 @@
 // Shared steps of the recovery tests.
 import { randomBytes } from 'node:crypto';
+import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { add, isReady, type TestCluster } from '../../testutils/fixtures/servers.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
@@ -8,6 +9,11 @@ import { openWal } from '../consensus/wal/wal.ts';
 import { type Server, type ServerOptions } from '../server/server.ts';
 
 export const consent = { acceptsDataLoss: true };
+
+export async function filesIn(directory: string): Promise<unknown> {
+  const names = (await readdir(directory, { recursive: true })).sort();
+  return Promise.all(names.map(async (name) => [name, (await stat(join(directory, name))).mtimeMs]));
+}
 
 export async function append(server: Server, event: string): Promise<string> {
   await until('the node is ready', () => isReady(server));

@@ -1,4 +1,4 @@
-import { mkdir, readdir, rm, stat } from 'node:fs/promises';
+import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { memoryObjectStore } from '../../testutils/fakes/memory-object-store.ts';
@@ -13,12 +13,7 @@ import { logChange } from '../features/credentials/service.ts';
 import { eraseEvents } from '../features/erasure/service.ts';
 import { credentialStatus } from '../protocol/system-events/credential.ts';
 import { parseTrust } from '../verify/trust.ts';
-import { append, appendOnce, appendToWalOnly, consent, mirrorWith } from './recover.suite.ts';
-
-async function filesIn(directory: string): Promise<unknown> {
-  const names = (await readdir(directory, { recursive: true })).sort();
-  return Promise.all(names.map(async (name) => [name, (await stat(join(directory, name))).mtimeMs]));
-}
+import { append, appendOnce, appendToWalOnly, consent, filesIn, mirrorWith } from './recover.suite.ts';
 
 const clientOf = ({ addresses }: Server, trust: string) =>
   createClient({ endpoints: [`http://${addresses.httpAddr}`], apiKey: OPERATOR_KEY, trust });

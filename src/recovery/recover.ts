@@ -14,7 +14,7 @@ import { checkEvicted, handOverArchive } from '../archive/publish/hand-over.ts';
 import { discoverArchive } from '../archive/repair/discover.ts';
 import { type ObjectStore } from '../archive/store/object-store.ts';
 import { writeFileAtomic } from '../base/atomic-file.ts';
-import { assert, QedError, usage } from '../base/errors.ts';
+import { assert, hasCode, QedError, usage } from '../base/errors.ts';
 import { readStoppedWal, type StoppedWal } from '../consensus/embedded/recovery.ts';
 import { type EtcdConfig } from '../consensus/etcd/etcd-engine.ts';
 import { openWal } from '../consensus/wal/wal.ts';
@@ -25,6 +25,7 @@ import { formatVkey, parseVkey, type Verifier } from '../crypto/vkey.ts';
 import { TABLES } from '../features/tables.ts';
 import {
   checkArchiveGiven,
+  checkOnlyWal,
   checkOwner,
   engineOf,
   etcdFolder,
@@ -40,6 +41,7 @@ import {
   type RecoveryPlan,
 } from '../node/startup/directory-state.ts';
 import { changeLogKey, readIdentity } from '../node/startup/identity.ts';
+import { setAside } from '../node/startup/rebuild.ts';
 import { credentialEvent, suspensionOf } from '../protocol/system-events/credential.ts';
 import { recoveryEvent } from '../protocol/system-events/recovery.ts';
 import { type AppendRequest } from '../state/record.ts';
@@ -49,14 +51,15 @@ import { type Files } from '../storage/archive-files.ts';
 import { nodeDisk, type Disk } from '../storage/disk.ts';
 import { openHead } from '../verify/head.ts';
 import { continueTrust, keysOf, parseTrust, type TrustRoot } from '../verify/trust.ts';
+import { checkCut, inspectArchive, type ArchiveState, type Extent } from './archive-limit.ts';
 import {
   checkEarlierKeys,
   checkEtcd,
   checkHeads,
   checkLineage,
   fetchHeads,
+  followStandby,
   lineOf,
-  scanData,
   treeOf,
   type HeadSources,
 } from './checks.ts';
@@ -72,6 +75,7 @@ import {
 import { repeatErasures } from './damaged/dropped-changes.ts';
 import { applyRecord } from './damaged/wal-tail.ts';
 import { readCheckpoint, restoreForRecovery, type RestoreOptions } from './restore.ts';
+import { scanData } from './scan-data.ts';
 import { withScratchCopy, type ScratchCopy } from './scratch-copy.ts';
 import { type Gaps } from '../storage/sealed/gaps.ts';
 
@@ -86,6 +90,8 @@ export interface RecoverOptions
   readonly signer: LogSigner;
   /** The archive of the recovered log. If the old key owns it, the new key takes it over. */
   readonly archive?: ObjectStore | undefined;
+  /** `--archive none`: the operator states that there is no archive to compare the data with. */
+  readonly isArchiveDisabled?: boolean | undefined;
   /** An archive to restore into `path` first. */
   readonly from?: Files | undefined;
   /**
@@ -129,6 +135,7 @@ interface Context extends RecoverOptions {
   readonly raftPath: string;
   readonly disk: Disk;
   readonly trustRoot: TrustRoot;
+  readonly archiveState: ArchiveState;
   /** To be copied into `path` first. */
   readonly source?: DamagedSource;
 }
@@ -138,7 +145,7 @@ const FROM_ARCHIVE = 'the data is from an archive, which may lag behind its log'
 export async function recover(options: RecoverOptions): Promise<RecoveryReport> {
   const { path, raftPath = join(path, 'raft') } = options;
   checkOwner(path);
-  const context = {
+  const given = {
     ...options,
     key: options.signer.verifier,
     raftPath,
@@ -147,6 +154,7 @@ export async function recover(options: RecoverOptions): Promise<RecoveryReport> 
   };
   if (options.from && options.to !== undefined)
     throw usage('--to cannot be combined with --from', { hint: 'Pass the new directory as --path.' });
+  const context = { ...given, archiveState: await inspectArchives(given) };
   const copied = options.from || savedPlan(context) ? undefined : await recoverIfDamaged(context);
   if (copied) return copied;
   try {
@@ -162,6 +170,37 @@ export async function recover(options: RecoverOptions): Promise<RecoveryReport> 
   }
 }
 
+/** Returns the state of `archive`. Throws if the new key is spent, which `from` can show too. */
+async function inspectArchives(context: Omit<Context, 'archiveState'>): Promise<ArchiveState> {
+  const { from, archive, isArchiveDisabled } = context;
+  const plan = savedPlan(context) ?? (from ? undefined : planOfCopy(context));
+  const attempt = plan ? 'resumed' : 'first';
+  if (!plan) checkUnused(context);
+  if (from && isArchiveFiles(from)) await inspectArchive(from.store, context, attempt);
+  if (archive) return inspectArchive(archive, context, attempt);
+  return { kind: isArchiveDisabled ? 'disabled' : 'omitted' };
+}
+
+const copyPath = ({ to, path }: RecoverOptions): string => to ?? `${resolve(path)}-recovered`;
+
+function planOfCopy(options: RecoverOptions): RecoveryPlan | undefined {
+  const plan = readState(copyPath(options))?.plan;
+  return plan?.vkey === options.signer.vkey ? plan : undefined;
+}
+
+/** Where a recovery would cut an undamaged node. Applying its WAL changes only the scratch copy. */
+async function measure(scratch: ScratchCopy, context: Context): Promise<Extent> {
+  const trial = { ...context, ...scratch, isDryRun: true };
+  const state = await openState(trial, context.archive);
+  try {
+    checkSettled(state, context);
+    if (engineOf(scratch.path) === 'embedded') await drainEngine(state, vkeyOf(scratch.path), trial);
+    return { size: state.balloon.size, wasArchived: state.archiveFloor > 0 };
+  } finally {
+    await state.close();
+  }
+}
+
 /** Undefined if the data opens, so that it can be recovered in place. */
 async function recoverIfDamaged(context: Context): Promise<RecoveryReport | undefined> {
   const { path, isDryRun } = context;
@@ -170,28 +209,34 @@ async function recoverIfDamaged(context: Context): Promise<RecoveryReport | unde
   // Only a data directory may be copied.
   vkeyOf(path);
   let isCopying = context.to !== undefined;
+  let extent: Extent | undefined;
   async function inspect(scratch: ScratchCopy): Promise<RecoveryReport | undefined> {
     const damage = await findDamage(scratch, context);
     isCopying ||= damage !== undefined;
-    if (!isCopying) return undefined;
-    const to = context.to ?? `${resolve(path)}-recovered`;
+    if (!isCopying) {
+      extent = await measure(scratch, context);
+      return undefined;
+    }
+    const to = copyPath(context);
     const target = isDryRun ? join(scratch.path, 'recovered') : to;
     const source = { path, scratch, damage };
     if (damage) context.beforeCopy?.(path);
     return { ...(await run({ ...context, source, path: target, raftPath: join(target, 'raft') })), to };
   }
-  return withScratchCopy(context, inspect).catch((error: unknown) => {
+  const report = await withScratchCopy(context, inspect).catch((error: unknown) => {
     // A failed inspection, as with a full TMPDIR, must not prevent a recovery in place, which
     // reports any other cause itself.
     if (isCopying) throw error;
     return undefined;
   });
+  // The plan checks this too, but by then the node may be unable to return to its cluster.
+  if (extent) checkCut(path, extent, context);
+  return report;
 }
 
 async function run(context: Context): Promise<RecoveryReport> {
   const { path, from, source } = context;
   if (savedPlan(context)) return continueLog(context);
-  checkUnused(context);
   if (from) await restoreArchive(from, context);
   if (!source) return continueLog(context);
   try {
@@ -217,15 +262,19 @@ async function copyDamaged(source: DamagedSource, context: Context): Promise<Cop
   return copyIntact({ ...context, source, vkey, heads });
 }
 
-async function continueLog(context: Context, copied?: Copied): Promise<RecoveryReport> {
-  const { path } = context;
+async function continueLog(given: Context, copied?: Copied): Promise<RecoveryReport> {
+  const { path } = given;
   const vkey = vkeyOf(path);
-  const state = await openState(context, context.archive);
+  const state = await openState(given, given.archive);
   try {
-    checkArchiveGiven(state, context);
+    checkArchiveGiven(state, given);
+    const trust = await followStandby(given.trust, state);
+    const context = { ...given, trust, trustRoot: parseTrust(trust) };
     const evictedTo = state.sealed.evictedEnd > 0 && context.archive;
-    if (evictedTo) await checkEvicted(evictedTo, [context.key, ...keysOf(context.trustRoot)], state.sealed);
+    if (evictedTo) await checkEvicted(evictedTo, [context.key, ...otherKeys(context)], state.sealed);
     const saved = savedPlan(context);
+    // The earlier run may have had another --archive.
+    if (saved?.cut) checkCut(path, { size: saved.cut, wasArchived: false }, context);
     const { plan, term } = saved
       ? { plan: saved, term: undefined }
       : await planRecovery(state, vkey, context, copied);
@@ -246,7 +295,11 @@ async function continueLog(context: Context, copied?: Copied): Promise<RecoveryR
 }
 
 /** The plan of an earlier run of the same command. */
-function savedPlan({ path, key, isRevoked = false }: Context): RecoveryPlan | undefined {
+function savedPlan({
+  path,
+  key,
+  isRevoked = false,
+}: Pick<Context, 'path' | 'key' | 'isRevoked'>): RecoveryPlan | undefined {
   const { state, plan } = readState(path) ?? {};
   const isSameKey = plan?.vkey === formatVkey(key);
   if (!plan || (state === 'recovered' && !isSameKey)) return undefined;
@@ -264,13 +317,18 @@ function vkeyOf(path: string): string {
   });
 }
 
-function checkUnused({ trustRoot: { log, past }, key }: Context): void {
+function checkUnused({ trustRoot: { log, past }, key }: Pick<Context, 'trustRoot' | 'key'>): void {
   for (const { name, publicKey } of [log, ...past.map(({ verifier }) => verifier)]) {
     if (name !== key.name && !equalBytes(publicKey, key.publicKey)) continue;
     throw usage(`cannot recover: the origin or key of ${name} cannot be reused`, {
       hint: 'Create a key with qed generate keypair --origin NEW_ORIGIN, and update --private-key and --origin.',
     });
   }
+}
+
+/** The trust file may list the new key too, and no note opens under a list with duplicates. */
+function otherKeys({ trustRoot, key }: Pick<Context, 'trustRoot' | 'key'>): Verifier[] {
+  return keysOf(trustRoot).filter(({ name }) => name !== key.name);
 }
 
 function requireConsent(risks: readonly string[], { acceptsDataLoss, isDryRun, source }: Context): void {
@@ -283,6 +341,7 @@ function requireConsent(risks: readonly string[], { acceptsDataLoss, isDryRun, s
 }
 
 function isRevokedKey(vkey: string, { trustRoot, isRevoked = false }: Context): boolean {
+  if (trustRoot.next && formatVkey(trustRoot.next) === vkey) return isRevoked;
   return lineOf(trustRoot, vkey)?.isRevoked ?? isRevoked;
 }
 
@@ -295,11 +354,11 @@ function headRequired(): QedError {
 async function restoreArchive(files: Files, context: Context): Promise<void> {
   const { raftPath, head, trustRoot } = context;
   requireConsent([FROM_ARCHIVE], context);
-  if (await hasWal(raftPath))
-    throw new QedError('node-mismatch', `cannot recover from an archive: ${raftPath} contains a WAL`, {
-      hint: 'Use empty directories, or omit --from to recover this node.',
-    });
-  const log = openHead(trustRoot, head ?? (await readCheckpoint(files)), 'stored').key;
+  const hasLog = await hasWal(raftPath);
+  if (hasLog) await checkEmptyLog(context);
+  const { key: log, size } = openHead(trustRoot, head ?? (await readCheckpoint(files)), 'stored');
+  // The restore itself refuses an empty source.
+  if (size > 0) checkCut(`from ${files.name}`, { size, wasArchived: false }, context);
   if (isRevokedKey(formatVkey(log), context) && head === undefined) throw headRequired();
   const leavesSegments = context.cacheBytes !== undefined && context.archive?.name === files.name;
   const lacksManifest = isArchiveFiles(files) && !(await files.store.get(MANIFEST));
@@ -310,29 +369,58 @@ async function restoreArchive(files: Files, context: Context): Promise<void> {
     files: source,
     log,
     hash,
+    async checkHistory(signed) {
+      await context.checkHistory?.(signed);
+      // No later check precedes the restore's first write.
+      if (hasLog) await discardEmptyLog(context);
+    },
     method: head === undefined ? { kind: 'snapshot', leavesSegments } : { kind: 'replay', head },
   });
   for (const reason of skipped) context.onSkippedSnapshot?.(reason);
   if (lost.length > 0) context.onGaps?.(lost);
 }
 
-async function planRecovery(state: StateMachine, vkey: string, context: Context, copied: Copied | undefined) {
-  const { path, source, trustRoot, key, acceptsDataLoss = false, isRevoked = false } = context;
+/** A start on a new disk may have left a log without entries, which a restore can replace. */
+async function checkEmptyLog(context: Context): Promise<void> {
+  const { path, raftPath } = context;
+  const isEmpty = async (scratch: ScratchCopy): Promise<boolean> =>
+    engineOf(path) === 'embedded' &&
+    (await findDamage(scratch, context)) === undefined &&
+    (await measure(scratch, context)).size === 0;
+  const refusal = (cause?: unknown) =>
+    new QedError('node-mismatch', `cannot recover from an archive: ${raftPath} contains the WAL of a node`, {
+      hint: 'Keep that data, and pass an empty --path, and an empty --raftpath if you use one. If the node may have later events than the archive, first try --dry-run without --from.',
+      cause,
+    });
+  const mayReplace = await withScratchCopy(context, isEmpty).catch((cause: unknown) => {
+    throw hasCode(cause, 'store-locked') ? cause : refusal(cause);
+  });
+  if (!mayReplace) throw refusal();
+  await checkOnlyWal(raftPath);
+}
+
+/** Key files stay. The recovered node deletes what is set aside. */
+async function discardEmptyLog(context: Context): Promise<void> {
+  await setAside(context, context.now());
+  for (const name of ['outbox', 'node.json'])
+    await rm(join(context.path, name), { recursive: true, force: true });
+}
+
+function checkSettled(state: StateMachine, { path }: Context): void {
   if (state.divergence) throw state.divergence;
   if (state.isImporting)
     throw new QedError('node-mismatch', `cannot recover ${path}: the node stopped during a catch-up`, {
       hint: 'Recover another node, or use --from with an archive.',
     });
+}
+
+async function planRecovery(state: StateMachine, vkey: string, context: Context, copied: Copied | undefined) {
+  const { path, source, trustRoot, key, acceptsDataLoss = false, isRevoked = false } = context;
+  checkSettled(state, context);
+  // The data may have shown that the standby key is spent.
+  checkUnused(context);
   const archive = context.from ?? (context.archive && archiveFiles(context.archive));
   const heads = copied?.heads ?? (await fetchHeads(trustRoot, { ...context, archive }));
-  const archived = heads.find(({ isArchive }) => isArchive)?.head?.size ?? 0;
-  if (source && archived > state.balloon.size)
-    throw usage(
-      `cannot recover ${source.path}: ${state.balloon.size} entries are intact, but the archive has ${archived}`,
-      {
-        hint: 'Use --from with an archive, and an empty --path. To drop the other entries instead, pass a new location as --archive.',
-      },
-    );
   const checkTree = async (): Promise<string[]> => [
     ...(await checkLineage(trustRoot, vkey, treeOf(state))),
     ...(await checkHeads(heads, treeOf(state))),
@@ -343,6 +431,12 @@ async function planRecovery(state: StateMachine, vkey: string, context: Context,
   const { risks, term } = copied
     ? { risks: [...copied.risks, ...(await scanData(state, context.now(), copied.erased))], term: undefined }
     : await drainEngine(state, vkey, context);
+  const wasArchived = copied?.wasArchived ?? state.archiveFloor > 0;
+  checkCut(
+    source?.path ?? path,
+    { size: state.balloon.size, wasArchived: wasArchived && !context.from },
+    context,
+  );
   if (context.from || stateOf(source?.path ?? path) === 'read-only') risks.push(FROM_ARCHIVE);
   const warnings = [...new Set([...risks, ...(await checkTree())])].map(
     source?.scratch.withOriginalPaths ?? String,
@@ -425,14 +519,14 @@ async function carryOut(plan: RecoveryPlan, state: StateMachine, context: Contex
 /** A failure is only a warning if the node has all events, and so can fill a new location. */
 async function takeOverArchive(
   state: StateMachine,
-  { archive, needsArchive, signer, trustRoot, isDryRun = false }: Context,
+  { archive, needsArchive, signer, key, trustRoot, isDryRun = false }: Context,
 ): Promise<string[]> {
   if (!archive) return [];
   const tree = treeOf(state);
   try {
     await handOverArchive(archive, {
       signer,
-      oldKeys: [trustRoot.log, ...trustRoot.past.map(({ verifier }) => verifier)],
+      oldKeys: otherKeys({ key, trustRoot: { ...trustRoot, next: undefined } }),
       isDryRun,
       floor: state.archiveFloor,
       isPrefix: async ({ size, root }) => size <= tree.size && equalBytes(await tree.rootAt(size), root),

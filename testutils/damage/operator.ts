@@ -178,6 +178,7 @@ export class Operator {
       trust: readFileSync(join(path, 'trust.txt'), 'utf8'),
       signer: writeLogKey(path, generation),
       archive,
+      isArchiveDisabled: !hasArchive,
       from: files,
       acceptsDataLoss: true,
       now: Date.now,

@@ -31,10 +31,22 @@ export interface ListedObject extends Listed, Candidate {
 /** The tail of a live archive is replaced within seconds, so the end of the log stays in memory. */
 const PINNED_BYTES = 128 * 1024 * 1024;
 const CACHED_OBJECTS = 16;
+/** More than one, because a merged object can end after replaced ones that begin later. */
+const LAST_OBJECTS = 32;
 
 /** Entries and payloads objects, followed by their old versions. */
 export async function listObjects(store: ObjectStore): Promise<ListedObject[]> {
   return objectsAmong(store, await listAll(store));
+}
+
+/** Where the last intact entries end, by their own unsigned footers. */
+export async function endOfEntries(store: ObjectStore): Promise<number> {
+  const listed: Listed[] = [];
+  for await (const name of store.list('entries/')) listed.push({ name });
+  const last = objectsAmong(store, listed)
+    .sort((a, b) => b.first - a.first)
+    .slice(0, LAST_OBJECTS);
+  return Math.max(0, ...(await describeAll(last)).objects.map(({ end }) => end));
 }
 
 async function listAll(store: ObjectStore): Promise<Listed[]> {

@@ -197,7 +197,7 @@ it('recovers only with an archive that holds the evicted events and can be taken
     const recover = (archive = copy) => recoverIn(cluster, 'a', { archive, acceptsDataLoss: true });
 
     await expect(recover(memoryObjectStore())).rejects.toThrow('lacks the evicted events from version 0');
-    await expect(recover(store)).rejects.toThrow('does not extend');
+    await expect(recover(store)).rejects.toThrow('but the archive has 523');
     expect(stateOf(join(cluster.path, 'a'))).toBeUndefined();
     copy.onCall = ({ method }) => (method === 'swap' ? 'lost' : undefined);
     await expect(recover()).rejects.toThrow('has not taken over');

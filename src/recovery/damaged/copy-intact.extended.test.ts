@@ -162,12 +162,12 @@ it('never drops what the archive has, and never overwrites a node', () =>
     await cluster.copy('a');
     for (const name of ['raft', ENTRIES]) remove(cluster, name);
     await expect(recoverIn(cluster, 'a', { ...consent, archive: store })).rejects.toThrow(
-      'but the archive has',
+      'every event would be declared lost',
     );
     const to = join(cluster.path, 'a.copy');
     await expect(recoverIn(cluster, 'a', { ...consent, to })).rejects.toThrow('already contains node data');
     expect(existsSync(join(to, ENTRIES))).toBe(true);
-    expect(await recoverIn(cluster, 'a', consent)).toMatchObject({ cut: 0 });
+    expect(await recoverIn(cluster, 'a', { ...consent, isArchiveDisabled: true })).toMatchObject({ cut: 0 });
     expect(await servedBy(cluster)).toEqual([]);
   }));
 

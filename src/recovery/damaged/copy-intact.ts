@@ -27,11 +27,11 @@ import { readIdentity } from '../../node/startup/identity.ts';
 import { readState as readTreeState } from '../../state/balloon-rows.ts';
 import { openStateMachine } from '../../state/open-state-machine.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
-import { storedPosition } from '../../state/state-rows.ts';
+import { FLOOR_KEY, storedPosition } from '../../state/state-rows.ts';
 import { readSystemEvent, readSystemEvents, type SystemRow } from '../../state/system-rows.ts';
 import { openLevelStore } from '../../storage/level.ts';
 import { split } from '../../storage/segments/layout.ts';
-import { type Store } from '../../storage/store.ts';
+import { readNumber, type Store } from '../../storage/store.ts';
 import { TILE_WIDTH } from '../../trees/history/position.ts';
 import { readOutbox, treeOf, type KnownHead } from '../checks.ts';
 import { type ScratchCopy } from '../scratch-copy.ts';
@@ -64,6 +64,8 @@ export interface Copied extends Required<Pick<RecoveryPlan, 'erasures' | 'notes'
   readonly heads: readonly KnownHead[];
   /** The versions that `erasures` and the dropped erasures of unknown tenants cover. */
   readonly erased: ReadonlySet<number>;
+  /** True if the old database opens, and records an archive. */
+  readonly wasArchived: boolean;
 }
 
 const COPIED = ['db', 'segments', 'hyper', 'node.json'];
@@ -169,7 +171,7 @@ async function openRemains({ source: { scratch }, heads }: CopyOptions, cleanup:
   const hasEmbedded = engineOf(scratch.path) === 'embedded';
   // Even a short WAL may have the records that follow the segments.
   const wal = hasEmbedded ? await ifIntact(() => readWal(scratch, 0, cleanup)) : undefined;
-  const own = database ? [{ source: 'the database', head: database, isUnsigned: true }] : [];
+  const own: KnownHead[] = database ? [{ source: 'the database', kind: 'unsigned', head: database }] : [];
   return { database, wal, heads: [...heads, ...own] };
 }
 
@@ -213,7 +215,7 @@ async function copy(options: CopyOptions, remains: Remains): Promise<Copied | un
     const { size } = state.balloon;
     // After a cut, its last checkpoint is ahead, and verifies nothing.
     const published = await ifIntact(() => readOutbox(join(source.scratch.path, 'outbox'), size));
-    const heads = [...remains.heads, { source: 'the outbox', head: published }];
+    const heads: KnownHead[] = [...remains.heads, { source: 'the outbox', kind: 'signed', head: published }];
     const droppedCount = imported.intactFrom(size);
     const risks = [
       droppedCount > 0 && `the cut at version ${size} drops intact events: ${droppedCount}`,
@@ -226,7 +228,8 @@ async function copy(options: CopyOptions, remains: Remains): Promise<Copied | un
       `Copied ${fromFiles} entries from the segments of ${source.path}, and ${size - fromFiles} from its WAL.`,
       await describeVerification(state, heads),
     ].filter((finding) => finding !== false);
-    return { risks, heads, erased, erasures, notes: [...findings, ...notes] };
+    const wasArchived = database !== undefined && (readNumber(database.store, FLOOR_KEY) ?? 0) > 0;
+    return { risks, heads, erased, wasArchived, erasures, notes: [...findings, ...notes] };
   } finally {
     await state.close();
   }
@@ -258,10 +261,10 @@ async function droppedChanges(cut: number, { later }: ImportedEntries, store: St
 
 async function describeVerification(state: StateMachine, heads: readonly KnownHead[]): Promise<string> {
   let best = { source: '', size: 0 };
-  for (const { source, head, isUnsigned } of heads)
+  for (const { source, head, kind } of heads)
     if (
       head?.root &&
-      !isUnsigned &&
+      kind !== 'unsigned' &&
       head.size > best.size &&
       (await relationOf(head, treeOf(state))) === 'extends'
     )
