@@ -232,7 +232,7 @@ export function saveEvidence(evidence: Evidence, context: ProcessContext): void 
 /** Saves a lost head to a file. If saving fails, the head stays in its store. */
 export function saveLostHead(head: unknown, context: ProcessContext): Promise<void> {
   const path = writeEvidence('lost-head', head, context);
-  context.err(`The lost head is saved in ${path}. This is reported once: repeat the command to continue.`);
+  context.err(`The lost head is saved in ${path}. The loss is reported only this once.`);
   return Promise.resolve();
 }
 

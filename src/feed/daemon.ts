@@ -30,6 +30,7 @@ const LIMITS = {
 const TICK_MS = 100;
 /** How often `runOnce` tries a destination whose failure may pass. */
 const ONCE_ATTEMPTS = 6;
+const LOSS_HINT = 'The feed needs no action. Destinations may get an event again, under another version.';
 
 export interface DaemonOptions<E> {
   readonly source: Source<E>;
@@ -197,19 +198,32 @@ export class FeedDaemon<E extends FeedEntry> implements Daemon {
   async #readList(signal: AbortSignal): Promise<void> {
     try {
       const list = await this.#options.readList(signal);
+      const present = this.#listReadAt === undefined ? this.#fallbackFor(list) : undefined;
       this.#listReadAt = Date.now();
       this.#listProblem = undefined;
-      if (list !== this.#list) this.#apply(list);
+      if (list !== this.#list) this.#apply(list, present);
     } catch (error) {
       this.#listProblem = { cause: toQedError(error), since: this.#listProblem?.since ?? Date.now() };
       this.#log('the feeds stay as they are', this.#listProblem.cause);
     }
   }
 
-  #apply(list: FeedList<E>): void {
+  /** A feed that has lost its position would skip to the end, past what the relay has repeated. */
+  #fallbackFor({ valid }: FeedList<E>): number | undefined {
+    const { store, logger } = this.#options;
+    const feeds = valid.filter(({ start }) => start === 'now').length;
+    if (store.fallback !== undefined && feeds > 0)
+      logger.warn(
+        { feeds, version: store.fallback },
+        'the state directory has no saved positions, so feeds that start "now" begin at the cut of the last recovery. If one was behind then, set its start to an earlier time',
+      );
+    return store.fallback;
+  }
+
+  #apply(list: FeedList<E>, present: number | undefined): void {
     const { valid, invalid } = (this.#list = list);
     const kept = new Set(invalid.map(({ id }) => id));
-    this.#schedule.setEntries(valid, (id) => kept.has(id) || kept.has(undefined), Date.now());
+    this.#schedule.setEntries(valid, (id) => kept.has(id) || kept.has(undefined), Date.now(), present);
     this.#cancelRequests((feed) => this.#schedule.feeds.get(feed.entry.id) !== feed);
     this.#changed.notify();
     if (this.#options.ownsDestination || this.#isOnce) return;
@@ -235,8 +249,20 @@ export class FeedDaemon<E extends FeedEntry> implements Daemon {
       if (stop.signal.aborted && error.kind !== 'verification') return;
       schedule.failed(action, error, Date.now());
       if (schedule.violation) this.#cancelRequests(() => true);
-      this.#log(schedule.violation ? 'delivery has stopped until a restart' : 'delivery is paused', error);
+      this.#logFailure(error);
     }
+  }
+
+  #logFailure(error: QedError): void {
+    if (this.#schedule.violation) this.#log('delivery has stopped until a restart', error);
+    else if (error.code === 'history-lost')
+      this.#log(
+        'delivery continues from the cut',
+        new QedError(error.code, error.message, { hint: LOSS_HINT }),
+      );
+    else if (error.code === 'trust-outdated')
+      this.#log('delivery is paused until a restart with the new trust file', error);
+    else this.#log('delivery is paused', error);
   }
 
   #watched({ size, ageError }: Watched): void {

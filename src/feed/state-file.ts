@@ -24,6 +24,8 @@ const schema = z.strictObject({
 export interface PositionStore {
   /** The positions at the start. None is beyond the cut of a recovery since they were saved. */
   readonly saved: Positions;
+  /** The cut of the last recovery, if nothing is saved: the same disaster may have taken the file. */
+  readonly fallback?: number | undefined;
   /** Replaces all positions, atomically and durably. */
   readonly save: (positions: Positions) => Promise<void>;
 }
@@ -66,6 +68,7 @@ export function openStateFile(path: string): StateFile {
       );
       return {
         saved: positions,
+        fallback: positions.size === 0 ? trust.past[0]?.size : undefined,
         save(latest) {
           positions = latest;
           return mutex.run(write);
