@@ -75,7 +75,7 @@ async function copyOnce(
   printVerdict(context, flags.json, verdict, {
     json: { archive: to.name, ...result, payloads: withLost(result.payloads, result.lost) },
     uncompared: heads.caveats(),
-    heading: `${to.name} holds ${describeEvents(result)} of ${trust.log.name}; ${copied} objects copied, ${deleted} deleted`,
+    heading: `${to.name} holds ${describeEvents(result)} of ${result.checkpoint.split('\n')[0]!}; ${copied} objects copied, ${deleted} deleted`,
     footer:
       locked > 0 ? [`Object Lock retains ${locked} replaced objects, which may hold erased payloads.`] : [],
   });

@@ -4,7 +4,7 @@
 // The options alone decide which checks are required. Nothing that the log serves can remove one.
 import { setTimeout } from 'node:timers/promises';
 import { decideVerdict, type VerdictStatus } from '../../../src/base/verdict.ts';
-import { hasCode, QedError, type ErrorCode } from '../../../src/base/errors.ts';
+import { hasCode, ifValid, QedError, type ErrorCode } from '../../../src/base/errors.ts';
 import { type Files } from '../../../src/storage/archive-files.ts';
 import { openTree, type Tree } from '../../../src/replay/tile-reader.ts';
 import { type Hash } from '../../../src/crypto/hash.ts';
@@ -33,8 +33,9 @@ import { emptyCounts, type PayloadCounts } from '../../../src/replay/payload-rul
 import { openPrivateReaders, type PrivateReaders } from '../../../src/archive/private-reader.ts';
 import { isAccessDenied, openReplayer, READ_KEY_HINT, type Replayer, type AuditScope } from '../pass.ts';
 import { isArchiveFiles } from '../../../src/archive/open-archive.ts';
+import { openManifest, type Manifest } from '../../../src/archive/manifest.ts';
+import { MANIFEST } from '../../../src/archive/object-names.ts';
 import { readTrustedManifest } from '../../../src/archive/read/layout.ts';
-import { type Manifest } from '../../../src/archive/manifest.ts';
 import { readHead } from '../../../src/archive/signed-notes.ts';
 import { gapCheck } from '../../../src/archive/copy-verdict.ts';
 import { cutOf, survivingSize } from '../../../src/verify/relate.ts';
@@ -385,15 +386,28 @@ function freshTally(options: ReplayContext, before: SavedAudit | undefined, repl
 /** A follower or an archive may lag behind the compared sources for a few seconds. */
 async function awaitTarget(options: AuditOptions, sizes: readonly number[]): Promise<Head> {
   const size = sizes.reduce((max, one) => Math.max(max, one), 0);
-  const { files, waitMs = 0, sleep = setTimeout } = options;
-  // A state directory follows the current origin. No line says where a `next` key took over.
-  const use = options.isArchive && options.statePath === undefined ? 'saved' : 'live';
-  const trust = { ...options.trust, next: undefined };
+  const { waitMs = 0, sleep = setTimeout } = options;
   for (let waited = 0; ; waited += POLL_MS) {
-    const target = await readHead(files, trust, use);
+    const target = await readTarget(options);
     if (target.size >= size || waited >= waitMs) return target;
     await sleep(POLL_MS);
   }
+}
+
+async function readTarget({ files, trust, isArchive, statePath }: AuditOptions): Promise<Head> {
+  // A state directory follows the current origin. After a recovery, that origin's archive keeps the
+  // earlier key's checkpoint until the node has published one.
+  const mayBePast = isArchive && (statePath === undefined || (await isTakenOver(files, trust)));
+  const target = await readHead(files, trust, mayBePast ? 'saved' : 'live');
+  if (target.key !== trust.next) return target;
+  throw new QedError('trust-outdated', `the log continues as ${target.origin}, under its standby key`, {
+    hint: 'An audit needs the new trust file, which says where that key took over. Get it from the operator.',
+  });
+}
+
+async function isTakenOver(files: Files, { log, past }: TrustRoot): Promise<boolean> {
+  const stored = past.length > 0 && isArchiveFiles(files) ? await files.store.get(MANIFEST) : undefined;
+  return stored !== undefined && ifValid(() => openManifest(stored.bytes, [log])) !== undefined;
 }
 
 /** Compares the checkpoint with that of the previous audit, and continues from there. */
