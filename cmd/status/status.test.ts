@@ -3,6 +3,7 @@ import { QedError } from '../../src/base/errors.ts';
 import { type NodeStatus } from '../../src/server/node-status.ts';
 import { diagnose, type Diagnosis, type Fault, type Report } from '../../src/server/status/diagnose.ts';
 import { logTransport } from '../../testutils/fakes/log-transport.ts';
+import { memoryObjectStore } from '../../testutils/fakes/memory-object-store.ts';
 import { runCommand, runQed } from '../../testutils/fixtures/run-client.ts';
 import {
   anyPort,
@@ -153,7 +154,7 @@ it.each([
       `http://${addresses[address]}`,
     ]);
     expect(out).toContain('DISK FREE');
-    expect(out).toMatch(/^warning: agents were not checked[^]*^warning: stored alerts were not checked/m);
+    expect(out).toMatch(/^Note: +No independent party/m);
   }),
 );
 
@@ -245,4 +246,18 @@ it('asks every member, with and without a leader', () =>
     expect([exitCode, ...states]).toEqual([2, 'unreachable', 'not ready']);
     expect(await fromPeers()).toBe('unreachable,not ready');
     expect(problems.at(-1)).toMatchObject({ nodeId: null, code: 'no-leader' });
+  }));
+
+it('calls a lone node without gossip healthy, and says once that nobody else checks it', () =>
+  withTestCluster(async ({ start }) => {
+    const server = await start('a', {
+      gossip: undefined,
+      archive: { store: memoryObjectStore(), everyMs: 20 },
+    });
+    await until('the node is ready', () => isReady(server));
+    const { out, exitCode } = await runQed(['status', '-k', OPERATOR_KEY, '-e', server.addresses.httpAddr!]);
+    expect([exitCode, out.match(/Cluster: .*|No independent party|warning|Next/g)]).toEqual([
+      0,
+      ['Cluster: healthy', 'No independent party'],
+    ]);
   }));

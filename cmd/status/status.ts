@@ -110,6 +110,7 @@ export function formatDiagnosis(diagnosis: Diagnosis): string {
     );
   if (nodes.some(({ status }) => status && status.peerVersion > clusterVersion))
     lines.push(`Upgrade: the cluster stays at version ${clusterVersion} until all members are upgraded`);
+  for (const note of diagnosis.notes) lines.push(`Note:    ${note}`);
   for (const { nodeId, code, message, next } of problems)
     lines.push('', `${nodeId ?? 'cluster'}: ${message} (${code})`, `  Next: ${next}`);
   for (const { code, message, next } of warnings)

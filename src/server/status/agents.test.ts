@@ -159,3 +159,8 @@ it('does not let the name of a stranger read like the state of a confirmed agent
   expect(agents).toMatchObject([{ name: 'a__ready__heard_1_s_ago___b'.padEnd(64, 'b') }]);
   expect((await judge([{ ...member(), name }], [])).agents).toMatchObject([{ name }]);
 });
+
+it('does not deny that witnesses check a node without gossip', async () => {
+  const { notes } = diagnoseAgents(await reportAgents(LOG, { witnesses: {} }));
+  expect(notes).toEqual([expect.stringContaining('has witnesses')]);
+});

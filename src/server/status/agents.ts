@@ -44,6 +44,7 @@ export const agentsReport = z.object({
     )
     .nullable()
     .describe('as announced in gossip; null if this node has no gossip'),
+  hasWitnesses: z.boolean().optional().describe('whether this node has a witness policy'),
   stores: z.array(
     z.object({
       url: z.string(),
@@ -75,6 +76,8 @@ export interface AgentSources {
   /** Returns undefined while the node has no gossip. */
   readonly gossipView?: (() => GossipView | undefined) | undefined;
   readonly mirrors?: readonly AlertStore[] | undefined;
+  /** The configuration of outside witnesses, if there is one. */
+  readonly witnesses?: object | undefined;
 }
 
 const text = z.string().transform((value) => value.slice(0, TEXT_MAX));
@@ -94,7 +97,7 @@ type StoredAlert = z.output<typeof storedAlert>['alert'];
 /** Never rejects: a store that fails is reported with its error. */
 export async function reportAgents(
   log: { readonly origin: string; readonly vkey: string },
-  { gossipView, mirrors = [] }: AgentSources,
+  { gossipView, mirrors = [], witnesses }: AgentSources,
 ): Promise<AgentsReport> {
   const gossip = gossipView?.();
   const agents = gossip?.members().flatMap(({ id, name, vkeys, agent, silentMs }) =>
@@ -177,6 +180,7 @@ export async function reportAgents(
     agents:
       agents?.map(({ name, agent }) => ({ name, ...agent })).sort((a, b) => a.name.localeCompare(b.name)) ??
       null,
+    hasWitnesses: witnesses !== undefined,
     stores: (await Promise.all(mirrors.map(read))).flat(),
   };
 }

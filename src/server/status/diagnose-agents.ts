@@ -16,6 +16,8 @@ export interface AgentsDiagnosis {
   readonly alertsOmitted: number;
   readonly tampering: readonly Finding[];
   readonly warnings: readonly Finding[];
+  /** What follows from a set-up that the operator has chosen, and needs no action. */
+  readonly notes: readonly string[];
 }
 
 /** An agent announces itself at least every 15 seconds. */
@@ -23,13 +25,29 @@ const SILENT_S = 30;
 
 const CONFIRM = "add the agent's --bind address to --gossip-join-addr of the nodes";
 
+const UNWATCHED =
+  'No independent party checks this log, as far as the node knows. To add one, see docs/guides/agents.md.';
+const ONLY_WITNESSES = 'The node has witnesses, but knows no auditor. To add one, see docs/guides/agents.md.';
+
+const NOTHING: AgentsDiagnosis = {
+  agents: [],
+  alerts: null,
+  alertsOmitted: 0,
+  tampering: [],
+  warnings: [],
+  notes: [],
+};
+
 /** Takes the report of one node, or why there is none. */
 export function diagnoseAgents(report: AgentsReport | { readonly message: string }): AgentsDiagnosis {
   if (!('stores' in report)) {
     const message = `agents and alerts were not checked: ${report.message}`;
     const warnings = [{ code: 'alerts-unavailable', message, next: 'Repeat qed status with another node.' }];
-    return { agents: [], alerts: null, alertsOmitted: 0, tampering: [], warnings };
+    return { ...NOTHING, warnings };
   }
+  // With neither gossip nor a store, the node expects no agent, so none is missing.
+  if (report.agents === null && report.stores.length === 0)
+    return { ...NOTHING, notes: [report.hasWitnesses ? ONLY_WITNESSES : UNWATCHED] };
   const agents = report.agents ?? [];
   const stores = report.stores.filter(({ error }) => error === null);
   // An agent may deliver each alert to several stores.
@@ -51,6 +69,7 @@ export function diagnoseAgents(report: AgentsReport | { readonly message: string
       next: `Keep the files in <state-dir>/evidence of ${name}, and check them with qed verify. To close the case, move them to evidence/acknowledged.`,
     })),
     warnings: [...agentWarnings(report.agents), ...alertWarnings(alerts), ...storeWarnings(report.stores)],
+    notes: [],
   };
 }
 

@@ -80,7 +80,7 @@ const HEADLINES = {
   tampering: ['bad', 'An agent reports tampering'],
 } as const;
 
-function Summary({ health, problems, warnings }: Diagnosis) {
+function Summary({ health, problems, warnings, notes }: Diagnosis) {
   const [tone, title] = HEADLINES[health === 'healthy' && warnings.length > 0 ? 'unconfirmed' : health];
   const findings: readonly (Finding & { readonly nodeId?: string | null })[] = [...problems, ...warnings];
   return (
@@ -91,6 +91,9 @@ function Summary({ health, problems, warnings }: Diagnosis) {
           <br />
           <span class="quiet">Next: {revealControls(next)}</span>
         </p>
+      ))}
+      {notes.map((note) => (
+        <p key={note}>{revealControls(note)}</p>
       ))}
     </Note>
   );
