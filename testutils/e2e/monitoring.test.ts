@@ -28,6 +28,8 @@ it('outages page, and outsiders cannot', () => {
       'QedStoreDegraded',
       'QedCertificateExpired',
       'QedAgentGone',
+      'QedRelayNotDelivering',
+      'QedRelayGone',
       'QedFeedGone',
       'QedFeedNotDelivering',
       'QedFeedVerificationFailed',

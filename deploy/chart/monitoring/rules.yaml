@@ -393,10 +393,19 @@ groups:
       - alert: QedRelayNotDelivering
         expr: qed_relay_trouble_seconds > 300 or qed_relay_oldest_waiting_seconds > 300
         for: 1m
-        labels: { severity: warning }
+        labels: { severity: critical }
         annotations:
           summary: '{{ $labels.instance }} does not deliver the events of its PostgreSQL outbox'
           runbook: docs/guides/operations.md#qedrelaynotdelivering
+      - alert: QedRelayGone
+        expr: >-
+          group by (log) (last_over_time(qed_relay_trouble_seconds[7d]))
+          unless on (log) qed_relay_trouble_seconds
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: 'No relay is running, so events wait in the PostgreSQL outbox'
+          runbook: docs/guides/operations.md#qedrelaygone
 
   # No rule reads the failures or the lag of a list's destinations, which customers control.
   - name: qed-feeds
@@ -435,8 +444,8 @@ groups:
           summary: 'The log failed verification, so {{ $labels.instance }} has stopped all feeds'
           runbook: docs/guides/operations.md#qedfeedverificationfailed
 
-  # These rules read kube-state-metrics or the node exporter: see deploy/cluster/README.md. They look back
-  # 14 days, so that they also notice a job that was deleted.
+  # These rules read the metrics of --every, kube-state-metrics or the node exporter: see
+  # deploy/cluster/README.md. They look back 14 days, so that they also notice a job that was deleted.
   - name: qed-jobs
     rules:
       - alert: QedBackupStale
@@ -445,7 +454,9 @@ groups:
             max by (log, namespace, cronjob) (last_over_time(kube_cronjob_status_last_successful_time{cronjob=~"qed-backup.*"}[14d]))
             or max by (log, namespace, cronjob) (kube_cronjob_created{cronjob=~"qed-backup.*"})
             or max_over_time(node_systemd_timer_last_trigger_seconds{name=~"qed-backup.*"}[14d]) != 0
+            or max by (log, task) (last_over_time(qed_job_last_success_timestamp_seconds{task="backup"}[14d]))
           ) > 2 * 86400
+          or min by (log, task) (qed_job_healthy{task="backup"}) == 0
           or node_systemd_unit_state{name=~"qed-backup.*", state="failed"} == 1
         for: 10m
         labels: { severity: warning }
@@ -458,7 +469,9 @@ groups:
             max by (log, namespace, cronjob) (last_over_time(kube_cronjob_status_last_successful_time{cronjob=~"qed-audit.*"}[14d]))
             or max by (log, namespace, cronjob) (kube_cronjob_created{cronjob=~"qed-audit.*"})
             or max_over_time(node_systemd_timer_last_trigger_seconds{name=~"qed-audit.*"}[14d]) != 0
+            or max by (log, task) (last_over_time(qed_job_last_success_timestamp_seconds{task="audit"}[14d]))
           ) > 8 * 86400
+          or min by (log, task) (qed_job_healthy{task="audit"}) == 0
           or node_systemd_unit_state{name=~"qed-audit.*", state="failed"} == 1
         for: 10m
         labels: { severity: warning }

@@ -10,6 +10,7 @@ const feeds = (state: string): string => `qed_feed_feeds{instance="f", state="${
 const succeeded = (job: string): string => `kube_cronjob_status_last_successful_time{cronjob="${job}"}`;
 const triggered = (job: string): string => `node_systemd_timer_last_trigger_seconds{name="${job}.timer"}`;
 const failed = (job: string): string => `node_systemd_unit_state{name="${job}.service", state="failed"}`;
+const own = (job: string, name: string): string => `qed_job_${name}{task="${job.replace('qed-', '')}"}`;
 const daysAgo = (days: number): string => `${-days * 86_400}x30`;
 
 /** The minute at which a case's alerts must fire. The operator then follows their runbooks. */
@@ -94,6 +95,8 @@ export const healthy: Readonly<Record<string, string>> = {
       [succeeded(job), '1x100'],
       [triggered(job), '1x100'],
       [failed(job), '0x100'],
+      [own(job, 'healthy'), '1x100'],
+      [own(job, 'last_success_timestamp_seconds'), '1x100'],
     ]),
   ),
 };
@@ -205,6 +208,7 @@ export const cases: readonly Case[] = [
   ['QedPurgeFailing', 'qed_purge_failing{instance="a"}', '0x10 1x20'],
   ['QedGatewayReceiptAlerts', 'qed_gateway_receipt_alerts{instance="e"}', '0x29 1'],
   ['', 'qed_gateway_receipt_alerts{instance="e"}', '2x20 0x10'],
+  ['QedRelayGone', 'qed_relay_trouble_seconds{instance="r"}', '0x10 stale'],
   ['QedRelayNotDelivering', 'qed_relay_trouble_seconds{instance="r"}', '0x20 0+60x10'],
   ['QedRelayNotDelivering', 'qed_relay_oldest_waiting_seconds{instance="r"}', '0x20 0+60x10'],
   ['QedGatewayRefused', 'qed_gateway_refused{instance="e"}', '1x30'],
@@ -270,10 +274,12 @@ function jobCases(alert: string, job: string, days: number): Case[] {
     [alert, succeeded(job), daysAgo(days)],
     [alert, triggered(job), daysAgo(days)],
     [alert, failed(job), '1x30'],
+    [alert, own(job, 'healthy'), '0x30'],
     // A job that has never succeeded, and one that was deleted.
     [alert, succeeded(job), '_x31'],
     [alert, triggered(job), `${-days * 86_400} stale`],
-    ['', [succeeded(job), triggered(job)], daysAgo(days - 1)],
+    [alert, own(job, 'last_success_timestamp_seconds'), `${-days * 86_400} stale`],
+    ['', [succeeded(job), triggered(job), own(job, 'last_success_timestamp_seconds')], daysAgo(days - 1)],
   ];
 }
 
