@@ -72,6 +72,13 @@ it('runs the Compose deployment end to end', () =>
       /^qed_agent_verified_events [1-9]/m.test(await read(metricsOf(auditor))),
     );
     const shown = await Promise.all([...parts.map(metricsOf), gatewayUrl!, relayUrl!].map(read));
+    // A repeated audit serves its metrics even without an archive.
+    const { vkey } = z.object({ vkey: z.string() }).parse(await (await fetch(`${api}/info`)).json());
+    const job = processes.start(
+      `audit ${directory}/none --trust ${vkey} --every 7d --state-dir ${directory}/job --metrics-addr 127.0.0.1:0`,
+    );
+    const [jobUrl] = await job.waitForOutput(/see (\S+)\/health/);
+    shown.push(await read(jobUrl!));
     const names = new Set(Array.from(shown.join('\n').matchAll(/^# TYPE (\w+)/gm), ([, name]) => name));
     expect([...namedMetrics()].filter((name) => !names.has(name))).toEqual([]);
     for (const part of parts.filter(({ name }) => name !== 'feed'))

@@ -64,3 +64,8 @@ it('reports a failed verification at once, and until a success', () => {
   expect([delayMs(plan, failed, 1), delayMs(plan, restarted(failed), 1)]).toEqual([HOUR / 4, 0]);
   expect(codes(after(failed, 'verified', 2), 2)).toEqual([]);
 });
+
+it('says that events are missing after a rollback', () => {
+  const history = record({}, { status: 'incomplete', code: 'head-rollback' }, { endedAt: 0, durationMs: 0 });
+  expect(problemsOf(plan, history, 0)[0]!.remedy).toContain('lacks events');
+});

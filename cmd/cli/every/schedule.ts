@@ -81,7 +81,9 @@ export function problemsOf(
     return problem(
       'incomplete',
       `the ${name} could not be completed${cause}`,
-      `Read the output of the service. Check its access to the archive and its free disk space; for missing or damaged files, run qed archive repair. Then ${restart}.`,
+      failure.code === 'head-rollback'
+        ? `The archive lacks events that it had before. Keep the backup and the state directory, find out who changed the archive, and run qed archive repair. Then ${restart}.`
+        : `Read the output of the service. Check its access to the archive and its free disk space; for missing or damaged files, run qed archive repair. Then ${restart}.`,
     );
   const unstick = `If it takes much longer than it should, read its output, and ${restart}.`;
   if (!success) return problem('pending', `the first ${name} has not finished`, `Wait. ${unstick}`);
