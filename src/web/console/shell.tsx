@@ -125,7 +125,8 @@ export function Shell({ isAdmin = false, isWide, children }: ShellProps) {
         {page === 'sign-in' && <SignIn onApiKey={updateApiKey} />}
         {log && page === 'trust' && <TrustPage log={log} onChoice={updatePinnedKey} />}
       </main>
-      <footer>
+      {/* The public address neither describes the node nor serves the API's documentation. */}
+      <footer hidden={connected?.info.software === ''}>
         {connected?.info.software} ·{' '}
         {isArchive ? (
           `archive up to version ${log.info.version}`

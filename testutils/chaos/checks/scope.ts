@@ -20,6 +20,7 @@ export const SECURITY_CODE = [
   'src/feed/address-guard.ts',
   'src/feed/bucket',
   'src/http/auth.ts',
+  'src/http/connections/public-address.ts',
   'src/http/tenant-access.ts',
   'src/node/token-keys',
   'src/protocol',
