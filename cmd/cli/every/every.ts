@@ -37,7 +37,10 @@ export interface Job {
 }
 
 export async function runOnceOrEvery(job: Job, flags: JobFlags, context: ProcessContext): Promise<void> {
-  if (flags.every === undefined) return void (await job.run(context));
+  if (flags.every === undefined) {
+    await job.run(context);
+    return;
+  }
   const everyMs = parseDuration(flags.every);
   const directory = flags['state-dir'];
   if (everyMs === undefined) throw usage('--every: expected a duration, such as 12h or 7d');
