@@ -5,6 +5,7 @@ import { createKeyFiles, writeNewFiles } from '../../src/crypto/keys.ts';
 import { LOG_KEY } from '../../src/crypto/vkey.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { defaultOrigin } from '../../src/node/startup/identity.ts';
+import { apiKey } from './api-key.ts';
 import { usage } from '../cli/flags.ts';
 import { readPassphrase } from '../cli/passphrase.ts';
 import { type Command, type CommandNode } from '../cli/command.ts';
@@ -99,5 +100,5 @@ const certs: Command<typeof certsOptions> = {
 export const generateCommand: CommandNode = {
   command: 'generate',
   describe: SUMMARIES.generate,
-  commands: [deploymentCommand, keypair, certs],
+  commands: [deploymentCommand, keypair, apiKey, certs],
 };

@@ -182,7 +182,7 @@ function readLines(path: string): { readonly line: string; readonly where: strin
     .filter(({ line }) => line !== '' && !line.startsWith('#'));
 }
 
-function parseKeyLine([name, scopeList, hex, ...rest]: readonly string[], where: string): ApiKey {
+export function parseKeyLine([name, scopeList, hex, ...rest]: readonly string[], where: string): ApiKey {
   const digest = decodeHex(hex ?? '', DIGEST_BYTES);
   if (name === undefined || digest === undefined || rest.length > 0) {
     throw badLine(where, 'expected a name, scopes and 64 lower-case hex digits');
@@ -199,7 +199,7 @@ function parseKeyLine([name, scopeList, hex, ...rest]: readonly string[], where:
 
 function badLine(where: string, why: string): QedError {
   return usage(`${where}: ${why}`, {
-    hint: 'A line looks like: ci append,read $(printf %s "$KEY" | sha256sum), without the dash at the end.',
+    hint: 'This adds a valid line: qed generate api-key ci --scope append,read -o FILE',
   });
 }
 
