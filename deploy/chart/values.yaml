@@ -10,6 +10,14 @@ trust: ''
 # Lets the first node bootstrap the cluster. Set to true only for the first start of a new log.
 found: false
 
+# What a new log begins with. Later, use `qed rules set` and `qed retention set`.
+newLog:
+  preset: audit
+  # Time after which payloads expire, such as 365d. If empty, they never do.
+  lifetime: ''
+  # Time before a payload can be erased, such as 90d.
+  minimumAge: ''
+
 # Pods that start without their node, for commands such as `qed recover`: none, all, or the name of
 # one pod. A change takes effect when you delete the pod.
 maintenance: none
@@ -22,6 +30,8 @@ secrets:
   apiKeys: qed-api-keys
   # With feed.enabled: QED_API_KEY with the scope read, QED_FEED_SECRET, and optionally feeds.json.
   feed: qed-feed
+  # With relay.enabled: QED_API_KEY with the scopes append and read, and DATABASE_URL.
+  relay: qed-relay
   # Set to true if the log key is encrypted. Its secret then also needs the entry `passphrase`.
   logKeyEncrypted: false
 
@@ -105,6 +115,18 @@ agents:
     resources:
       requests: { cpu: 50m, memory: 256Mi }
       limits: { memory: 512Mi }
+
+# `qed relay`, which delivers the events that the application commits in PostgreSQL.
+relay:
+  enabled: false
+  replicas: 2
+  # Optional ConfigMap with the database's ca.crt. Add &sslrootcert=/database/ca.crt to DATABASE_URL.
+  databaseCa: ''
+  # Extra environment variables, such as PGPASSWORD.
+  env: []
+  resources:
+    requests: { cpu: 100m, memory: 256Mi }
+    limits: { memory: 512Mi }
 
 # `qed feed`, which sends each customer's events to their SIEM.
 feed:

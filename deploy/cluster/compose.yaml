@@ -4,6 +4,7 @@
 #   docker compose -f deploy/cluster/compose.yaml up                               ever after
 #   docker compose -f deploy/cluster/compose.yaml --profile monitoring up          with Prometheus and Grafana
 #   docker compose -f deploy/cluster/compose.yaml --profile feed up                with the customers' feeds
+#   docker compose -f deploy/cluster/compose.yaml --profile relay up               with the PostgreSQL relay
 name: qed-cluster
 
 x-service: &service # Built by node0. In a public registry, this name is someone else's.
@@ -35,6 +36,10 @@ x-node-environment: &node-environment
   QED_API_KEY: ${QED_API_KEY:?make one with openssl rand -hex 32}
   # Without a value, Compose passes the variable only if it is set.
   QED_BOOTSTRAP_NODE:
+  # These three apply only to a new log. Set the retention in .env before the first start.
+  QED_PRESET: audit
+  QED_LIFETIME:
+  QED_MINIMUM_AGE:
   QED_METRICS_ADDR: ':8600'
   # Variables instead of flags, so that commands under `exec` and `run` use them too.
   QED_PATH: /data
@@ -120,6 +125,15 @@ services:
       --pubUrls http://store:8888 --alertsUrls http://store:8888
     volumes: ['monitor:/data', './keys/trust.txt:/trust/trust.txt:ro']
 
+  relay:
+    <<: *agent
+    profiles: [relay]
+    # DATABASE_URL, and a QED_API_KEY with the scopes append and read.
+    env_file: [{ path: .env.relay, required: false }]
+    command: >-
+      relay --metrics-addr :18400 --trust /trust/trust.txt
+      --endpoint http://node0:8800,http://node1:8800,http://node2:8800
+    volumes: ['./keys/trust.txt:/trust/trust.txt:ro']
   feed:
     <<: *agent
     profiles: [feed]

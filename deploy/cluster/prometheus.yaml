@@ -11,4 +11,6 @@ scrape_configs:
         labels: { log: example.org/audit }
       # With the profile `feed`:
       # - { targets: ['feed:18500'], labels: { log: example.org/audit } }
-      # Add your gateways and relays here, such as gateway.example.org:9000.
+      # With the profile `relay`:
+      # - { targets: ['relay:18400'], labels: { log: example.org/audit } }
+      # Add your gateways here, such as gateway.example.org:9000.

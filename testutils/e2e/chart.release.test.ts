@@ -27,6 +27,7 @@ const everything = [
   'engine=etcd,etcd.endpoints={http://etcd:2379},etcd.allowHttp=true',
   'etcd.authSecret=auth,archive.existingClaim=archive,nodes.serviceAccountName=qed',
   'feed.enabled=true,feed.allowNetworks={10.20.0.0/16},feed.env[0].name=QED_LOG,feed.env[0].value=warn',
+  'relay.enabled=true,relay.databaseCa=ca,relay.env[0].name=QED_LOG,relay.env[0].value=warn',
   'secrets.logKeyEncrypted=true',
   'oidc.issuer=https://login.example.org,oidc.audience=qed,oidc.groups={auditors,team: a}',
   'tls.secret=api-tls,tolerations[0].operator=Exists,nodes.zoneSpread=DoNotSchedule',
@@ -36,8 +37,8 @@ itWith('helm', HELM)('the chart configures TLS, tolerations and zone spreading',
   const chart = renderChart(...everything);
   const count = (text: string) => chart.split(text).length - 1;
   expect(count('http://qed-node')).toBe(0);
-  expect(['--tls-key=', '--tls-ca=', 'items: [{ key: ca.crt'].map(count)).toEqual([1, 4, 4]);
-  expect(['operator: Exists', 'whenUnsatisfiable: DoNotSchedule'].map(count)).toEqual([6, 1]);
+  expect(['--tls-key=', '--tls-ca=', 'items: [{ key: ca.crt'].map(count)).toEqual([1, 5, 5]);
+  expect(['operator: Exists', 'whenUnsatisfiable: DoNotSchedule'].map(count)).toEqual([7, 1]);
 });
 
 itWith('helm', HELM)('the count and maintenance restart no pod, and a trust file restarts no node', () => {
@@ -80,6 +81,33 @@ itWith('helm', HELM)(
     expect(manifests).not.toMatch(/qed-api-keys|qed-log-key/);
   },
 );
+
+itWith('helm', HELM)('the chart runs two relays, with their own secret and a service to scrape', async () => {
+  const chart = renderChart(...everything);
+  const relays = readPods(chart).filter(({ args }) => args[0] === 'relay');
+  const relay = {
+    keyFiles: ['api-tls'],
+    env: { DATABASE_URL: '$DATABASE_URL', QED_API_KEY: '$QED_API_KEY' },
+  };
+  expect(relays).toMatchObject([relay, relay]);
+  const known = await optionsOf('relay');
+  expect(relays[0]!.args.filter((word) => word.startsWith('--') && !known.has(word.slice(2)))).toEqual([]);
+  const manifests = chart
+    .split(/^---$/m)
+    .filter((one) => one.includes('component: relay'))
+    .join();
+  expect(manifests).toContain('{ name: metrics, port: 18400 }');
+  expect(manifests).not.toMatch(/qed-api-keys|qed-log-key|qed-feed/);
+});
+
+itWith('helm', HELM)('the chart creates the log with the chosen retention', () => {
+  const pods = readPods(renderChart('newLog.lifetime=365d,newLog.minimumAge=90d'));
+  expect(pods.find(({ name }) => name === 'qed-node-0')!.env).toMatchObject({
+    QED_LIFETIME: '365d',
+    QED_MINIMUM_AGE: '90d',
+  });
+  expect(renderChart()).not.toContain('QED_LIFETIME');
+});
 
 itWith('helm', HELM)('the chart configures single sign-on', () => {
   expect(renderChart(...everything)).toMatch(

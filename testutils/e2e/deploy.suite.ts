@@ -60,6 +60,11 @@ export function testDeployment(its: Test, parts: () => readonly Workload[]): voi
     }
   });
 
+  its('creates the log with the audit preset', () => {
+    for (const { env } of parts().filter((one) => commandOf(one) === 'start'))
+      expect(env['QED_PRESET']).toBe('audit');
+  });
+
   its('gives every agent a state directory, so that it resumes after a restart', () => {
     for (const { args } of parts().filter((one) => one.args[0] === 'agent'))
       expect(args.join(' ')).toContain('--state-dir /data ');

@@ -1,7 +1,7 @@
 // Validates the files in deploy/, as far as that needs no other program.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { readCompose } from './harness/deployment.ts';
+import { readCompose, readServices } from './harness/deployment.ts';
 import { readRules } from './harness/monitoring.ts';
 import { ALLOCATOR_ENV } from '../../cmd/start/allocator.ts';
 import { ROOT } from '../project/sources.ts';
@@ -12,6 +12,7 @@ testDeployment(it, readCompose);
 it('qed.json has options of qed start only', async () => {
   const known = await optionsOf('start');
   const named = Object.keys(JSON.parse(read('cluster/qed.json')) as object);
+  expect(named).toContain('preset');
   expect(named.filter((name) => !known.has(name))).toEqual([]);
   expect(read('cluster/qed.service')).toMatch('ExecStart=/usr/bin/env qed start --config /etc/qed/qed.json');
 });
@@ -39,17 +40,28 @@ it('each alert has a runbook section', () => {
     expect(annotations.runbook).toBe(`docs/guides/operations.md#${alert.toLowerCase()}`);
 });
 
-it('Compose and systemd run qed feed with options that exist, and without the secrets of nodes', async () => {
-  const known = await optionsOf('feed');
-  const [service] = readCompose('feed');
-  const unit = read('cluster/qed-feed.service');
-  const guide = /^## Feeds$[^]*?^## /m.exec(read('cluster/README.md'))![0];
-  const names = Array.from(
-    [...service!.args, unit, ...guide.match(/QED_\w+/g)!].join(' ').matchAll(/(?:--|QED_)([\w-]+)/g),
-    ([, name]) => name!.toLowerCase().replaceAll('_', '-'),
-  );
-  expect(names.filter((name) => !known.has(name))).toEqual([]);
-  expect(service!.env).toEqual({});
-  expect(service!.keyFiles).toEqual(['./keys/trust.txt']);
-  expect(unit).toMatch(/^DynamicUser=yes\nStateDirectory=qed-feed$/m);
-});
+it.each([
+  ['feed', 'Feeds'],
+  ['relay', 'Relay'],
+])(
+  'Compose and systemd run qed %s with options that exist, and only its own secrets',
+  async (command, heading) => {
+    const known = await optionsOf(command);
+    const [service] = readCompose(command);
+    const unit = read(`cluster/qed-${command}.service`);
+    const guide = new RegExp(`^## ${heading}$[^]*?^## `, 'm').exec(read('cluster/README.md'))![0];
+    const names = Array.from(
+      [...service!.args, unit, ...guide.match(/QED_\w+/g)!].join(' ').matchAll(/(?:--|QED_)([\w-]+)/g),
+      ([, name]) => name!.toLowerCase().replaceAll('_', '-'),
+    );
+    expect(names.filter((name) => !known.has(name))).toEqual([]);
+    expect(service!.env).toEqual({});
+    expect(service!.keyFiles).toEqual(['./keys/trust.txt']);
+    expect(readServices()[command]!['env_file']).toMatchObject([{ path: `.env.${command}` }]);
+    expect(unit).toContain(`\nEnvironmentFile=/etc/qed-${command}/environment\n`);
+    expect(unit).toMatch(/^DynamicUser=yes$/m);
+    expect(unit.includes(`\nStateDirectory=qed-${command}\n`)).toBe(unit.includes('--state-dir'));
+    const port = service!.args[service!.args.indexOf('--metrics-addr') + 1]!;
+    expect(read('cluster/prometheus.yaml')).toContain(`'${command}${port}'`);
+  },
+);

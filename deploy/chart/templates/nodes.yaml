@@ -117,6 +117,12 @@ spec:
             - { name: QED_PATH, value: {{ .Values.nodes.path | default "/data" | quote }} }
             - { name: QED_PRIVATE_KEY, value: /keys/log_key.pem }
             - { name: QED_ORIGIN, value: {{ required "origin: name the log, such as example.org/audit" .Values.origin | quote }} }
+            {{- $new := .Values.newLog }}
+            {{- range $variable, $value := dict "QED_PRESET" $new.preset "QED_LIFETIME" $new.lifetime "QED_MINIMUM_AGE" $new.minimumAge }}
+            {{- if $value }}
+            - { name: {{ $variable }}, value: {{ $value | quote }} }
+            {{- end }}
+            {{- end }}
             - { name: QED_MIRROR_URL, value: "http://{{ .Release.Name }}-store:8888" }
             {{- if eq .Values.engine "etcd" }}
             - { name: QED_ENGINE, value: etcd }

@@ -101,6 +101,7 @@ const configMap = z.object({ metadata: named, data: z.record(z.string(), z.strin
 export type StatefulSet = z.output<typeof statefulSet>;
 
 export interface Chart {
+  /** The StatefulSets, and the relay's Deployment, which has the same members. */
   readonly sets: readonly StatefulSet[];
   /** The data of each ConfigMap, by its name. */
   readonly configMaps: Readonly<Record<string, Readonly<Record<string, string>>>>;
@@ -131,7 +132,7 @@ export function readChart(manifests: string): Chart {
   const ofKind = (kind: string) => all.filter((one) => fieldOf(one, 'kind') === kind);
   const maps = z.array(configMap).parse(ofKind('ConfigMap'));
   return {
-    sets: z.array(statefulSet).parse(ofKind('StatefulSet')),
+    sets: z.array(statefulSet).parse([...ofKind('StatefulSet'), ...ofKind('Deployment')]),
     configMaps: Object.fromEntries(maps.map(({ metadata, data }) => [metadata.name, data])),
   };
 }
@@ -222,9 +223,11 @@ export async function runWorkloads(
       ([variable, value]) =>
         [variable, variable === 'QED_ADVERTISE_HOST' ? '127.0.0.1' : place(value)] as const,
     );
+    // Compose omits a variable that is not set.
+    const set = variables.filter(([, value]) => value !== '');
     return {
       name,
-      process: start(placed, { env: { ...Object.fromEntries(variables), ...more } }),
+      process: start(placed, { env: { ...Object.fromEntries(set), ...more } }),
       urlOf: (port) => `http://127.0.0.1:${ports.get(`${name}:${port}`)}`,
     };
   });
