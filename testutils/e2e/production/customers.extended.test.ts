@@ -71,7 +71,8 @@ async function readTrail(log: ProxiedLog, node: PrivateNode, trust: string, key:
 
   let delivered = '';
   await withSite(
-    (request, response) => request.on('data', (part) => (delivered += part)).on('end', () => response.end()),
+    (request, response) =>
+      request.on('data', (part) => (delivered += String(part))).on('end', () => response.end()),
     (url) => qed(`feed --once -l error --post ${url} --cursor ${home}/cursor`),
   );
   expect(delivered).toContain(action);

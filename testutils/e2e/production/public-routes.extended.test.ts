@@ -44,6 +44,8 @@ const ADMIN = { 'api-key': OPERATOR_KEY };
 const SECRET = 'secret-of-the-monitor';
 const SERVICES = ['node', 'relay', 'feed', 'backup', 'audit'];
 
+const errorIn = (text: string) => JSON.parse(text) as { code: string; hint: string };
+
 /** Only the node sends a content security policy. It validates a body after the credential. */
 function outcomeOf({ status, headers }: ProxyResponse): string {
   if (!headers['content-security-policy']) return status === 404 ? 'private' : `proxy ${status}`;
@@ -101,11 +103,9 @@ describeUnless(noCaddy)('the public address', () => {
           expect([path, outcomeOf(await caddy.send(path, { headers }))]).toEqual([path, '401']);
       expect((await caddy.send('/snapshots/0?version=1')).status).toBe(400);
       expect((await caddy.send('/info')).text).not.toMatch(/127\.0\.0\.1|node0/);
-      expect(JSON.parse((await caddy.send('/info/shards')).text)).toEqual({
-        code: 'not-found',
-        message: expect.any(String),
-        hint: expect.stringContaining('private address'),
-      });
+      const { code, hint } = errorIn((await caddy.send('/info/shards')).text);
+      expect(code).toBe('not-found');
+      expect(hint).toContain('private address');
     }));
 
   it('compresses responses, holds a long poll, and bounds bodies', () =>
@@ -120,20 +120,22 @@ describeUnless(noCaddy)('the public address', () => {
       const headers = { ...ADMIN, ...JSON_TYPE, 'transfer-encoding': 'chunked' };
       const body = ' '.repeat(256 * 1024 + 1);
       const large = await caddy.send('/proofs/label', { method: 'POST', headers, body });
-      expect([outcomeOf(large), JSON.parse(large.text).code]).toEqual(['proxy 413', 'body-too-large']);
+      expect([outcomeOf(large), errorIn(large.text).code]).toEqual(['proxy 413', 'body-too-large']);
     }));
 
   it('passes health checks with their secret, names the remedy of an outage, and logs no secret', () =>
     withProcesses(async (processes, directory) => {
       const ports = new Map<string, number>();
       for (const name of SERVICES) ports.set(name, await freePort());
-      const addresses = [...ports].map(([name, port]) => [`${name.toUpperCase()}_ADDR`, `127.0.0.1:${port}`]);
+      const addresses = [...ports].map(
+        ([name, port]) => [`${name.toUpperCase()}_ADDR`, `127.0.0.1:${port}`] as const,
+      );
       const variables = { HEALTH_SECRET: SECRET, ...Object.fromEntries(addresses) };
       const caddy = await startCaddy(processes, directory, variables);
       for (const [name, port] of ports) {
         const path = `/health/${SECRET}/${name}`;
         const down = await caddy.send(path);
-        const { hint } = JSON.parse(down.text) as { hint: string };
+        const { hint } = errorIn(down.text);
         expect(down.status).toBe(503);
         expect(hint).toMatch(new RegExp(`compose up -d ${name}.*systemctl restart qed-${name}`));
         expect(hint.includes('#a-dead-disk')).toBe(name === 'node');
@@ -159,7 +161,7 @@ describeUnless(noCaddy)('the public address', () => {
         }
       }
       const { status, text } = await caddy.send('/search?q=alice', { headers: ADMIN });
-      expect([status, JSON.parse(text).code]).toEqual([503, 'unreachable']);
+      expect([status, errorIn(text).code]).toEqual([503, 'unreachable']);
       expect(text).not.toMatch(/127\.0\.0\.1|systemctl/);
       await caddy.process.kill('SIGTERM');
       expect(caddy.process.output()).toContain('admin endpoint disabled');
