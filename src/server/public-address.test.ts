@@ -27,6 +27,8 @@ it('requires a valid credential for what is open on the private address', async 
     expect([url, refusals]).toEqual([url, [false, true, true, false]]);
   }
   expect(await statusOf('/snapshots', { 'qed-public-client': '' }, '203.0.113.9')).toBe(401);
+  const refused = await api.app.inject({ url: '/snapshots', headers: { ...STRANGER, 'api-key': 'bogus' } });
+  expect(refused.json()).toMatchObject({ message: 'invalid API key' });
 });
 
 it('lets anyone compare a file with the log, and describes the log but not the node', async () => {
