@@ -40,7 +40,9 @@ it('prints a command that recovers the log', async () => {
     await expect(start(flags(generation), { QED_RECOVER_COMMAND: './recover' })).rejects.toThrow(
       /run: \.\/recover\n$/,
     );
-    const trust = await shell(/qed generate .*/.exec(refusal)![0]);
+    const command = /qed generate .*/.exec(refusal)![0];
+    const trust = await shell(command);
+    if (generation === 1) expect(trust).toContain(await shell(command));
     expect(trust).toContain(`log example.org/log/${generation + 1}+`);
     expect(trust).toMatch(new RegExp(String.raw`^past \S+ ${2 * generation + 1} `, 'm'));
     copyFileSync(join(data, 'trust.txt'), join(directory, 'trust.txt'));

@@ -27,9 +27,10 @@ export function recoveryHint(log: ArchivedLog, flags: StartFlags, env = process.
     ['-y', keyFile, ...origin, '--trust', trust === undefined ? 'trust.txt' : locate(trust)],
     ['--from', archive, '--archive', archive, '--accept-data-loss'],
   ].flat();
-  const command = [generate, recover].map((words) => words.map(shellQuote).join(' ')).join(' && ');
+  // A repeated command keeps the key, which is never overwritten, and resumes the recovery.
+  const command = [generate, recover].map((words) => words.map(shellQuote).join(' ')).join('; ');
   const first = trust === undefined ? "save the log's current trust file or vkey as trust.txt, and " : '';
-  return `${ALTERNATIVES} If other nodes have the log, pass --join-addr. If the data is lost, ${first}continue under a new signing key (or your standby key): ${command}`;
+  return `${ALTERNATIVES} If other nodes have the log, join them with --join-addr. If the data is lost, ${first}continue under a new signing key (or your standby key): ${command}`;
 }
 
 /** Makes a path absolute, because the operator's working directory may not be the node's. */

@@ -131,13 +131,14 @@ export function openIdentity(options: IdentityOptions): Identity {
 type LogKey = Pick<Identity, 'origin' | 'logKey' | 'signer'>;
 
 /**
- * The log key that `openIdentity` would use, or undefined if it has no file yet. Writes nothing,
- * and needs no lock. Throws if the data belongs to another key.
+ * The log key that `openIdentity` would use, or undefined if it would generate one. Writes
+ * nothing, and needs no lock. Throws if the data belongs to another key.
  */
 export function findLogKey(options: IdentityOptions): LogKey | undefined {
-  const ownPath = join(options.path, LOG_KEY_FILE);
-  const file = options.logKeyPath ?? (existsSync(ownPath) ? ownPath : undefined);
-  return file === undefined ? undefined : loadLogKey(file, options);
+  const { path, logKeyPath } = options;
+  if ((logKeyPath ?? storedVkey(path)) === undefined && !existsSync(join(path, LOG_KEY_FILE)))
+    return undefined;
+  return loadLogKey(logKeyPath ?? ensureOwnKeyFile(options), options);
 }
 
 function loadLogKey(logKeyPath: string, options: IdentityOptions): LogKey {

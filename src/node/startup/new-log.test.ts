@@ -105,6 +105,7 @@ it('neither serves nor locks the directory at any step of a recovery', () =>
       'restoring: node-mismatch',
       'recovered: node-mismatch',
     ]);
+    expect(await codeOfPromise(cluster.start('a', { archive, logKeyPath: undefined }))).toBe('key-missing');
     expect(files()).toEqual(before);
     const recovered = await cluster.start('a', { archive, ...newKey(cluster) });
     await until('it is added', async () => (await add(recovered, 'two')).status === 201);
