@@ -40,7 +40,8 @@ export async function checkNewLog(options: NewLogOptions): Promise<void> {
   const { signal, logger } = options;
   for (let attempt = 0; ; attempt++) {
     try {
-      return await checkOnce(options);
+      await checkOnce(options);
+      return;
     } catch (error) {
       if (!(error instanceof QedError) || !hasCode(error, 'unreachable', 'store-stalled')) throw error;
       logger.warn(`cannot tell yet whether the log exists already: ${error.message}; retrying`);
