@@ -31,7 +31,14 @@ import { type PeerRoute } from '../consensus/peers/peer-call.ts';
 import { type Losses } from './maintenance/repair/losses.ts';
 import { type AppendRequest } from '../state/request.ts';
 import { type Pause } from '../base/clock.ts';
-import { type InitialSettings } from './write/initial-settings.ts';
+import { type LabelRule } from '../protocol/label-rules/rule.ts';
+import { type RetentionPolicy } from '../protocol/system-events/log-view.ts';
+
+/** Settings of the default tenant, which all tenants inherit. */
+export interface InitialSettings {
+  readonly retention?: Pick<RetentionPolicy, 'lifetimeMs' | 'minimumAgeMs'> | undefined;
+  readonly rules?: readonly LabelRule[] | undefined;
+}
 
 export interface NodeOptions {
   /** The first entries of a new log. They have no effect on a log that has others. */

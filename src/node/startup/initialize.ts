@@ -7,8 +7,7 @@ import { effectiveRules } from '../../protocol/system-events/label-rules.ts';
 import { type LogView } from '../../protocol/system-events/log-view.ts';
 import { effectivePolicy } from '../../protocol/system-events/retention.ts';
 import { DEFAULT_TENANT_ID } from '../../protocol/tenant.ts';
-import { type BackgroundTask, type Node } from '../node.ts';
-import { type InitialSettings } from '../write/initial-settings.ts';
+import { type BackgroundTask, type InitialSettings, type Node } from '../node.ts';
 
 const RETRY_MS = 250;
 /** A node without a quorum must still open its ports. */

@@ -8,8 +8,7 @@ import { setRetention } from '../../features/retention/service.ts';
 import { rulesEvent } from '../../protocol/system-events/label-rules.ts';
 import { type Server } from '../../server/server.ts';
 import { randomSeed } from '../../state/request.ts';
-import { type Writer } from '../node.ts';
-import { type InitialSettings } from './initial-settings.ts';
+import { type InitialSettings, type Writer } from '../node.ts';
 
 const retention = { lifetimeMs: 2_000_000, minimumAgeMs: 1_000_000 };
 const rules = PRESETS.audit;

@@ -6,18 +6,10 @@
 // have that condition since peer version 6, which all nodes that create the log must support.
 import { withTimeout } from '../../base/clock.ts';
 import { QedError } from '../../base/errors.ts';
-import { type LabelRule } from '../../protocol/label-rules/rule.ts';
 import { rulesEvent } from '../../protocol/system-events/label-rules.ts';
-import { type RetentionPolicy } from '../../protocol/system-events/log-view.ts';
 import { retentionEvent } from '../../protocol/system-events/retention.ts';
 import { randomSeed, systemRequest, type AppendRequest } from '../../state/request.ts';
 import { type NodeContext } from '../node.ts';
-
-/** Settings of the default tenant, which all tenants inherit. */
-export interface InitialSettings {
-  readonly retention?: Pick<RetentionPolicy, 'lifetimeMs' | 'minimumAgeMs'> | undefined;
-  readonly rules?: readonly LabelRule[] | undefined;
-}
 
 const LINEARIZE_MS = 10_000;
 
