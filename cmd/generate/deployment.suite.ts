@@ -61,6 +61,6 @@ export function filesIn(folder: string): Record<string, string> {
 }
 
 export const settingsOf = (folder: string, part: string): Variables =>
-  parseEnv(readFileSync(join(folder, `${part}.env`), 'utf8')) as Variables;
+  parseEnv(readFileSync(join(folder, `${part}.env`), 'utf8'));
 
 export const modeOf = (...path: string[]): string => (statSync(join(...path)).mode & 0o777).toString(8);

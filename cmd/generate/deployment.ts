@@ -142,7 +142,7 @@ function readBucketAccess(env: Variables): Pick<DeploymentSettings, 'writer' | '
   return { writer: accessOf('AWS'), reader: accessOf('READER') };
 }
 
-/** Empty subfolders are allowed, because Docker creates them for a service that starts too early. */
+/** Empty subfolders are allowed: Docker creates them for a service that starts too early. */
 function checkEmptyFolder(folder: string): void {
   const entries = inFolder(folder, () =>
     existsSync(folder) ? readdirSync(folder, { withFileTypes: true }) : [],
