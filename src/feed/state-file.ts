@@ -24,7 +24,7 @@ const schema = z.strictObject({
 export interface PositionStore {
   /** The positions at the start. None is beyond the cut of a recovery since they were saved. */
   readonly saved: Positions;
-  /** The cut of the last recovery, if nothing is saved: the same disaster may have taken the file. */
+  /** The cut of the last recovery, if nothing is saved: the disaster may have taken the file. */
   readonly fallback?: number | undefined;
   /** Replaces all positions, atomically and durably. */
   readonly save: (positions: Positions) => Promise<void>;

@@ -65,10 +65,10 @@ function classifyManifest(bytes: Uint8Array, { trustRoot, key }: Keys): Found | 
   // The public key decides, so that another --origin does not disguise a spent key.
   if (ifValid(() => openManifest(bytes, [{ ...key, name: origin, id }])))
     return hasPublished ? { kind: 'continued' } : { kind: 'taken-over', size };
-  const owner = keysOf(trustRoot).find((listed) => listed.name === origin && listed.id === id);
   // Until the standby key has published its recovery event, only a newer trust file has its cut.
-  if (!owner || (owner === trustRoot.next && !hasPublished)) return { kind: 'foreign', origin };
-  openManifest(bytes, [owner]);
+  const owners = keysOf(hasPublished ? trustRoot : { ...trustRoot, next: undefined });
+  if (!owners.some((owner) => owner.name === origin && owner.id === id)) return { kind: 'foreign', origin };
+  openManifest(bytes, owners);
   return { kind: 'readable', size };
 }
 
