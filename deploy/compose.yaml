@@ -42,7 +42,7 @@ services:
     environment:
       QED_RECOVER_COMMAND: docker compose run --rm setup recover --deployment /etc/qed --accept-data-loss
     ports: ['${PRIVATE_IP:-127.0.0.1}:8800:8800']
-    volumes: ['node:/var/lib/qed', '/etc/qed/node:/etc/qed/node:ro', /tmp]
+    volumes: ['node:/var/lib/qed', '/etc/qed/node:/etc/qed/node:ro', 'node-tmp:/tmp']
 
   proxy:
     <<: *service
@@ -56,14 +56,15 @@ services:
       BACKUP_ADDR: backup:18600
       AUDIT_ADDR: audit:18700
     ports: ['80:80', '443:443']
-    volumes: ['./Caddyfile:/etc/caddy/Caddyfile:ro', 'proxy:/data', /config]
+    volumes: ['./Caddyfile:/etc/caddy/Caddyfile:ro', 'proxy:/data']
+    tmpfs: [/config]
 
   backup:
     <<: *qed
     command: archive copy --every 1d --state-dir /var/lib/qed-backup/state --metrics-addr :18600
     env_file: [{ path: /etc/qed/backup.env, required: false }]
     environment: { QED_TRUST: /etc/qed/trust/trust.txt, XDG_CONFIG_HOME: /var/lib/qed-backup }
-    volumes: ['backup:/var/lib/qed-backup', *trust, /tmp]
+    volumes: ['backup:/var/lib/qed-backup', *trust, 'backup-tmp:/tmp']
 
   audit:
     <<: *qed
@@ -72,7 +73,7 @@ services:
     command: ['exec qed audit "$$ARCHIVE" --every 7d --state-dir /data/state --metrics-addr :18700']
     env_file: [{ path: /etc/qed/audit.env, required: false }]
     environment: { QED_TRUST: /etc/qed/trust/trust.txt, XDG_CONFIG_HOME: /data }
-    volumes: ['audit:/data', *trust, /tmp]
+    volumes: ['audit:/data', *trust, 'audit-tmp:/tmp']
 
   relay:
     <<: *qed
@@ -97,7 +98,8 @@ services:
     profiles: [commands]
     restart: 'no'
     # It shares the node's loopback interface, which has the management port.
-    network_mode: service:node
+    # With service:node, a command could recreate the node, such as after an edit of node.env.
+    network_mode: container:${COMPOSE_PROJECT_NAME}-node-1
     dns_opt: []
     env_file: [{ path: /etc/qed/admin.env, required: false }]
     environment: { XDG_CONFIG_HOME: /data }
@@ -127,4 +129,6 @@ services:
       - QED_KEY_PASSPHRASE
     volumes: ['/etc/qed:/etc/qed', 'node:/var/lib/qed', 'backup:/var/lib/qed-backup:ro']
 
-volumes: { node, proxy, backup, audit, feed, admin }
+# A killed service leaves copies of events in /tmp, which its next run deletes. An anonymous volume
+# could be orphaned first, and no erasure would reach them.
+volumes: { node, node-tmp, proxy, backup, backup-tmp, audit, audit-tmp, feed, admin }
