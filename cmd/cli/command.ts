@@ -9,7 +9,7 @@ import {
 import { QedError, type ErrorCode } from '../../src/base/errors.ts';
 import { escapeControls } from './escape-controls.ts';
 import { EXIT_USAGE } from './exit-codes.ts';
-import { withSettings } from './settings.ts';
+import { withSettings, withSources } from './settings.ts';
 import { type ProcessContext, type Host, type Print } from './process-context.ts';
 import { Cleanup } from '../../src/base/cleanup.ts';
 import { withProgressBar } from './progress-bar.ts';
@@ -51,10 +51,20 @@ export function addCommand(parent: Argv, node: CommandNode, host: Host): Argv {
       argv.options(options ?? {}).demandCommand(1);
   }
 
-  return parent.command(node.command, node.describe, build, run && ((flags) => execute(node, flags, host)));
+  return parent.command(
+    node.command,
+    node.describe,
+    build,
+    run && ((flags) => execute(parent, node, flags, host)),
+  );
 }
 
-async function execute({ run, hasVerdict }: CommandNode, flags: Invocation, host: Host): Promise<void> {
+async function execute(
+  parser: Argv,
+  { run, hasVerdict }: CommandNode,
+  flags: Invocation,
+  host: Host,
+): Promise<void> {
   const { defer, close } = new Cleanup();
   const context = withProgressBar({
     ...host,
@@ -67,7 +77,8 @@ async function execute({ run, hasVerdict }: CommandNode, flags: Invocation, host
     await Promise.resolve()
       .then(() => run?.(flags as never, context))
       .finally(close);
-  } catch (error) {
+  } catch (thrown) {
+    const error = withSources(parser, thrown);
     if (hasVerdict === false) throw error;
     reportError(error, flags, context);
   }

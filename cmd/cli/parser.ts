@@ -8,7 +8,9 @@ import {
   checkValues,
   checkVariableNames,
   ignoreNewLogVariables,
+  recordInputs,
   toDashed,
+  withSources,
   WRONG_NAMES,
   type TypedNames,
 } from './settings.ts';
@@ -24,6 +26,7 @@ export function createParser(given: readonly string[]): Argv {
   const args = given[0] === 'search' ? protectTerms(given) : given;
   const parser = yargs([...args]);
   disableHelpCache(parser);
+  recordInputs(parser, { args });
   return (
     parser
       .scriptName('qed')
@@ -49,10 +52,11 @@ export function createParser(given: readonly string[]): Argv {
       .exitProcess(false)
       .fail((message: string | null, error: Error | undefined, help: unknown) => {
         // yargs reports a wrong configuration file with a YError. Other errors are our own.
-        if (error && error.name !== 'YError') throw error;
+        if (error && error.name !== 'YError') throw withSources(parser, error);
         const command = readHelp(help as Help);
         const { what, hint = '' } = explain(error?.message ?? message ?? '', args, command);
-        throw new QedError('option-malformed', what, { hint: `${hint}See ${command.name} --help.` });
+        const details = { hint: `${hint}See ${command.name} --help.` };
+        throw withSources(parser, new QedError('option-malformed', what, details));
       })
   );
 }

@@ -107,7 +107,7 @@ describe('settings', () => {
   it.each([
     [['--reason', ''], {}, {}, '--reason'],
     [['--reason='], {}, {}, '--reason'],
-    [[], {}, { label: [] }, '--config: label'],
+    [[], {}, { label: [] }, 'qed.json: label'],
     [['--label', 'a', '--label', ' ,'], {}, {}, '--label'],
     [[], { QED_REASON: '' }, {}, 'QED_REASON'],
     [[], {}, { reason: '' }, '--reason'],

@@ -2,8 +2,8 @@
 // --config. For --http-addr, the variable is QED_HTTP_ADDR, and the file is {"http-addr": ":8800"}.
 import { type Arguments, type Argv, type InferredOptionTypes, type Options } from 'yargs';
 import { isObject } from '../../src/base/json.ts';
-import { reasonOf } from '../../src/base/errors.ts';
-import { readText, usage } from './flags.ts';
+import { QedError, reasonOf } from '../../src/base/errors.ts';
+import { readText, splitList, usage } from './flags.ts';
 
 const PREFIX = 'QED_';
 export const configOption = { describe: 'JSON file with options' };
@@ -34,7 +34,12 @@ export function withSettings<Table extends Record<string, Options>>(
     // Otherwise `--max-age $UNSET` would skip its check, and `--event='"a"'` lose its quotes.
     .requiresArg([...namesOfType(table, 'number'), ...namesOfType(scalars, 'string')])
     .env(PREFIX)
-    .config('config', configOption.describe, (path: string) => readSettings(path, table));
+    .config('config', configOption.describe, (path: string) => {
+      const settings = readSettings(path, table);
+      recordInputs(command, { file: { path, settings } });
+      return settings;
+    });
+  recordInputs(command, { table });
   // A variable may be meant for another command, so do not reject it as an unknown option.
   for (const name of foreignVariables(table)) options.option(name, { hidden: true });
   return options;
@@ -81,8 +86,14 @@ export function checkNotRepeated(
   for (const name of names) {
     const spellings = [name, ...(aliases[name] ?? [])].map(toDashed);
     // yargs would silently choose between QED_TRUST and QED_VKEY.
-    const counts = [given, variables].map((all) => all.filter((one) => spellings.includes(one)).length);
-    if (Array.isArray(flags[name]) || counts.some((count) => count > 1))
+    const [kept, ...others] = [...new Set(spellings)]
+      .filter((one) => variables.includes(one))
+      .map(variableOf);
+    if (others.length > 0)
+      throw usage(`${[kept, ...others].join(' and ')} are the same setting`, {
+        hint: `Unset ${others.join(' and ')}.`,
+      });
+    if (Array.isArray(flags[name]) || given.filter((one) => spellings.includes(one)).length > 1)
       throw usage(`--${name} is given more than once`);
   }
 }
@@ -171,6 +182,68 @@ export function readSettings(path: string, table: Record<string, Options> = {}):
   }
   if (!isObject(settings)) throw usage(`${flag}: ${path} does not hold a JSON object`);
   const names = { boolean: namesOfType(table, 'boolean'), number: namesOfType(table, 'number') };
-  for (const [name, value] of Object.entries(settings)) checkValue(names, name, value, `${flag}: ${name}`);
+  for (const [name, value] of Object.entries(settings)) checkValue(names, name, value, `${path}: ${name}`);
   return { ...settings };
+}
+
+/** What a parser has read. yargs merges all sources, and forgets which one had each value. */
+interface Inputs {
+  readonly args?: readonly string[];
+  readonly table?: Readonly<Record<string, Options>>;
+  readonly file?: { readonly path: string; readonly settings: Readonly<Record<string, unknown>> };
+}
+
+const inputsOf = new WeakMap<Argv, Inputs>();
+
+export function recordInputs(parser: Argv, inputs: Inputs): void {
+  inputsOf.set(parser, { ...inputsOf.get(parser), ...inputs });
+}
+
+/**
+ * Adds the variable or file that has set each flag which an error names, so that commands can speak
+ * only of flags. Invalid input that names no flag is matched by the value that it quotes.
+ */
+export function withSources<Thrown>(parser: Argv, error: Thrown): Thrown | QedError {
+  if (!(error instanceof QedError)) return error;
+  const { code, kind, message, hint, cause } = error;
+  const words = message.split(/[\s"]+/).map((word) => word.replace(/[:;,]$/, ''));
+  const flags = message.match(/(?<=--)[\w-]+/g)?.map(optionName) ?? [];
+  // A plain word counts only in quotes, because QED_LOG=error is not the subject of every "error".
+  const mentions = (text: string): boolean =>
+    message.includes(JSON.stringify(text)) || (/\W/.test(text) && words.includes(text));
+  const isQuoted = (value: unknown): boolean =>
+    kind === 'caller' && flags.length === 0 && splitList([value].flat().map(String)).some(mentions);
+  const notes = settingsOf(inputsOf.get(parser) ?? {})
+    .filter(({ names, value }) => names.some((name) => flags.includes(name)) || isQuoted(value))
+    .filter(({ source }) => !words.includes(source))
+    .map(({ names, source }) => `--${names[0]!} comes from ${source}`);
+  return notes.length === 0 ? error : new QedError(code, [message, ...notes].join('; '), { hint, cause });
+}
+
+const optionName = (flag: string): string => toDashed(flag).replace(/^no-/, '');
+
+interface Setting {
+  /** The option's name, and then its aliases. */
+  readonly names: readonly string[];
+  /** The name of a variable, or the path of a file. */
+  readonly source: string;
+  readonly value: unknown;
+}
+
+/** The settings in effect that are not on the command line. */
+function settingsOf({ args = [], table = {}, file }: Inputs): Setting[] {
+  const typed = args.flatMap((arg) => {
+    const [, long, letters = ''] = /^-(?:-([\w-]+)|([a-z]+))/i.exec(arg) ?? [];
+    return long === undefined ? letters.split('') : [optionName(long)];
+  });
+  const inFile = new Map(Object.entries(file?.settings ?? {}).map(([key, value]) => [toDashed(key), value]));
+  const declared = Object.entries(table).map(([name, { alias = [] }]) => [name].concat(alias));
+  const unknown = [...inFile.keys()].filter((key) => !declared.some((names) => names.includes(key)));
+  return [['config'], ...declared, ...unknown.map((key) => [key])].flatMap((names): Setting[] => {
+    if (names.some((name) => typed.includes(name))) return [];
+    const variable = names.map(variableOf).find((one) => process.env[one] !== undefined);
+    if (variable !== undefined) return [{ names, source: variable, value: process.env[variable] }];
+    const key = names.find((name) => inFile.has(name));
+    return file && key !== undefined ? [{ names, source: file.path, value: inFile.get(key) }] : [];
+  });
 }

@@ -24,29 +24,29 @@ export const TRUST_HINT =
   'Get the trust file or vkey, such as example.org/audit+1a2b3c4d+AbCd…, from the log operator and pass it with --trust.';
 
 /** `given` is a vkey, the text of a trust file, or the path of a file with either. */
-export function readTrustText(given: string): string {
+export function readTrustText(given: string, flag = '--trust'): string {
   // Checked first, because the other errors quote `given`, which would print a private key.
   if (given.includes('-----BEGIN'))
-    throw usage('--trust: the text is a PEM key or certificate, not a vkey', { hint: TRUST_HINT });
+    throw usage(`${flag}: the text is a PEM key or certificate, not a vkey`, { hint: TRUST_HINT });
   // A trust file has at least two lines. `$(cat FILE)` drops its final newline.
   if (given.includes('\n')) return `${given.trimEnd()}\n`;
   // File names may contain plus signs too; the vkey interpretation takes precedence.
   if (/^[^+\s]+\+[0-9a-f]{8}\+/.test(given)) return given;
-  const text = readText(given, '--trust', TRUST_HINT);
+  const text = readText(given, flag, TRUST_HINT);
   if (text.startsWith('-----BEGIN'))
-    throw usage(`--trust: ${given} is a PEM key or certificate, not a vkey`, { hint: TRUST_HINT });
+    throw usage(`${flag}: ${given} is a PEM key or certificate, not a vkey`, { hint: TRUST_HINT });
   if (text.trim() !== '') return text;
-  throw usage(`--trust: ${given} is empty`, {
+  throw usage(`${flag}: ${given} is empty`, {
     hint: 'Do not redirect output to this file. A recovered node has a copy: trust.txt in its data directory.',
   });
 }
 
-export function readTrust(given: string): TrustRoot {
-  const text = readTrustText(given);
+export function readTrust(given: string, flag = '--trust'): TrustRoot {
+  const text = readTrustText(given, flag);
   try {
     return parseTrust(text);
   } catch (cause) {
-    throw usage(`--trust: ${reasonOf(cause)}`, {
+    throw usage(`${flag}: ${reasonOf(cause)}`, {
       cause,
       hint: cause instanceof QedError ? cause.hint : undefined,
     });

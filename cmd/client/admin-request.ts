@@ -83,13 +83,14 @@ export async function mgmtTarget(
     throw usage('--mgmt-endpoint must be given, because QED_ENDPOINT may name another log than the default');
   const endpoints = adminUrls({ ...flags, 'mgmt-endpoint': given }, 'mgmt-endpoint');
   const target = { endpoints, hint: MGMT_HINT };
-  const trust = process.env['QED_TRUST'] ?? process.env['QED_VKEY'];
+  const variable = 'QED_TRUST' in process.env ? 'QED_TRUST' : 'QED_VKEY';
+  const trust = process.env[variable];
   if (trust === undefined) return target;
-  const { log, next = log } = readTrust(trust);
+  const { log, next = log } = readTrust(trust, variable);
   const { vkey } = parseResponse(infoResponse, await sendAdminRequest(target, flags, context, get('/info')));
   if (vkey === formatVkey(log) || vkey === formatVkey(next)) return target;
-  throw usage(`${endpoints.join()} serves ${JSON.stringify(vkey)}, not the log of QED_TRUST`, {
-    hint: 'Correct --mgmt-endpoint or QED_TRUST.',
+  throw usage(`${endpoints.join()} serves ${JSON.stringify(vkey)}, not the log of ${variable}`, {
+    hint: `Correct --mgmt-endpoint or ${variable}.`,
   });
 }
 

@@ -142,7 +142,7 @@ it('does not choose between two variables with a key', async () => {
   const dispute = await disputeOf('a longer rebuilt log');
   Object.assign(process.env, { QED_TRUST: dispute.keys[0], QED_VKEY: dispute.keys[0] });
   try {
-    expect(await verify({ ...dispute, keys: [] })).toMatchObject(saying(64, 'given more than once'));
+    expect(await verify({ ...dispute, keys: [] })).toMatchObject(saying(64, 'QED_TRUST and QED_VKEY'));
   } finally {
     delete process.env['QED_TRUST'];
     delete process.env['QED_VKEY'];
