@@ -1,8 +1,11 @@
 // Stands in for the application's database. Names exist only here: the log has the identifiers.
 import { randomBytes, randomUUID } from 'node:crypto';
+import { existsSync, readFileSync } from 'node:fs';
 import { createClient } from 'qed-client';
 
 const { QED_ENDPOINT = 'http://127.0.0.1:8800', QED_TRUST, QED_API_KEY } = process.env;
+// As for the qed command, QED_TRUST is the path of a trust file, or else the public key itself.
+const trust = QED_TRUST && existsSync(QED_TRUST) ? readFileSync(QED_TRUST, 'utf8') : QED_TRUST;
 
 const table = (rows) => new Map(Object.entries(rows));
 
@@ -28,7 +31,7 @@ export const customers = table({
 });
 
 export const connect = (options) =>
-  createClient({ endpoints: [QED_ENDPOINT], trust: QED_TRUST, timeoutMs: 4_000, ...options });
+  createClient({ endpoints: [QED_ENDPOINT], trust, timeoutMs: 4_000, ...options });
 
 // Each customer is a tenant of the log. Its name is random, so that it does not identify a customer
 // who has left. A real application draws the name at sign-up, and stores it.

@@ -15,7 +15,7 @@ func main() {
 	// Connect. The API key is bound to a tenant, so every call is limited to that tenant.
 	log := must(qed.New(qed.Config{
 		Endpoints: []string{os.Getenv("QED_ENDPOINT")},
-		Trust:     os.Getenv("QED_TRUST"),
+		Trust:     string(must(os.ReadFile(os.Getenv("QED_TRUST")))),
 		APIKey:    os.Getenv("ACME_KEY"),
 	}))
 

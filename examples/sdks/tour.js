@@ -1,11 +1,12 @@
 // A tour of the TypeScript SDK. tour.go and tour.py take the same steps: see README.md.
+import { readFileSync } from 'node:fs';
 import { env } from 'node:process';
 import { createClient } from 'qed-client';
 
 // Connect. The API key is bound to a tenant, so every call is limited to that tenant.
 const log = createClient({
   endpoints: [env.QED_ENDPOINT],
-  trust: env.QED_TRUST,
+  trust: readFileSync(env.QED_TRUST, 'utf8'),
   apiKey: env.ACME_KEY,
 });
 

@@ -1,13 +1,14 @@
 """A tour of the Python SDK. tour.js and tour.go take the same steps: see README.md."""
 
 from os import environ
+from pathlib import Path
 
 from qed_client import Client, Event
 
 # Connect. The API key is bound to a tenant, so every call is limited to that tenant.
 log = Client(
     endpoints=[environ["QED_ENDPOINT"]],
-    trust=environ["QED_TRUST"],
+    trust=Path(environ["QED_TRUST"]).read_text(),
     api_key=environ["ACME_KEY"],
 )
 

@@ -20,7 +20,7 @@ import (
 // These tests need a running log. testutils/e2e/sdks.extended.test.ts starts one and sets:
 //
 //	QED_ENDPOINTS  its nodes, comma-separated
-//	QED_VKEY       its vkey
+//	QED_TRUST      its vkey
 //	QED_POLICY     a trust file whose witnesses are its nodes
 //	QED_FORK       a node of another log with the same key. Both began with a single event
 //	QED_SAVE       a folder for proofs, which are then checked by others
@@ -44,7 +44,7 @@ func serialConfig(t *testing.T) Config {
 	}
 	return Config{
 		Endpoints: strings.Split(endpoints, ","),
-		Trust:     os.Getenv("QED_VKEY"),
+		Trust:     os.Getenv("QED_TRUST"),
 		APIKey:    os.Getenv("QED_API_KEY"),
 	}
 }

@@ -39,7 +39,7 @@ async function testSdk(cluster: Cluster, { name, test }: Sdk): Promise<void> {
   const done = test(
     {
       QED_ENDPOINTS: cluster.nodes.map((node) => urlOf(node)).join(),
-      QED_VKEY: cluster.vkey,
+      QED_TRUST: cluster.vkey,
       QED_API_KEY: cluster.apiKey,
       QED_POLICY: join(cluster.directory, 'policy'),
       QED_EVENTS: String(events),

@@ -56,7 +56,7 @@ describe('the Go and Python SDKs', () => {
     writeFileSync(policy, `log ${vkey}\nwitness node ${info.nodeVkey}\nquorum node\n`);
     const environment = {
       QED_ENDPOINTS: endpoint,
-      QED_VKEY: vkey,
+      QED_TRUST: vkey,
       QED_FORK: fork.url,
       QED_POLICY: policy,
       QED_SAVE: folder,

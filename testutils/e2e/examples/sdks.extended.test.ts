@@ -41,7 +41,11 @@ itUnless(missing)(
       const cwd = copyExample('sdks', join(root, 'examples'));
       // The page's shell has an empty home directory, without Go's cache or Python's packages.
       await runSdkCommand('go', ['build', '-o', 'tour', '.'], cwd, {});
+      // The trust file is that of a log in production, with a standby key.
       const programs = `
+        qed generate keypair --origin example.org/standby -o standby.pem
+        printf 'log %s\\nnext %s\\nquorum none\\n' $(cat $QED_TRUST standby.pem.pub) > trust.txt
+        export QED_TRUST=trust.txt
         node tour.js > js.txt
         ./tour > go.txt
         HOME='${homedir()}' PYTHONPATH=../../sdk/python python3 -B tour.py > py.txt`;

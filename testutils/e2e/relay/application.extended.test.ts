@@ -7,6 +7,7 @@ import { runQed } from '../../fixtures/run-client.ts';
 import { API_KEY, withTestServer } from '../../fixtures/test-server.ts';
 import { until } from '../../fixtures/wait-until.ts';
 import { ROOT } from '../../project/sources.ts';
+import { writeTrustFile } from '../examples/trust-file.ts';
 import { psql } from '../harness/postgres-server.ts';
 import { withProcesses } from '../harness/processes.ts';
 import { createDatabase, describeWithPostgres, recipe, usePostgres } from './database.ts';
@@ -42,14 +43,14 @@ describeWithPostgres('an application', () => {
   test('imports its audit table, reads a history, and outlasts an outage', () =>
     withTestServer(
       ({ url, vkey }) =>
-        withProcesses(async (processes) => {
+        withProcesses(async (processes, directory) => {
           const connection = (key: string) => `-e ${url} --trust ${vkey} -k ${key}`;
           const qed = async (line: string, key = API_KEY) =>
             (await runQed(`${line} ${connection(key)}`.split(' '))).out.trim();
           await qed('rules set --preset audit');
           const relayKey = await qed('key create relay --tenant acme --scope append,read');
           const readKey = await qed('key create web --tenant acme --scope read');
-          const env = { QED_ENDPOINT: url, QED_VKEY: vkey, QED_API_KEY: readKey };
+          const env = { QED_ENDPOINT: url, QED_TRUST: writeTrustFile(directory, vkey), QED_API_KEY: readKey };
           const history = recipe('Show a history in your pages');
           // A busy machine can exceed the timeout.
           const patient = history.replace('timeout=2', 'timeout=60');
