@@ -1,15 +1,10 @@
 // qed retention: manages the lifetime, minimum age and legal hold of payloads.
 import { z } from 'zod';
-import { hasCode } from '../../src/base/errors.ts';
+import { QedError } from '../../src/base/errors.ts';
 import { VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { postJson } from '../../src/verify/live/caller.ts';
-import { type Administration } from '../../src/client/admin/api.ts';
 import { type PolicySettings } from '../../src/client/admin/setting-changes.ts';
-import {
-  describeEarlierEvents,
-  describeEffect,
-  formatKeepUntil,
-} from '../../src/client/admin/earlier-events.ts';
+import { describeEarlierEvents, describeEffect } from '../../src/client/admin/earlier-events.ts';
 import { print, type Command, type CommandNode } from '../cli/command.ts';
 import { UNIT_MS } from '../../src/base/duration.ts';
 import { usage } from '../cli/flags.ts';
@@ -73,9 +68,9 @@ const set: Command<typeof setOptions> = {
     if (Object.values(change).every((value) => value === undefined))
       throw usage('specify --lifetime, --minimum-age, --hold or --no-hold');
     const admin = await openAdministration(connectionFlagsOf(flags), context);
-    if (change.lifetimeMs && !flags.yes)
-      await refuseToShortenExtension(admin, change.lifetimeMs, context.now());
-    const logged = await admin.setRetention(change);
+    const logged = await admin
+      .setRetention({ ...change, confirmDeletion: flags.yes || undefined })
+      .catch(askForYes);
     const { text, exitCode } = reportChange(flags, logged);
     const { version, policy, unaffectedTenants } = logged;
     const lines = [`Logged as event ${version}: ${formatPolicy(policy)}.`];
@@ -91,22 +86,10 @@ const set: Command<typeof setOptions> = {
   },
 };
 
-/** A lifetime deletes existing payloads only by undoing a raise, and then a typo would be final. */
-async function refuseToShortenExtension(
-  admin: Administration,
-  lifetimeMs: number,
-  now: number,
-): Promise<void> {
-  const { policy } = await admin.getRetention().catch((error: unknown) => {
-    if (hasCode(error, 'log-empty')) return { policy: null };
-    throw error;
-  });
-  if (policy?.keepUntil === undefined || policy.keepUntil <= now) return;
-  if (policy.lifetimeMs !== 0 && policy.lifetimeMs <= lifetimeMs) return;
-  throw usage(
-    `nothing was changed: earlier events are kept ${formatKeepUntil(policy.keepUntil)}, and a shorter lifetime can delete them at once`,
-    { hint: `To lower the lifetime from ${formatDuration(policy.lifetimeMs, 'forever')}, add --yes.` },
-  );
+/** The node's hint names the member of the request, not the flag. */
+function askForYes(error: unknown): never {
+  if (!(error instanceof QedError) || error.code !== 'confirmation-required') throw error;
+  throw usage(error.message, { cause: error, hint: 'If that is intended, add --yes.' });
 }
 
 const show: Command<typeof showOptions> = {

@@ -116,8 +116,14 @@ export function planRoutes(app) {
     if (!operator) throw httpError(501, 'A change of plan needs ADMIN_KEY. See the README.');
     const { log, tenant, admin } = customerOf(request);
     const plan = request.body?.plan;
-    // This throws unless the verified log has the new policy.
-    await operator.setRetention({ tenant, lifetimeMs: find(PLAN_DAYS, plan) * DAY_MS });
+    const confirmDeletion = request.body?.confirm === 'on';
+    try {
+      // This throws unless the verified log has the new policy.
+      await operator.setRetention({ tenant, lifetimeMs: find(PLAN_DAYS, plan) * DAY_MS, confirmDeletion });
+    } catch (error) {
+      if (error.code !== 'confirmation-required') throw error;
+      throw httpError(409, 'This plan can delete your older events at once. Confirm that, and try again.');
+    }
     await log.record({ action: 'plan.changed', actor: { id: admin }, metadata: { plan } });
     return { message: `Your plan is now ${plan}.` };
   });

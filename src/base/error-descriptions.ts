@@ -13,6 +13,8 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'log-empty': 'The log is empty, so there is nothing to prove or sign. Append an event first.',
   'system-event-rejected':
     'The change violates a rule of the log, such as a legal hold or a minimum age. Nothing was logged.',
+  'confirmation-required':
+    'A shorter lifetime would delete events that a longer one has kept. If that is intended, repeat it with `confirmDeletion`.',
   'format-unsupported': 'The log has an entry of a kind that this release does not know. Upgrade qed.',
   'time-backwards': 'A record has an earlier timestamp than the previous record.',
   'record-out-of-order': 'A record does not follow the last applied one.',

@@ -29,6 +29,7 @@ const rows = {
   'range-reversed': { kind: 'caller', status: 400 },
   'log-empty': { kind: 'caller', status: 404 },
   'system-event-rejected': { kind: 'caller', status: 409 },
+  'confirmation-required': { kind: 'caller', status: 409 },
   'format-unsupported': { kind: 'caller', status: 409 },
   'time-backwards': { kind: 'caller', status: 400 },
   'record-out-of-order': { kind: 'caller', status: 400 },

@@ -256,10 +256,11 @@ describeInBrowser((browserPath) => {
       await waitForVerdict(log.page, 'verified', /^1 event/);
     }));
 
-  it('says that a longer lifetime keeps earlier events', () =>
+  it('says that a longer lifetime keeps earlier events, and ends that only if confirmed', () =>
     withLog(async (log) => {
       const { page, client } = log;
       await client.setRetention({ lifetimeMs: 30 * DAY_MS });
+      await client.add('earlier');
       await log.visit('retention');
       await press(page, 'Change policy');
       await page.getByLabel('Keep new events for', { exact: true }).fill('365');
@@ -268,6 +269,13 @@ describeInBrowser((browserPath) => {
       await page.locator('dialog').getByText(kept).waitFor();
       await closeDialog(page);
       await waitForText(page, kept);
+      await press(page, 'Change policy');
+      await page.getByLabel('Keep new events for', { exact: true }).fill('30');
+      await press(page, 'Save');
+      await waitForText(page, 'and save again');
+      await page.getByLabel('Delete earlier events sooner').check();
+      await press(page, 'Save');
+      await waitForText(page, 'Those past their original expiry are deleted now');
     }));
 
   it('sets a policy, and places and lifts a hold, which blocks erasure', () =>

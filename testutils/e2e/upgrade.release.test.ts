@@ -202,6 +202,8 @@ async function upgradeFromEarlier(earlier: Cluster, leader: ClusterNode): Promis
     // The earlier build could not apply the policy that keeps earlier events.
     const setLifetime = (days: number) => postTo(earlier, first, '/retention', { lifetimeMs: days * DAY_MS });
     expect(await setLifetime(1)).toContain('"policy"');
+    await clientOf(earlier, [first]).add('expires in a day');
+    existing.push('expires in a day');
     if (earlierVersion < SINCE_VERSION.keepUntil)
       expect(await setLifetime(2)).toContain('needs cluster version');
     await restart(leader, current);

@@ -410,7 +410,7 @@ class Simulation implements World {
         lifetimeMs && oldest ? Math.min(previous, oldest.time + lifetimeMs) : previous,
       );
       this.#unsettled.add(tenant);
-      const { policy } = await setRetention(node, change);
+      const { policy } = await setRetention(node, { ...change, confirmDeletion: true });
       this.#markExpired();
       this.#unsettled.delete(tenant);
       this.#keptUntil.set(tenant, policy.keepUntil ?? 0);

@@ -48,6 +48,7 @@ export class Model {
   readonly #policies: (Policy & {
     readonly tenant: Tenant;
     readonly day: number;
+    readonly version: number;
     readonly keepUntil: number;
   })[] = [];
   readonly keys = new Keys();
@@ -97,11 +98,19 @@ export class Model {
   }
 
   setPolicy(change: Partial<Policy>, writer: string, tenant: Tenant): void {
-    this.appendSystem('retention', writer, tenant);
+    const version = this.appendSystem('retention', writer, tenant);
     const hold = this.#policies.findLast((policy) => policy.tenant === tenant)?.hold ?? false;
     const keepUntil =
       change.lifetime === undefined ? this.keepUntil(tenant) : this.#extend(tenant, change.lifetime);
-    this.#policies.push({ ...this.policy(tenant), hold, ...change, tenant, day: this.day, keepUntil });
+    this.#policies.push({
+      ...this.policy(tenant),
+      hold,
+      ...change,
+      tenant,
+      version,
+      day: this.day,
+      keepUntil,
+    });
     this.advance(0);
   }
 
@@ -125,14 +134,31 @@ export class Model {
     return this.#history(tenant).at(-1)?.keepUntil ?? 0;
   }
 
-  /** The day on which all events that were logged with a shorter lifetime have reached this one. */
+  /** True if this lifetime is refused without a confirmation. */
+  needsConfirmation(tenant: Tenant, lifetime: number): boolean {
+    const isLower = (lifetime || Infinity) < (this.policy(tenant).lifetime || Infinity);
+    return isLower && this.keepUntil(tenant) > Math.max(this.day, this.#extend(tenant, lifetime));
+  }
+
+  /** The end of the extension after a confirmed change of the lifetime. */
   #extend(tenant: Tenant, lifetime: number): number {
     const days = lifetime || Infinity;
-    const ends = this.#history(tenant).map((one, at, all) =>
-      one.lifetime > 0 && Math.max(one.lifetime, one.minimumAge) < days
-        ? (all[at + 1]?.day ?? this.day) + days
-        : 0,
-    );
+    const isRaise = days > (this.policy(tenant).lifetime || Infinity);
+    const floor = isRaise ? Infinity : this.#dayOfAge(tenant, this.#minimumAge(tenant));
+    return Math.max(this.#dayOfAge(tenant, days), Math.min(this.keepUntil(tenant), floor));
+  }
+
+  /** The day on which all events that were logged with a shorter lifetime have reached this age. */
+  #dayOfAge(tenant: Tenant, days: number): number {
+    const history = this.#history(tenant);
+    const follows = (one: Tenant) => one === tenant || this.#history(one).at(-1)?.tenant === tenant;
+    const ends = this.events
+      .filter((event) => event.lifetime > 0 && follows(event.tenant))
+      .map((event) => {
+        const at = history.findLastIndex(({ version }) => version < event.version);
+        const { lifetime, minimumAge } = history[at]!;
+        return Math.max(lifetime, minimumAge) < days ? (history[at + 1]?.day ?? this.day) + days : 0;
+      });
     return Math.max(0, ...ends);
   }
 

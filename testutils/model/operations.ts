@@ -184,8 +184,10 @@ async function setRetention(context: Context): Promise<void> {
 }
 
 async function setLifetime(context: Context, lifetime: number, tenant: Tenant): Promise<void> {
-  const line = `retention set --lifetime ${lifetime ? `${lifetime}d` : 'forever'} --yes`;
-  const { exitCode, err } = await runAdmin(context, retentionCommand, line, tenant);
+  const line = `retention set --lifetime ${lifetime ? `${lifetime}d` : 'forever'}`;
+  if (context.model.needsConfirmation(tenant, lifetime))
+    assert.match((await runAdmin(context, retentionCommand, line, tenant)).err, /add --yes/);
+  const { exitCode, err } = await runAdmin(context, retentionCommand, `${line} --yes`, tenant);
   assert.equal(exitCode, 0, err);
   context.model.setPolicy({ lifetime }, WRITER, tenant);
 }

@@ -142,7 +142,7 @@ async function append(api: TestApi, writer: Client, entry: Entry): Promise<void>
     case 'rules':
       return post('/rules', { rules: entry.rules });
     case 'retention':
-      return post('/retention', { lifetimeMs: entry.lifetimeMs, hold: entry.hold });
+      return post('/retention', { lifetimeMs: entry.lifetimeMs, hold: entry.hold, confirmDeletion: true });
     case 'erasure':
       return post('/erasures', { ranges: [[entry.erased, entry.erased]], reason: 'requested' });
     case 'tenant-secret':

@@ -176,12 +176,29 @@ function isHeld(history: Entries, tenant: TenantName, version = Infinity): boole
 /** The time until which the policies before `version` suspend the tenant's expiry, or 0. */
 function suspendedUntil(history: Entries, tenant: TenantName, version: number): number {
   if (isHeld(history, tenant, version)) return Infinity;
-  const policies = entriesOf(history, 'retention').filter(
-    (one, _, all) => one.version < version && effective(all, tenant, one.version + 1) === one,
+  return keepUntilOf(history, effective(entriesOf(history, 'retention'), tenant, version));
+}
+
+/** The time until which a policy keeps the stored events that had a shorter lifetime, or 0. */
+function keepUntilOf(history: Entries, policy: Entry<'retention'> | undefined): number {
+  if (!policy) return 0;
+  const all = entriesOf(history, 'retention');
+  const lifetimeAt = (version: number) =>
+    (effective(all, policy.tenant, version)?.lifetimeMs ?? 0) || Infinity;
+  const lifetime = policy.lifetimeMs || Infinity;
+  const last = entriesOf(history, 'event').findLast(
+    ({ version, tenant, form }) =>
+      version < policy.version &&
+      form !== 'digest' &&
+      effective(all, tenant, policy.version + 1) === policy &&
+      lifetimeAt(version) < lifetime,
   );
-  const lifetimes = policies.map(({ lifetimeMs }) => lifetimeMs || Infinity);
-  const shorter = lifetimes.findLastIndex((lifetime) => lifetime < lifetimes.at(-1)!);
-  return shorter < 0 ? 0 : policies[shorter + 1]!.time + lifetimes.at(-1)!;
+  const next =
+    last &&
+    all.find((one) => one.version > last.version && effective(all, policy.tenant, one.version + 1) === one);
+  const isRaise = lifetime > lifetimeAt(policy.version);
+  const kept = isRaise ? keepUntilOf(history, effective(all, policy.tenant, policy.version)) : 0;
+  return Math.max(kept, next ? next.time + lifetime : 0);
 }
 
 /**

@@ -6,10 +6,9 @@ import { credentialEvent, type CredentialChange } from '../../../src/protocol/sy
 import { countVersions, erasureEvent, type Erasure } from '../../../src/protocol/system-events/erasure.ts';
 import { gatewayClaimEvent } from '../../../src/protocol/system-events/gateway-claim.ts';
 import { rulesEvent } from '../../../src/protocol/system-events/label-rules.ts';
-import { formatKeepUntil } from '../../../src/client/admin/earlier-events.ts';
 import { type RetentionPolicy, type RuleSet } from '../../../src/protocol/system-events/log-view.ts';
 import { recoveryEvent, type Recovery } from '../../../src/protocol/system-events/recovery.ts';
-import { retentionEvent } from '../../../src/protocol/system-events/retention.ts';
+import { formatKeepUntil, retentionEvent } from '../../../src/protocol/system-events/retention.ts';
 import { DEFAULT_TENANT_ID } from '../../../src/protocol/tenant.ts';
 import { parseWriter } from '../../../src/protocol/writer-identity.ts';
 import { type ReplayedEvent } from '../../../src/replay/events.ts';

@@ -25,6 +25,7 @@ const RETENTION: OptionNames<SetRetentionOptions> = {
   lifetimeMs: true,
   minimumAgeMs: true,
   hold: SWITCH,
+  confirmDeletion: SWITCH,
 };
 
 /** The hint for a change whose outcome is unknown or unverified. */
@@ -90,11 +91,11 @@ export function administration(
       return complete({ keys, verdict });
     },
     async setRetention(given) {
-      const { tenant, ...wanted } = readOptions('setRetention', given, RETENTION);
+      const { tenant, confirmDeletion, ...wanted } = readOptions('setRetention', given, RETENTION);
       // An empty change would still end the tenant's inheritance of the default policy.
       if (Object.values(wanted).every((value) => value === undefined))
         throw new QedError('bad-request', 'setRetention: specify lifetimeMs, minimumAgeMs or hold');
-      return apply(retentionChange(tenant, wanted));
+      return apply(retentionChange(tenant, { ...wanted, confirmDeletion }));
     },
     async getRetention(given = {}) {
       const { tenant } = readOptions('getRetention', given, TENANT);

@@ -46,8 +46,8 @@ export interface Administration {
    * stays in the log forever.
    *
    * A longer lifetime also keeps the earlier events that have not expired, until
-   * `policy.keepUntil`. Lowering it again can delete them at once, but no event is deleted before
-   * the expiry that it was logged with.
+   * `policy.keepUntil`. Lowering it again can delete them at once, and so throws
+   * `confirmation-required` without `confirmDeletion`.
    *
    * @example
    * await log.setRetention({ tenant: 'acme', lifetimeMs: 365 * 86_400_000 });
@@ -138,6 +138,11 @@ export interface SetRetentionOptions extends RetentionScope {
   readonly minimumAgeMs?: number | undefined;
   /** Places or lifts a legal hold, which suspends erasure and expiry. */
   readonly hold?: boolean | undefined;
+  /**
+   * Lets `lifetimeMs` delete events that a longer lifetime has kept. Even then, each stays until
+   * the expiry that it was logged with, and none is released before the minimum age.
+   */
+  readonly confirmDeletion?: boolean | undefined;
 }
 
 export interface LoggedRetention extends LoggedChange {

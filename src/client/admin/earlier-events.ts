@@ -1,15 +1,7 @@
 // Says what a retention policy means for the events before it, in commands, pages and reports.
-import { lacksKeepUntil, type PolicyHistory } from './retention-policies.ts';
+import { formatKeepUntil } from '../../protocol/system-events/retention.ts';
+import { type PolicyHistory } from './retention-policies.ts';
 import { type RetentionResponse } from './setting-changes.ts';
-
-/** The first time that has no date with a four-digit year. */
-const UNDATED = Date.UTC(10_000, 0);
-
-/** Completes "earlier events are kept". */
-export function formatKeepUntil(keepUntil: number): string {
-  if (keepUntil >= UNDATED) return 'forever';
-  return `at least until ${new Date(keepUntil).toISOString().slice(0, 16).replace('T', ' ')} UTC`;
-}
 
 const describeKept = (keepUntil: number): string =>
   `Earlier events that have not expired are kept ${formatKeepUntil(keepUntil)}.`;
@@ -27,11 +19,8 @@ export function describeEffect({
     : `${ended}, but ${formatKeepUntil(keepUntil)}.`;
 }
 
-/** The effect of the latest policy. Undefined if no earlier event has a shorter lifetime. */
+/** The effect of the latest policy. Undefined if it extends nothing. */
 export function describeEarlierEvents(history: PolicyHistory, now: number): string | undefined {
   const keepUntil = history.at(-1)?.keepUntil ?? 0;
-  if (keepUntil > now) return describeKept(keepUntil);
-  return lacksKeepUntil(history, now)
-    ? 'Events from before the lifetime was raised still expire on their original dates. To keep those that remain, set the lifetime again.'
-    : undefined;
+  return keepUntil > now ? describeKept(keepUntil) : undefined;
 }

@@ -1,7 +1,7 @@
 // Derives a tenant's retention policy from the proven chains of that tenant and the default tenant.
 import { type LabelReader } from '../find.ts';
 import { type TenantOption } from '../../verify/live/session.ts';
-import { keepUntilFor, minimumAgeAt, retentionEvent } from '../../protocol/system-events/retention.ts';
+import { minimumAgeAt, retentionEvent } from '../../protocol/system-events/retention.ts';
 import { type LoggedPolicy } from '../../protocol/system-events/log-view.ts';
 import { readSettingHistory } from './setting-history.ts';
 
@@ -34,14 +34,4 @@ function latestOf(history: PolicyHistory): LoggedPolicy | undefined {
     (superseded, policy) => ({ ...policy, superseded }),
     undefined,
   );
-}
-
-/**
- * True if the latest lifetime is longer than that of earlier events, but does not extend them, as
- * when an older release has logged it. `now` defaults to the time of that policy.
- */
-export function lacksKeepUntil(history: PolicyHistory, now?: number): boolean {
-  const latest = latestOf(history);
-  if (!latest || latest.keepUntil !== undefined) return false;
-  return keepUntilFor(latest, latest.lifetimeMs, now ?? latest.time) !== undefined;
 }

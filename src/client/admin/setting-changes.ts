@@ -1,5 +1,4 @@
 // Changes the settings that tenants inherit from the default tenant: retention and label rules.
-import { QedError } from '../../base/errors.ts';
 import { fieldOf, fieldsOf } from '../../base/json.ts';
 import { isSize } from '../../crypto/encoding.ts';
 import { type LabelRule } from '../../protocol/label-rules/rule.ts';
@@ -7,7 +6,6 @@ import { rulesEvent } from '../../protocol/system-events/label-rules.ts';
 import { type RetentionPolicy, type RuleSet } from '../../protocol/system-events/log-view.ts';
 import { retentionEvent } from '../../protocol/system-events/retention.ts';
 import { postJson } from '../../verify/live/caller.ts';
-import { lacksKeepUntil } from './retention-policies.ts';
 import { readSettingHistory } from './setting-history.ts';
 import { readChangeResponse, unexpectedResponse, type Change, type ChangeResponse } from './submit.ts';
 
@@ -34,7 +32,9 @@ export interface RetentionResponse extends SettingResponse {
 /** Changes a retention policy. Omitted settings keep their values. */
 export function retentionChange(
   tenant: string | undefined,
-  wanted: { readonly [Name in keyof PolicySettings]?: PolicySettings[Name] | undefined },
+  wanted: { readonly [Name in keyof PolicySettings]?: PolicySettings[Name] | undefined } & {
+    readonly confirmDeletion?: boolean | undefined;
+  },
 ): Change<RetentionPolicy, RetentionResponse> {
   return {
     type: retentionEvent,
@@ -50,19 +50,16 @@ export function retentionChange(
       const { history, verdict } = await readSettingHistory(client, retentionEvent, tenant);
       const last = history.findLast((one) => one.version < version);
       const previous = { ...NO_POLICY, ...last, hold: last?.tenant === logged.tenant && last.hold };
-      const isMatch =
+      const loggedAt = history.find((one) => one.version === version)?.time ?? 0;
+      const isShortened = (last?.keepUntil ?? 0) > Math.max(logged.keepUntil ?? 0, loggedAt);
+      return (
         verdict.status === 'verified' &&
+        (!isShortened || wanted.confirmDeletion === true) &&
         logged.keepUntil === policy.keepUntil &&
         POLICY_FIELDS.every(
           (name) => logged[name] === policy[name] && logged[name] === (wanted[name] ?? previous[name]),
-        );
-      const upToChange = history.filter((one) => one.version <= version);
-      if (isMatch && wanted.lifetimeMs !== undefined && lacksKeepUntil(upToChange))
-        throw new QedError(
-          'upgrade-required',
-          'the node logged the lifetime for new events only, so earlier events still expire on their original dates; upgrade every node, then set it again',
-        );
-      return isMatch;
+        )
+      );
     },
   };
 }

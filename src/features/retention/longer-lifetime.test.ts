@@ -5,8 +5,10 @@ import { runCommand } from '../../../testutils/fixtures/run-client.ts';
 import { openTestApi, type TestApi } from '../../../testutils/fixtures/test-node.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
 import { SINCE_VERSION } from '../../base/versions.ts';
-import { retentionChange } from '../../client/admin/setting-changes.ts';
+import { NO_POLICY, retentionChange } from '../../client/admin/setting-changes.ts';
 import { applyChange } from '../../client/admin/submit.ts';
+import { retentionEvent } from '../../protocol/system-events/retention.ts';
+import { randomSeed } from '../../state/request.ts';
 import { retentionAt } from '../../state/retention.ts';
 import { eraseEvents } from '../erasure/service.ts';
 import { retentionResponse } from './routes.ts';
@@ -23,6 +25,10 @@ let version: number;
 const post = (change: object) => postAs(api, 'k', '/retention', { tenant: 'acme', ...change });
 const set = (change: object) => async () => retentionResponse.parse((await post(change)).json());
 const lifetime = (hours: number, scope = {}) => set({ lifetimeMs: hours * HOUR_MS, ...scope });
+const lower = (hours: number, scope = {}) => lifetime(hours, { confirmDeletion: true, ...scope });
+const minimumAge = (hours: number, scope = {}) => set({ minimumAgeMs: hours * HOUR_MS, ...scope });
+const add = (tenant: string) => () =>
+  clientOf(api, { apiKey: 'k', now: () => time }).add('later', { tenant });
 const hold = (scope = {}) => set({ hold: true, ...scope });
 const lift = (scope = {}) => set({ hold: false, ...scope });
 const wait = (hours: number) => () => Promise.resolve((time += hours * HOUR_MS));
@@ -42,8 +48,10 @@ it.each([
   ['a raise of the default', 'required', [lifetime(5, ALL), wait(4)]],
   ['a raise of a default that it does not inherit', 'deletable', [lifetime(2), lifetime(5, ALL), wait(3)]],
   ["another tenant's raise", 'deletable', [lifetime(5, { tenant: 'globex' }), wait(3)]],
-  ['a lowered default that it has left', 'required', [lifetime(5, ALL), wait(3), lift(), lifetime(1, ALL)]],
-  ['a second raise', 'required', [lifetime(5), wait(4), lifetime(9), wait(8)]],
+  ['a lowered default that it has left', 'required', [lifetime(5, ALL), wait(3), lift(), lower(1, ALL)]],
+  ['a second raise', 'required', [lifetime(5), wait(4), add('acme'), lifetime(9), wait(8)]],
+  ['two raises without an event between', 'required', [lifetime(5), wait(4), lifetime(9), wait(4)]],
+  ['the end of those raises', 'deletable', [lifetime(5), wait(4), lifetime(9), wait(5)]],
   ['a second raise that comes too late', 'deletable', [lifetime(5), wait(5), lifetime(9)]],
   ['a repeated raise', 'required', [lifetime(5), wait(3), lifetime(5), wait(1)]],
   ['the end of a repeated raise', 'deletable', [lifetime(5), wait(3), lifetime(5), wait(2)]],
@@ -53,15 +61,45 @@ it.each([
   ['a hold that a raise continues', 'required', [hold(ALL), wait(3), lifetime(5), lift(ALL)]],
   ['a hold after the end of a raise', 'optional', [lifetime(5), wait(5), hold()]],
   ['a raise after its expiry', 'deletable', [wait(2), lifetime(FOREVER)]],
-  ['a raise that is partly undone', 'required', [lifetime(FOREVER), wait(3), lifetime(5), wait(1)]],
-  [
-    'the end of a raise that is partly undone',
-    'deletable',
-    [lifetime(FOREVER), wait(3), lifetime(5), wait(2)],
-  ],
-  ['a raise that is undone', 'deletable', [wait(1), lifetime(9), wait(1), lifetime(2)]],
-  ['a raise that is undone and repeated', 'deletable', [lifetime(9), wait(3), lifetime(2), lifetime(9)]],
+  ['a raise that is partly undone', 'required', [lifetime(FOREVER), wait(3), lower(5), wait(1)]],
+  ['the end of a raise that is partly undone', 'deletable', [lifetime(FOREVER), wait(3), lower(5), wait(2)]],
+  ['a raise that is undone', 'deletable', [wait(1), lifetime(9), wait(1), lower(2)]],
+  ['a raise that is undone and repeated', 'deletable', [lifetime(9), wait(3), lower(2), lifetime(9)]],
   ['a shorter lifetime', 'required', [lifetime(1), wait(1.5)]],
+  ['a cut below the minimum age', 'required', [lifetime(9), minimumAge(5), wait(3), lower(2), wait(1)]],
+  ['the end of that minimum age', 'deletable', [lifetime(9), minimumAge(5), wait(3), lower(2), wait(2)]],
+  ['two cuts below the minimum age', 'required', [lifetime(9), minimumAge(5), wait(3), lower(2), lower(1)]],
+  [
+    'a cut that sets a minimum age',
+    'required',
+    [lifetime(9), wait(3), lower(2, { minimumAgeMs: 5 * HOUR_MS })],
+  ],
+  ['a cut of both settings', 'required', [lifetime(9), minimumAge(9), wait(3), minimumAge(0), lower(2)]],
+  [
+    'a cut below an inherited minimum age',
+    'required',
+    [lifetime(9, ALL), minimumAge(9, ALL), wait(3), lower(2, { minimumAgeMs: 0 })],
+  ],
+  [
+    'a cut of the default below its minimum age',
+    'required',
+    [lifetime(9, ALL), minimumAge(9, ALL), wait(3), lower(2, ALL)],
+  ],
+  [
+    'a cut below a minimum age beyond the raise',
+    'deletable',
+    [lifetime(5), minimumAge(9), lifetime(2), wait(5)],
+  ],
+  ['a corrected typo', 'deletable', [wait(1.5), lifetime(1), lifetime(2), lifetime(2), wait(1)]],
+  ['a corrected default', 'deletable', [wait(1.5), lifetime(1, ALL), lift(ALL), lifetime(2, ALL), wait(1)]],
+  ['a typo beside other tenants', 'deletable', [wait(1.5), lifetime(1), add('globex'), lifetime(2), wait(1)]],
+  [
+    'a mistyped default that no event inherited',
+    'deletable',
+    [lift({ tenant: 'globex' }), wait(1.5), lifetime(1, ALL), add('globex'), lifetime(2, ALL), wait(1)],
+  ],
+  ['a typo with an event', 'required', [wait(1.5), lifetime(1), add('acme'), lifetime(2), wait(1)]],
+  ['a typo that is corrected to a raise', 'required', [lifetime(1), lifetime(5), wait(4)]],
 ])('after %s, an earlier payload is %s', async (_name, expected, steps) => {
   for (const step of steps) await step();
   expect(retentionAt(api.state, version, time)).toBe(expected);
@@ -86,6 +124,41 @@ it('logs the same policy for a retry, although the first took time to commit', a
   const change = { lifetimeMs: 5 * HOUR_MS };
   const first = await setRetention(api.node, change).finally(() => early.mockRestore());
   expect((await setRetention(api.node, change)).policy).toEqual(first.policy);
+});
+
+it.each([
+  ['its own', {}, {}],
+  ['an inherited', ALL, {}],
+  ['the default', ALL, ALL],
+])('refuses to shorten %s extension without a confirmation', async (_name, raised, lowered) => {
+  const before = await lifetime(9, raised)();
+  for (const confirmDeletion of [undefined, false]) {
+    const response = await post({ lifetimeMs: 5 * HOUR_MS, confirmDeletion, ...lowered });
+    expect([response.statusCode, response.json()]).toMatchObject([409, { code: 'confirmation-required' }]);
+  }
+  expect(api.node.reader.version).toBe(before.version);
+});
+
+it('needs a confirmation to release what a lapsed minimum age has kept', async () => {
+  for (const step of [lifetime(900), minimumAge(900), lifetime(2), minimumAge(0)]) await step();
+  for (let day = 0; day < 8; day++) await api.node.clock.confirm(await wait(24)());
+  for (const step of [lifetime(2), lower(3)]) await step();
+  expect(retentionAt(api.state, version, time)).toBe('required');
+  await lower(3)();
+  expect(retentionAt(api.state, version, time)).toBe('deletable');
+});
+
+it('does not verify a change to which a proxy has added the confirmation', async () => {
+  await lifetime(9, ALL)();
+  const wanted = { lifetimeMs: HOUR_MS };
+  const send = async ({ path }: { readonly path: string }): Promise<unknown> =>
+    (await postAs(api, 'k', path, { ...wanted, confirmDeletion: true })).json();
+  const client = clientOf(api, { apiKey: 'k' });
+  const { verdict } = await applyChange(
+    { client, send, reconnect: () => client },
+    retentionChange(undefined, wanted),
+  );
+  expect(verdict.status).toBe('incomplete');
 });
 
 it('still allows an erasure', async () => {
@@ -113,7 +186,7 @@ describe('qed retention', () => {
   }
 
   /** Makes the node log its next policy with this `keepUntil`. */
-  function logNextWith(keepUntil: number | undefined): void {
+  function logNextWith(keepUntil: number): void {
     const { writer } = api.node;
     const { addSystemEvent } = writer;
     const altered: typeof addSystemEvent = (type, value, ...rest) => {
@@ -155,22 +228,14 @@ describe('qed retention', () => {
   });
 
   it('does not confirm a date that the node has not logged', async () => {
-    logNextWith(time + 1);
+    logNextWith(time + 10 * HOUR_MS);
     expect((await run('set --lifetime 9h')).exitCode).toBe(2);
   });
 
-  it('reports a raise that extends nothing, which setting the lifetime again repairs', async () => {
-    logNextWith(undefined);
-    const send = async ({ path }: { readonly path: string }) => {
-      const response = await postAs(api, 'k', path, { lifetimeMs: FOREVER });
-      const { policy, ...rest } = retentionResponse.parse(response.json());
-      return { ...rest, policy: { ...policy, keepUntil: undefined } };
-    };
-    const client = clientOf(api, { apiKey: 'k' });
-    const change = retentionChange(undefined, { lifetimeMs: FOREVER });
-    const { verdict } = await applyChange({ client, send, reconnect: () => client }, change);
-    expect(verdict).toMatchObject({ status: 'incomplete', checks: [{ code: 'upgrade-required' }] });
-    expect((await run('show')).out).toContain('set the lifetime again');
+  it('repairs a raise that has extended nothing when the lifetime is set again', async () => {
+    const policy = { ...NO_POLICY, tenant: null, salt: randomSeed() };
+    await api.node.writer.addSystemEvent(retentionEvent, policy);
+    expect((await run('show')).out).not.toContain('are kept');
     expect((await run('set --lifetime forever')).out).toContain('are kept forever');
     expect(retentionAt(api.state, version, time + 9 * HOUR_MS)).toBe('required');
   });

@@ -24,7 +24,13 @@ const policy = z.strictObject({
 
 const retentionBody = policy
   .partial()
-  .extend({ tenant })
+  .extend({
+    tenant,
+    confirmDeletion: z
+      .boolean()
+      .optional()
+      .describe('lets lifetimeMs shorten keepUntil, but not below the minimum age'),
+  })
   .meta({ id: 'Retention', examples: [{ lifetimeMs: 31_536_000_000 }] });
 
 export const retentionResponse = systemEventResponse
@@ -80,7 +86,7 @@ export function retentionRoutes(app: App, node: Node): void {
         operationId: 'setRetention',
         summary: 'Log a retention policy',
         description:
-          'Omitted settings keep their current values. POST /proofs/label with kind 5 proves the policies.',
+          'Omitted settings keep their current values. A lifetime that would shorten keepUntil needs confirmDeletion, or fails with 409 confirmation-required. POST /proofs/label with kind 5 proves the policies.',
         querystring: nonceQuery,
         body: retentionBody,
         response: { 201: retentionResponse },

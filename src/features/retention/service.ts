@@ -1,15 +1,19 @@
 // Changes a retention policy by appending a system event.
 import { nativeHash } from '../../crypto/hash-node.ts';
 import { type Node } from '../../node/node.ts';
-import { effectivePolicy, keepUntilFor, retentionEvent } from '../../protocol/system-events/retention.ts';
+import { effectivePolicy, minimumAgeAt, retentionEvent } from '../../protocol/system-events/retention.ts';
 import { DEFAULT_TENANT_ID, tenantFromSecret } from '../../protocol/tenant.ts';
 import { randomSeed } from '../../state/request.ts';
 import { hasCode, QedError } from '../../base/errors.ts';
 import { sleep } from '../../base/sleep.ts';
 import { SINCE_VERSION } from '../../base/versions.ts';
+import { type LoggedPolicy } from '../../protocol/system-events/log-view.ts';
+import { extensionAfter, shorterPeriods } from './extension.ts';
 
 const LINEARIZE_MS = 10_000;
 const ATTEMPTS_MAX = 16;
+/** How many policies are searched for an event, before the next one is assumed to have one. */
+const SEARCHES_MAX = 32;
 /** How long to wait for the cluster version, which a new cluster raises just after its start. */
 const VERSION_WAIT_MS = 3_000;
 const VERSION_POLL_MS = 50;
@@ -19,13 +23,26 @@ export interface RetentionChange {
   readonly lifetimeMs?: number | undefined;
   readonly minimumAgeMs?: number | undefined;
   readonly hold?: boolean | undefined;
+  /** Lets `lifetimeMs` shorten an extension. */
+  readonly confirmDeletion?: boolean | undefined;
   readonly tenant?: string | undefined;
   readonly salt?: Uint8Array;
 }
 
-/** Retries if another policy is logged first, so that concurrent changes are merged. */
+/** Logs a policy. On return, its lifetime covers every earlier event that had not expired. */
 export async function setRetention(node: Node, change: RetentionChange, credential?: string) {
   await node.reader.linearize(AbortSignal.timeout(LINEARIZE_MS));
+  const logged = await mergePolicy(node, change, credential);
+  // The old policy may have got its first event while the new one was being committed. No more can
+  // follow now, so one repetition covers it. A concurrent lifetime has done so itself.
+  const current = policyOf(node, change.tenant);
+  if (current?.lifetimeMs !== change.lifetimeMs) return logged;
+  const { keptUntil, keepUntil } = await planExtension(node, change, current);
+  return keepUntil > keptUntil ? mergePolicy(node, change, credential) : logged;
+}
+
+/** Retries if another policy is logged first, so that concurrent changes are merged. */
+async function mergePolicy(node: Node, change: RetentionChange, credential?: string) {
   for (let attempt = 1; ; attempt++) {
     const { policies } = node.reader.view;
     try {
@@ -37,30 +54,54 @@ export async function setRetention(node: Node, change: RetentionChange, credenti
   }
 }
 
-async function compareAndSet(node: Node, change: RetentionChange, credential?: string) {
-  const { reader, writer } = node;
-  const { tenant, salt = randomSeed() } = change;
+function policyOf({ reader }: Node, tenant: string | undefined): LoggedPolicy | undefined {
   const { tenantSecret } = reader.view;
   const tenantId =
     tenantSecret && tenant !== undefined
       ? tenantFromSecret(nativeHash, tenantSecret, tenant).id
       : DEFAULT_TENANT_ID;
-  const current = effectivePolicy(reader.view, tenantId);
+  return effectivePolicy(reader.view, tenantId);
+}
+
+/** The end of the extension before and after a change. 0 stands for none. */
+async function planExtension(node: Node, change: RetentionChange, current: LoggedPolicy | undefined) {
+  const { tenant, lifetimeMs, minimumAgeMs = 0, confirmDeletion = false } = change;
   const now = Math.max(node.clock.now(), current?.time ?? 0);
-  const keptUntil =
-    current?.keepUntil !== undefined && current.keepUntil > now ? current.keepUntil : undefined;
-  const { lifetimeMs } = change;
-  // A retry must log the same policy as the first attempt.
-  const isRepeated = keptUntil !== undefined && lifetimeMs === current?.lifetimeMs;
-  const keepUntil =
-    lifetimeMs === undefined || isRepeated ? keptUntil : keepUntilFor(current, lifetimeMs, now);
-  if (keepUntil !== undefined && current?.keepUntil === undefined) await requireKeepUntil(node);
+  const keptUntil = current?.keepUntil !== undefined && current.keepUntil > now ? current.keepUntil : 0;
+  if (!current || lifetimeMs === undefined) return { keptUntil, keepUntil: keptUntil };
+
+  async function whenAllReach(ageMs: number): Promise<number> {
+    let searches = 0;
+    for (const { from, to, keepUntil } of shorterPeriods(current, ageMs, now))
+      if (++searches > SEARCHES_MAX || (await node.reader.mayHaveExpiringEvents({ tenant, from, to })))
+        return keepUntil;
+    return 0;
+  }
+  const toMs = lifetimeMs || Infinity;
+  const keepUntil = extensionAfter({
+    fromMs: current.lifetimeMs || Infinity,
+    toMs,
+    isConfirmed: confirmDeletion,
+    keptUntil,
+    lifetimeReached: await whenAllReach(toMs),
+    minimumAgeReached: await whenAllReach(Math.max(minimumAgeAt(current, now), minimumAgeMs)),
+  });
+  return { keptUntil, keepUntil };
+}
+
+/** The log rejects the policy unless the one that it was derived from is still in effect. */
+async function compareAndSet(node: Node, change: RetentionChange, credential?: string) {
+  const { reader, writer } = node;
+  const { tenant, lifetimeMs, salt = randomSeed() } = change;
+  const current = policyOf(node, tenant);
+  const { keptUntil, keepUntil } = await planExtension(node, change, current);
+  if (keepUntil > 0 && current?.keepUntil === undefined) await requireKeepUntil(node);
   const policy = {
     lifetimeMs: lifetimeMs ?? current?.lifetimeMs ?? 0,
     minimumAgeMs: change.minimumAgeMs ?? current?.minimumAgeMs ?? 0,
     // A copy of the log-wide hold would remain after that is lifted.
     hold: change.hold ?? (current?.tenant === (tenant ?? null) && current.hold),
-    ...(keepUntil !== undefined && { keepUntil }),
+    ...(keepUntil > 0 && { keepUntil }),
   };
   const added = await writer.addSystemEvent(
     retentionEvent,
@@ -71,12 +112,11 @@ async function compareAndSet(node: Node, change: RetentionChange, credential?: s
   );
   const unaffectedTenants =
     tenant === undefined ? reader.view.policies.values().flatMap((own) => own.tenant ?? []) : [];
-  const isShortened = keptUntil !== undefined && (keepUntil ?? 0) < keptUntil;
   return {
     version: added.versionFirst,
     policy,
     unaffectedTenants,
-    ...(isShortened && { previousKeepUntil: keptUntil }),
+    ...(keepUntil < keptUntil && { previousKeepUntil: keptUntil }),
   };
 }
 

@@ -55,23 +55,13 @@ export function expiresAtOf(view: LogView, tenantId: Uint8Array, time: number): 
   return Math.min(time + Math.max(policy.lifetimeMs, minimumAgeAt(policy, time)), Number.MAX_SAFE_INTEGER);
 }
 
-/**
- * The `keepUntil` for a lifetime that replaces `effective` at `time`: when the last event that was
- * logged with a shorter lifetime reaches this one. Undefined if no earlier event needs it.
- */
-export function keepUntilFor(
-  effective: LoggedPolicy | undefined,
-  lifetimeMs: number,
-  time: number,
-): number | undefined {
-  const wanted = lifetimeMs === 0 ? Infinity : lifetimeMs;
-  let supersededAt = time;
-  for (let policy = effective; policy && supersededAt + wanted > time; policy = policy.superseded) {
-    const isShorter = policy.lifetimeMs > 0 && Math.max(policy.lifetimeMs, policy.minimumAgeMs) < wanted;
-    if (isShorter) return Math.min(supersededAt + wanted, KEEP_FOREVER);
-    supersededAt = policy.time;
-  }
-  return undefined;
+/** The first time that has no date with a four-digit year. */
+const UNDATED = Date.UTC(10_000, 0);
+
+/** Completes "earlier events are kept". */
+export function formatKeepUntil(keepUntil: number): string {
+  if (keepUntil >= UNDATED) return 'forever';
+  return `at least until ${new Date(keepUntil).toISOString().slice(0, 16).replace('T', ' ')} UTC`;
 }
 
 /** The rules for one tenant between two changes of its own policy or of the default tenant's. */

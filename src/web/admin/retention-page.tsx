@@ -1,7 +1,8 @@
 // Retention: how long the content of events is kept, how soon it may be erased, and legal holds.
 import { useState } from 'preact/hooks';
+import { QedError } from '../../base/errors.ts';
 import { describeEarlierEvents, describeEffect } from '../../client/admin/earlier-events.ts';
-import { lacksKeepUntil, readPolicies } from '../../client/admin/retention-policies.ts';
+import { readPolicies } from '../../client/admin/retention-policies.ts';
 import { NO_POLICY, retentionChange, type PolicySettings } from '../../client/admin/setting-changes.ts';
 import { applyChange } from '../../client/admin/submit.ts';
 import { type RetentionPolicy } from '../../protocol/system-events/log-view.ts';
@@ -55,8 +56,8 @@ type Opened = EditedPolicy | { readonly hold: boolean };
 
 interface EditedPolicy {
   readonly policy: PolicySettings;
-  /** True if the lifetime must be set again to cover earlier events. */
-  readonly repeatsLifetime: boolean;
+  /** True while an earlier raise of the lifetime keeps events. */
+  readonly isExtended: boolean;
 }
 
 function CurrentPolicy({
@@ -78,7 +79,6 @@ function CurrentPolicy({
     inForce > policy.minimumAgeMs ? ` (the earlier ${formatDuration(inForce, '')} still apply)` : '';
   const history = found?.history ?? [];
   const earlierEvents = describeEarlierEvents(history, Date.now());
-  const repeatsLifetime = lacksKeepUntil(history, Date.now());
   return (
     <div class="settings">
       <section class="panel">
@@ -93,7 +93,7 @@ function CurrentPolicy({
         />
         {earlierEvents !== undefined && <p>{earlierEvents}</p>}
         {canChange && (
-          <button type="button" onClick={() => onOpen({ policy, repeatsLifetime })}>
+          <button type="button" onClick={() => onOpen({ policy, isExtended: earlierEvents !== undefined })}>
             Change policy
           </button>
         )}
@@ -144,21 +144,36 @@ function describeChange(
   return isSame ? describeHold(policy) : `${describeHold(policy)}. ${periods}`;
 }
 
-function PolicyDialog({ policy, repeatsLifetime, onClose }: EditedPolicy & { readonly onClose: () => void }) {
+const CONFIRMATION = 'Delete earlier events sooner';
+
+function PolicyDialog({ policy, isExtended, onClose }: EditedPolicy & { readonly onClose: () => void }) {
   const admin = useAdmin();
+  const [asksToConfirm, setAsksToConfirm] = useState(isExtended);
+  const [confirmDeletion, setConfirmDeletion] = useState(false);
+  function askToConfirm(error: unknown): never {
+    if (!(error instanceof QedError) || error.code !== 'confirmation-required') throw error;
+    setAsksToConfirm(true);
+    throw new QedError(error.code, error.message, {
+      hint: `If that is intended, select "${CONFIRMATION}" and save again.`,
+    });
+  }
   function save(form: HTMLFormElement) {
     // An untouched setting is omitted, so that it cannot undo someone else's change.
     const [lifetimeMs, minimumAgeMs] = (['lifetimeMs', 'minimumAgeMs'] as const).map((name) => {
       const ms = Number(fieldOf(form, name)) * Number(fieldOf(form, `${name}-unit`));
-      const isRepeated = name === 'lifetimeMs' && repeatsLifetime;
+      const isRepeated = name === 'lifetimeMs' && confirmDeletion;
       return ms === policy[name] && !isRepeated ? undefined : ms;
     });
-    return applyChange(admin, retentionChange(admin.tenant, { lifetimeMs, minimumAgeMs }));
+    return applyChange(
+      admin,
+      retentionChange(admin.tenant, { lifetimeMs, minimumAgeMs, confirmDeletion }),
+    ).catch(askToConfirm);
   }
   return (
     <ActionDialog
       title={`Retention for ${describeTenant(admin.tenant)}`}
       action="Save"
+      isDestructive={confirmDeletion}
       run={save}
       renderResult={(result) => (
         <>
@@ -175,6 +190,16 @@ function PolicyDialog({ policy, repeatsLifetime, onClose }: EditedPolicy & { rea
       </p>
       <DurationField name="minimumAgeMs" label="Minimum age" ms={policy.minimumAgeMs} zero="None" />
       <p class="quiet">Younger events cannot be erased. A lower value applies only after seven days.</p>
+      {asksToConfirm && (
+        <label class="scope single">
+          <input
+            type="checkbox"
+            checked={confirmDeletion}
+            onChange={() => setConfirmDeletion(!confirmDeletion)}
+          />
+          {CONFIRMATION}
+        </label>
+      )}
     </ActionDialog>
   );
 }

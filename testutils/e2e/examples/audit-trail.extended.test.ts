@@ -20,6 +20,7 @@ import {
   waitForVerdict,
 } from '../pages.ts';
 import { copyExample } from './install-example.ts';
+import { writeTrustFile } from './trust-file.ts';
 
 const FEED_SECRET = '0123456789abcdef-feed-secret';
 
@@ -65,7 +66,7 @@ function withExample(browserPath: string, test: (example: Example) => Promise<vo
         QED_FEED_SECRET: FEED_SECRET,
         PORT: String(appPort),
         QED_ENDPOINT: logUrl,
-        QED_TRUST: vkey,
+        QED_TRUST: writeTrustFile(directory, vkey),
         QED_API_KEY: await qed('key create app --scope append,read'),
         QED_API_KEY_ACME: await qed('key create own-app --scope append,read --tenant acme'),
       };
@@ -186,6 +187,12 @@ describeInBrowser((browserPath) => {
       await page.getByLabel('Plan').selectOption('Enterprise');
       await press(page, 'Change plan');
       await waitForText(page, 'kept for 2557 days');
+      await page.getByLabel('Plan').selectOption('Business');
+      await press(page, 'Change plan');
+      await waitForText(page, 'Confirm that, and try again');
+      await page.getByLabel('Older events may be deleted').check();
+      await press(page, 'Change plan');
+      await waitForText(page, 'kept for 365 days');
       expect(await findA11yViolations(page)).toEqual([]);
 
       await page.goto(page.url().replace('acme', 'globex'));
