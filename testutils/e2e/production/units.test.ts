@@ -1,0 +1,77 @@
+// The systemd units and the Compose file of one machine must describe the same services.
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { parse } from 'yaml';
+import { z } from 'zod';
+import { ROOT } from '../../project/sources.ts';
+
+const read = (path: string): string => readFileSync(join(ROOT, 'deploy', path), 'utf8');
+const service = z.object({
+  command: z.coerce.string().default(''),
+  env_file: z.array(z.object({ path: z.string() })).default([]),
+  environment: z.unknown(),
+  volumes: z.array(z.string()),
+  restart: z.string().default('no'),
+});
+const { services } = z
+  .object({ services: z.record(z.string(), service) })
+  .parse(parse(read('compose.yaml'), { merge: true }));
+const names = Object.keys(services).filter((name) => services[name]!.restart !== 'no');
+
+/** The words of every line that has this setting. */
+function setting(unit: string, key: string): string[] {
+  const lines = read(`systemd/${unit}`).split('\n');
+  return lines.flatMap((line) => (line.startsWith(`${key}=`) ? line.slice(key.length + 1).split(' ') : []));
+}
+
+/** The command of a unit, with its variables as flags. */
+function unitCommand(name: string): string {
+  const flags = setting(`qed-${name}.service`, 'Environment').flatMap((pair) => {
+    const [, variable, value] = /^QED_(?!TRUST)(\w+)=(.*)/.exec(pair) ?? [];
+    return variable ? [`--${variable.toLowerCase().replaceAll('_', '-')}`, value] : [];
+  });
+  return [...setting(`qed-${name}.service`, 'ExecStart').slice(2), ...flags].join(' ');
+}
+
+/** Omits what must differ: directories, the interface to listen on, and the syntax of variables. */
+function comparable(command: string): string {
+  return command
+    .replaceAll(/^exec qed |["${}]|127\.0\.0\.1| --http-addr :8800|%d\/|\/etc\/qed\/node\//g, '')
+    .replace(/--state-dir \S+/, '--state-dir');
+}
+
+it('the target starts the services of the Compose file', () => {
+  expect(setting('qed.target', 'Wants')).toEqual(names.map((name) => `qed-${name}.service`));
+});
+
+describe.each(names.filter((name) => name !== 'proxy'))('%s', (name) => {
+  const { command } = services[name]!;
+
+  it('has the same command under both supervisors', () => {
+    expect(comparable(unitCommand(name))).toBe(comparable(command));
+  });
+
+  it('listens where the proxy expects it', () => {
+    const [, port] = /-addr :(\d+)/.exec(command)!;
+    const variable = `${name.toUpperCase()}_ADDR`;
+    expect(services['proxy']!.environment).toHaveProperty(variable, `${name}:${port}`);
+    expect(read('Caddyfile')).toContain(`{$${variable}:127.0.0.1:${port}}`);
+  });
+});
+
+it.each(names)('%s gets only its own secrets and data', (name) => {
+  const unit = `qed-${name}.service`;
+  const { env_file: files, volumes } = services[name]!;
+  expect(files).toEqual([{ path: `/etc/qed/${name}.env` }]);
+  expect(setting(unit, 'EnvironmentFile')).toEqual([`/etc/qed/${name}.env`]);
+  const folder = `/etc/qed/${name === 'node' ? 'node' : 'trust'}`;
+  for (const credential of setting(unit, 'LoadCredential')) expect(credential).toContain(`:${folder}/`);
+  for (const volume of volumes)
+    expect([name, `${name}-tmp`, folder, './Caddyfile']).toContain(volume.split(':')[0]);
+  const user = [...setting(unit, 'User'), ...setting(unit, 'DynamicUser')];
+  expect(user).toEqual([name === 'node' ? 'qed' : 'yes']);
+});
+
+it.each(names.filter((name) => name !== 'node'))('the dynamic user of %s has a home directory', (name) => {
+  expect(setting(`qed-${name}.service`, 'Environment')).toContainEqual(expect.stringMatching(/^HOME=\//));
+});
