@@ -26,7 +26,7 @@ export const CHAOS_STAGES = {
     'crash-balloon --rounds 12',
     'crash-server --rounds 8',
   ],
-  deployments: ['containers', 'containers --compose', 'runbooks', 'tamper', 'sdks'],
+  deployments: ['containers', 'containers --compose', 'one-machine', 'runbooks', 'tamper', 'sdks'],
   load: ['soak --requests 400000', 'expensive'],
 };
 

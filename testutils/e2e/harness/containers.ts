@@ -95,6 +95,25 @@ export async function buildImage(tag: string): Promise<void> {
   });
 }
 
+/** Pulls an image of Caddy, or else lays out this machine's Caddy like it, on the image `base`. */
+export async function provideCaddyImage(real: string, base: string, tag: string): Promise<void> {
+  if (await succeeds(podman('pull', '--quiet', `docker.io/library/${real}`))) {
+    await podman('tag', real, tag);
+    return;
+  }
+  process.stderr.write(`cannot pull ${real}: using this machine's Caddy instead\n`);
+  // A container that lacks the file's capability cannot execute the file.
+  const script = `container=$(buildah from ${base}); trap 'buildah rm $container' EXIT
+    cd "$(buildah mount $container)"
+    cp "$(command -v caddy)" usr/bin/caddy; setcap cap_net_bind_service=+ep usr/bin/caddy
+    rm -rf data; mkdir -p data/caddy config/caddy etc/caddy; cd /
+    buildah config --user 0 --workingdir /srv --volume /data- --entrypoint '[]' \
+      --env XDG_CONFIG_HOME=/config --env XDG_DATA_HOME=/data \
+      --cmd 'caddy run --config /etc/caddy/Caddyfile --adapter caddyfile' $container
+    buildah commit --quiet --format oci $container ${tag}`;
+  await execute('bash', ['-ec', script]);
+}
+
 /** A minimal Debian with this machine's Node and npm, laid out like the real base image. */
 function importStandIn(): Promise<void> {
   return withTempDir(async (directory) => {

@@ -1,0 +1,228 @@
+// `npm run chaos one-machine`: runs the commands of docs/guides/production.md, with Docker Compose
+// against Podman. Private namespaces give deploy/compose.yaml its own ports, /etc and volumes. They
+// have no network, so the image is built beforehand, and `--build` is omitted. Needs root.
+//
+//   --image NAME  an image of this checkout that Podman already has
+import assert from 'node:assert/strict';
+import { spawn, spawnSync } from 'node:child_process';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { connect, createServer as createTcpServer } from 'node:net';
+import { join } from 'node:path';
+import { pipeline } from 'node:stream';
+import { parseArgs, parseEnv } from 'node:util';
+import {
+  buildImage,
+  execute,
+  podman,
+  PODMAN_ENV,
+  provideCaddyImage,
+  succeeds,
+  uniqueName,
+  whyNoContainers,
+} from '../../e2e/harness/containers.ts';
+import { DEPLOY } from '../../e2e/harness/deployment.ts';
+import { KEYS, REGION, startObjectStore } from '../../e2e/harness/object-store.ts';
+import { findPostgres, startPostgres } from '../../e2e/harness/postgres-server.ts';
+import { withTempDir } from '../../fixtures/temp.ts';
+import { ROOT } from '../../project/sources.ts';
+import { proceduresOf } from '../runbooks/parse-runbook.ts';
+import { eventually } from './runtime.ts';
+
+/** Where the containers reach the bucket, the database and the application. */
+const OUTSIDE = '10.9.0.1';
+/** Caddy certifies this name with its own CA. */
+const DOMAIN = 'audit.localhost';
+const MONITORED = ['node', 'backup', 'audit', 'relay', 'feed'];
+const CADDY = /image: (caddy:\S+)/.exec(readFileSync(join(DEPLOY, 'compose.yaml'), 'utf8'))![1]!;
+const PAGE = 'docs/guides/production.md';
+const SOCKET = '/run/podman.sock';
+const SHELL_FUNCTIONS = `exec < /dev/null
+  docker() { shift; timeout 300 docker-compose "$@"; }
+  ssh() { shift; "$@"; }
+  rsync() { cp -rT "\${@: -2}"; }`;
+/** Podman schedules health checks only under systemd, and `up --wait` needs them. */
+const RUN_HEALTH_CHECKS = `while sleep 2; do
+  podman ps --quiet --filter health=starting --filter health=unhealthy | xargs -rn1 podman healthcheck run
+done`;
+/** Podman's bridge changes its MAC address as containers come and go, which stalls connections. */
+const PIN_BRIDGE = 'ip monitor address | while read; do ip link set podman1 address 02:00:00:00:00:01; done';
+
+const { values } = parseArgs({ options: { image: { type: 'string' } } });
+if (process.ppid !== 1 || process.pid !== 2) process.exit(await withTempDir(runIsolated));
+
+await bootMachine(process.env['HOME']!);
+const store = await startObjectStore();
+const database = await startPostgres(findPostgres()!);
+await store.send('example-audit');
+createServer((_, response) => response.end('{"feeds":[]}')).listen(3000, OUTSIDE);
+Object.assign(process.env, store.env, {
+  AWS_ENDPOINT_URL: expose(store.env['AWS_ENDPOINT_URL']!),
+  AWS_ALLOW_HTTP: 'true',
+  DATABASE_URL: expose(database.url),
+});
+let recorded = 0;
+
+try {
+  assert.match(await follow(PAGE, 'Start the log'), new RegExp(`https://${DOMAIN}/\\S*#`));
+  await follow(PAGE, 'Add the relay and the feed');
+  await check('Start the log');
+  await checkIsolation();
+  await follow(PAGE, 'Take the keys off the machine');
+
+  await follow(PAGE, 'Upgrade');
+  await check('Upgrade');
+
+  const advice = await destroyDisk();
+  await run(`rsync qed-keys/ /etc/qed/; ${advice}; docker compose up --detach --wait --force-recreate`);
+  await check('An empty volume');
+  await follow(PAGE, 'Take the keys off the machine');
+
+  await run('docker compose --profile "*" down --volumes; rm -r /etc/qed');
+  await follow(PAGE, 'A dead disk');
+  await check('A new machine');
+
+  await follow('deploy/README.md', 'Change the signing key');
+  await check('Change the signing key');
+} catch (error) {
+  console.error(error, await run('docker compose logs --tail 15 2>&1'));
+  process.exitCode = 1;
+}
+// The end of the namespaces would leave the containers' cgroups behind.
+await succeeds(podman('rm', '--all', '--force', '--time=0'));
+await Promise.all([store.close(), database.stop()]);
+process.exit();
+
+/** Saves the images, and runs this tool in new namespaces, so that nothing outlives it. */
+async function runIsolated(home: string): Promise<number> {
+  assert.equal(whyNoContainers(), undefined);
+  const [qed, caddy] = [uniqueName(), uniqueName()];
+  try {
+    await (values.image === undefined ? buildImage(qed) : podman('tag', values.image, qed));
+    await provideCaddyImage(CADDY, qed, caddy);
+    await podman('save', '--multi-image-archive', `--output=${home}/images.tar`, qed, caddy);
+  } finally {
+    await podman('rmi', '--ignore', caddy, qed);
+  }
+  const flags = ['--net', '--mount', '--pid', '--mount-proc', '--kill-child'];
+  // The shell stays as process 1, and reaps the orphans of Podman.
+  const self = ['bash', '-c', '"$@"; exit', '-', process.execPath, ...process.execArgv, process.argv[1]!];
+  const env = { PATH: process.env['PATH'], HOME: home, DOCKER_HOST: `unix://${SOCKET}`, qed, caddy };
+  return (
+    spawnSync('unshare', [...flags, ...self], { stdio: 'inherit', env: { ...env, ...PODMAN_ENV } }).status ??
+    1
+  );
+}
+
+async function bootMachine(home: string): Promise<void> {
+  process.chdir(home);
+  await run(`mount -t tmpfs tmpfs /run; mount -t tmpfs tmpfs /dev/shm; mkdir /run/upper /run/work storage
+    mount -t overlay -o lowerdir=/etc,upperdir=/run/upper,workdir=/run/work overlay /etc
+    rm -rf /etc/qed
+    mount --bind storage /var/lib/containers
+    ip link set lo up; ip address add ${OUTSIDE} dev lo
+    podman load --input images.tar
+    podman tag $qed docker.io/library/qed; podman tag $caddy docker.io/library/${CADDY}
+    cp '${DEPLOY}'/{compose.yaml,Caddyfile} .`);
+  spawn('podman', ['system', 'service', '--time=0', `unix://${SOCKET}`], { stdio: 'ignore' });
+  for (const loop of [RUN_HEALTH_CHECKS, PIN_BRIDGE]) spawn('bash', ['-c', loop], { stdio: 'ignore' });
+  await eventually('Podman listens', () => existsSync(SOCKET));
+}
+
+/** Returns a URL at which containers reach a server of the loopback interface. */
+function expose(url: string): string {
+  const port = Number(new URL(url).port);
+  createTcpServer((socket) => pipeline(socket, connect(port, '127.0.0.1'), socket, () => undefined)).listen(
+    port,
+    OUTSIDE,
+  );
+  return url.replace('127.0.0.1', OUTSIDE);
+}
+
+function run(script: string): Promise<string> {
+  return execute('bash', [
+    '-eo',
+    'pipefail',
+    '-c',
+    `${SHELL_FUNCTIONS}\n${script.replaceAll(' --build', '')}`,
+  ]);
+}
+
+/** Runs the commands under a heading, with this machine's values in place of the examples. */
+function follow(page: string, title: string): Promise<string> {
+  const sections = proceduresOf(readFileSync(join(ROOT, page), 'utf8').replaceAll('\n### ', '\n## '));
+  const steps = sections.find(({ heading }) => heading === title)?.steps;
+  assert(steps?.length, `${page} has no commands under "${title}"`);
+  return run(
+    steps
+      .map(({ commands }) => commands)
+      .join('')
+      .replaceAll('eu-west-1', REGION)
+      .replaceAll('KEY_ID=…', `KEY_ID=${KEYS.accessKey}`)
+      .replaceAll('ACCESS_KEY=…', `ACCESS_KEY=${KEYS.secretKey}`)
+      .replaceAll('root@audit.example.org:', '')
+      .replaceAll('audit.example.org', DOMAIN)
+      .replaceAll('https://app.example.org/', `http://${OUTSIDE}:3000/`),
+  );
+}
+
+/** Records one more event. All must be in the log once, and every health URL must succeed. */
+async function check(title: string): Promise<void> {
+  database.sql(`SELECT qed.audit('acme', '{"action":"step.done","actor":{"id":"usr_${++recorded}"}}')`);
+  await eventually('every event is in the log once', async () => {
+    const found = await run('docker compose run --rm qed search --tenant acme --order asc');
+    assert.deepEqual(
+      found.match(/(?<=actor\.id:)usr_\d+/g),
+      Array.from({ length: recorded }, (_, at) => `usr_${at + 1}`),
+    );
+    return true;
+  });
+  for (const service of MONITORED)
+    await eventually(`the health URL of ${service} succeeds`, async () => {
+      await run(
+        `. /etc/qed/proxy.env; curl -sSk --fail-with-body https://$DOMAIN/health/$HEALTH_SECRET/${service}`,
+      );
+      return true;
+    });
+  const node = await run('docker compose ps --quiet node');
+  await run(`echo EDIT=${recorded} >> /etc/qed/node.env; docker compose run --rm qed status`);
+  assert.equal(await run('docker compose ps --quiet node'), node, 'a command has recreated the node');
+  console.log(`${process.uptime().toFixed(0).padStart(5)} s  ${title}: healthy, and no event is lost`);
+}
+
+async function checkIsolation(): Promise<void> {
+  const secretsOf = (file: string) =>
+    Object.entries(parseEnv(readFileSync(`/etc/qed/${file}`, 'utf8')))
+      .filter(([name]) => /SECRET|API_KEY|DATABASE/.test(name))
+      .map(([, value]) => String(value));
+  const secrets = readdirSync('/etc/qed')
+    .filter((file) => file.endsWith('.env'))
+    .flatMap(secretsOf);
+  for (const service of [...MONITORED, 'proxy']) {
+    const container = `qed-${service}-1`;
+    const environment = await podman('exec', container, 'env');
+    const seen = secrets.filter((secret) => environment.includes(secret));
+    assert.deepEqual(new Set(seen), new Set(secretsOf(`${service}.env`)), `the secrets of ${service}`);
+    const mounts = await podman(
+      'inspect',
+      '--format={{range .Mounts}}{{or .Name .Source}} {{end}}',
+      container,
+    );
+    // An anonymous volume has a hexadecimal name.
+    const own = new RegExp(`^(qed_${service}(-tmp)?|/etc/qed/(trust|${service})|.*/Caddyfile|[\\da-f]{64})$`);
+    for (const mount of mounts.split(' ')) assert.match(mount, own);
+  }
+}
+
+/** Empties the node's volume, and returns the command that the restarted node prints. */
+async function destroyDisk(): Promise<string> {
+  await run(`node=$(pgrep -P "$(podman inspect --format '{{.State.Pid}}' qed-node-1)"); kill -STOP $node
+    find "$(podman volume inspect --format '{{.Mountpoint}}' qed_node)" -mindepth 1 -delete; kill -KILL $node`);
+  let advice: readonly string[] = [];
+  await eventually('the node has refused to start twice', async () => {
+    advice =
+      (await run('docker compose logs node 2>&1')).match(/docker compose run .*?--accept-data-loss/g) ?? [];
+    return advice.length >= 2;
+  });
+  return advice[0]!;
+}
