@@ -111,6 +111,7 @@ export function newDeployment(settings: DeploymentSettings): readonly FolderFile
     }),
     settingsFile('admin.env', "For the administrator's commands. No service gets this API key.", {
       ...addresses,
+      QED_MGMT_ENDPOINT: 'http://127.0.0.1:8700',
       QED_API_KEY: keys.admin,
       QED_TRUST: `${folder}/${TRUST_FILE}`,
     }),
