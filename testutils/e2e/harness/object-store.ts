@@ -43,11 +43,24 @@ export interface S3Launch {
 /** Writes a server's configuration to `path`, which becomes its working directory. */
 export type S3Launcher = (path: string, port: number) => S3Launch | Promise<S3Launch>;
 
-async function seaweedFs(path: string, port: number): Promise<S3Launch> {
-  await writeFile(join(path, 's3.json'), JSON.stringify({ identities: [IDENTITY] }));
+/** `users` has the IAM policy of each further user, whose name is also both of its access keys. */
+export async function seaweedFs(
+  path: string,
+  port: number,
+  users: Readonly<Record<string, string>> = {},
+): Promise<S3Launch> {
+  const policies = Object.entries(users).map(([name, content]) => ({ name, content }));
+  const others = policies.map(({ name }) => ({
+    name,
+    credentials: [{ accessKey: name, secretKey: name }],
+    policyNames: [name],
+  }));
+  await writeFile(join(path, 's3.json'), JSON.stringify({ identities: [IDENTITY, ...others], policies }));
   const args = `server -dir=. -ip=127.0.0.1 -ip.bind=127.0.0.1 -master.peers=none -master.telemetry=false
     -master.volumeSizeLimitMB=1024 -volume.max=100 -volume.minFreeSpace=0 -filer.localSocket=filer.sock
     -s3 -s3.config=s3.json -s3.localSocket=s3.sock -s3.port.iceberg=0`.split(/\s+/);
+  // With its IAM API, SeaweedFS ignores the policies in its configuration.
+  if (policies.length > 0) args.push('-s3.iam=false');
   const sockets: string[] = [];
   for (const service of ['master', 'volume', 'filer', 's3']) {
     const http = service === 's3' ? port : await freePort();

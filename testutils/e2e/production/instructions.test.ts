@@ -1,0 +1,13 @@
+// "Run qed in production" stays short enough to be read and followed.
+import { blocksOf, PAGE } from './instructions.ts';
+
+describe('the page for production', () => {
+  it('has at most 1,500 words, with its commands and tables', () => {
+    expect(PAGE.trim().split(/\s+/).length).toBeLessThanOrEqual(1_500);
+  });
+
+  it('leads to the viewer in at most five commands', () => {
+    const commands = blocksOf(PAGE).flatMap((block) => block.replaceAll('\\\n', '').split(/\n|&&/));
+    expect(commands.slice(0, 5)).toContainEqual(expect.stringContaining('--link'));
+  });
+});

@@ -1,0 +1,33 @@
+// Reads the two pages that describe production on one machine.
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+
+const read = (path: string): string => readFileSync(join(import.meta.dirname, '../../..', path), 'utf8');
+
+export const PAGE = read('docs/guides/production.md');
+const README = read('deploy/README.md');
+
+export function blocksOf(text: string, language = 'bash'): string[] {
+  return text
+    .split(`\n\`\`\`${language}\n`)
+    .slice(1)
+    .map((rest) => rest.split('\n```')[0]!);
+}
+
+/** The commands between a heading of either page and the next heading. */
+export function commandsUnder(heading: string): string {
+  const section = `${PAGE}\n${README}`.split(/^#+ /m).find((text) => text.startsWith(`${heading}\n`));
+  const blocks = blocksOf(section ?? '');
+  if (blocks.length === 0) throw new Error(`there are no commands under the heading "${heading}"`);
+  return blocks.join('\n');
+}
+
+/** The IAM policies of the users that the pages name. */
+export function readPolicies(): Readonly<Record<'writer' | 'reader' | 'copier', string>> {
+  const writer = blocksOf(PAGE, 'json')[0]!;
+  const parse = (text: string) => JSON.parse(text) as { Statement: unknown[] };
+  const policyOf = (...Statement: unknown[]) => JSON.stringify({ ...parse(writer), Statement });
+  const [reads] = parse(writer).Statement;
+  const backsUp = parse(writer.replaceAll('example-audit', 'example-backup')).Statement;
+  return { writer, reader: policyOf(reads), copier: policyOf(reads, ...backsUp) };
+}

@@ -1,0 +1,109 @@
+// Follows the "Other procedures" of deploy/README.md.
+import { appendFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { commandsUnder } from './instructions.ts';
+import {
+  describeMachine,
+  destroyDisk,
+  expectAllDelivered,
+  expectHealthy,
+  loggedInvoices,
+  originOf,
+  repeatJobs,
+  type Machine,
+} from './machine.ts';
+
+const COPY_KEYS_BACK = commandsUnder('A dead disk').split('\n')[0]!;
+const SAVE_KEYS = 'Take the keys off the machine';
+
+function edit({ compose }: Machine, file: string, old: string | RegExp, replacement: string): void {
+  const path = compose.place(`/etc/qed/${file}`);
+  writeFileSync(path, readFileSync(path, 'utf8').replace(old, replacement));
+}
+
+/** SeaweedFS deletes a bucket with its objects. */
+async function replaceBucket({ storage }: Machine): Promise<void> {
+  await storage.server.send('example-audit', { method: 'DELETE' });
+  await storage.server.send('example-audit');
+}
+
+/** A backup and an audit from before a procedure would say nothing about it. */
+async function expectAllWorks(machine: Machine): Promise<void> {
+  await expectAllDelivered(machine);
+  await repeatJobs(machine);
+  await expectHealthy(machine);
+}
+
+describeMachine('the other procedures', (step) => {
+  step('begin on a working machine', async (machine) => {
+    await machine.follow('Start the log', 'Add the relay and the feed', SAVE_KEYS);
+    await expectAllDelivered(machine);
+  });
+
+  step('replace a lost bucket', async (machine) => {
+    await replaceBucket(machine);
+    await machine.follow('Replace a lost bucket');
+    await expectAllWorks(machine);
+  });
+
+  step('recover from the backup', async (machine) => {
+    const { application, compose, follow, run } = machine;
+    const backedUp = await application.paid();
+    // The feed and the audit see an event that the backup lacks.
+    await expectAllDelivered(machine);
+    await repeatJobs(machine, ['audit']);
+    await expectHealthy(machine);
+    application.database.sql(`DELETE FROM invoices WHERE id > ${backedUp.at(-1)}`);
+    await destroyDisk(machine);
+    await compose.stop('SIGKILL', ['node']);
+    await replaceBucket(machine);
+    await run(COPY_KEYS_BACK);
+    await follow('Recover from the backup', SAVE_KEYS);
+    await expectAllWorks(machine);
+    expect(compose.logs('audit')).toContain('lost in a recovery');
+  });
+
+  step('change the signing key', async (machine) => {
+    await machine.run(COPY_KEYS_BACK);
+    await machine.follow('Change the signing key', SAVE_KEYS);
+    expect(originOf(machine)).toBe('localhost/audit/3');
+    await expectAllWorks(machine);
+  });
+
+  step('revoke a stolen signing key', async (machine) => {
+    await machine.run(COPY_KEYS_BACK);
+    await machine.run(commandsUnder('Change the signing key').replace(' recover ', ' recover --revoke '));
+    expect(originOf(machine)).toBe('localhost/audit/4');
+    await expectAllWorks(machine);
+  });
+
+  step('move the archive to another location', async (machine) => {
+    for (const file of ['node.env', 'backup.env', 'audit.env'])
+      edit(machine, file, 'example-audit/log', 'example-audit/moved');
+    await machine.run('docker compose up --detach --wait');
+    await machine.follow('Replace a lost bucket');
+    await expectAllWorks(machine);
+  });
+
+  step('replace a generated API key', async (machine) => {
+    const { application, run, setting } = machine;
+    const key = await run(
+      'docker compose run --rm qed key create application-2 --scope append,read 2>/dev/null',
+    );
+    edit(machine, 'node/api_keys', /^application .*\n/m, '');
+    await run('docker compose restart node; docker compose up --detach --wait');
+    await expect(loggedInvoices(machine)).rejects.toThrow(/API key/);
+    edit(machine, 'application.env', setting('application.env', 'QED_API_KEY'), key.trim());
+    expect(await loggedInvoices(machine)).toEqual(await application.paid());
+  });
+
+  step('back up to another bucket', async (machine) => {
+    const { compose, storage, run } = machine;
+    await storage.server.send('example-backup');
+    edit(machine, 'backup.env', /'reader'/g, "'copier'");
+    appendFileSync(compose.place('/etc/qed/backup.env'), "QED_TO='s3://example-backup/log'\n");
+    await run('docker compose up --detach --wait');
+    rmSync(compose.place('/var/lib/qed-backup/log'), { recursive: true });
+    await expectHealthy(machine);
+    await storage.server.send('example-backup', { method: 'GET', key: 'log/manifest' });
+  });
+});
