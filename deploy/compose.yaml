@@ -55,7 +55,7 @@ services:
       FEED_ADDR: feed:18500
       BACKUP_ADDR: backup:18600
       AUDIT_ADDR: audit:18700
-    ports: ['80:80', '443:443']
+    ports: ['443:443']
     volumes: ['./Caddyfile:/etc/caddy/Caddyfile:ro', 'proxy:/data']
     tmpfs: [/config]
 

@@ -157,3 +157,29 @@ it('does not continue a damaged node in a directory that no service uses', () =>
     expect(await recover(LOSSY)).toMatchObject({ exitCode: 0 });
     await serve();
   }));
+
+it('recovers from a backup that is older than the last change of the key', () =>
+  withDeployment(async ({ folder, data, loseDisk, recover, trust }) => {
+    const backup = `${data}.backup`;
+    await runQed([
+      'archive',
+      'copy',
+      '--from',
+      ARCHIVE,
+      '--to',
+      backup,
+      '--trust',
+      `${folder}/trust/trust.txt`,
+    ]);
+    await recover();
+    loseDisk();
+    appendFileSync(join(folder, 'node.env'), "QED_ARCHIVE='s3://audit/new'\n");
+    expect(await recover(LOSSY, '--from', backup)).toMatchObject({ exitCode: 0 });
+    expect(trust().past.map(({ size }) => size)).toEqual([1, 1]);
+  }));
+
+it('names the other secrets to replace after a theft', () =>
+  withDeployment(async ({ recover, trust }) => {
+    expect((await recover('--revoke')).err).toMatch('Replace the API keys');
+    expect(trust().past).toMatchObject([{ isRevoked: true }]);
+  }));

@@ -83,7 +83,10 @@ export async function recoverDeployment(options: DeploymentRecovery): Promise<st
   return key.verifier.name;
 }
 
-export function deploymentSteps(folder: string, mayHaveLost: boolean): string[] {
+export function deploymentSteps(
+  folder: string,
+  { 'accept-data-loss': mayHaveLost, revoke }: Readonly<Record<'accept-data-loss' | 'revoke', boolean>>,
+): string[] {
   return [
     'Restart the services: docker compose up --detach --wait --force-recreate, or systemctl restart qed.target',
     `Give your application ${join(folder, TRUST_FILE)}, and restart it. Its API key still works.`,
@@ -94,6 +97,7 @@ export function deploymentSteps(folder: string, mayHaveLost: boolean): string[] 
           'API keys from qed key create are suspended. Review qed key list, then run qed key confirm.',
         ]
       : []),
+    ...(revoke ? ["Replace the API keys and the bucket's access keys, if they were exposed too."] : []),
   ];
 }
 

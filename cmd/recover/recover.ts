@@ -113,7 +113,7 @@ async function recoverFolder(folder: string, flags: Flags, context: ProcessConte
       return report.trust;
     },
   });
-  if (origin !== undefined) printSteps(origin, deploymentSteps(folder, flags['accept-data-loss']), context);
+  if (origin !== undefined) printSteps(origin, deploymentSteps(folder, flags), context);
 }
 
 /** Reads the flags and the files that they name, lets `start` begin, and prints the findings. */

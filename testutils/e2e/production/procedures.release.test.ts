@@ -86,13 +86,11 @@ describeMachine('the other procedures', (step) => {
 
   step('replace a generated API key', async (machine) => {
     const { application, run, setting } = machine;
-    const key = await run(
-      'docker compose run --rm qed key create application-2 --scope append,read 2>/dev/null',
-    );
     edit(machine, 'node/api_keys', /^application .*\n/m, '');
-    await run('docker compose restart node; docker compose up --detach --wait');
+    const [key] = /^[\da-f]{64}$/m.exec(await run(commandsUnder('Replace a generated API key')))!;
+    await run('docker compose up --detach --wait');
     await expect(loggedInvoices(machine)).rejects.toThrow(/API key/);
-    edit(machine, 'application.env', setting('application.env', 'QED_API_KEY'), key.trim());
+    edit(machine, 'application.env', setting('application.env', 'QED_API_KEY'), key);
     expect(await loggedInvoices(machine)).toEqual(await application.paid());
   });
 
