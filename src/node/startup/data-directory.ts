@@ -157,7 +157,9 @@ const isWalFile = (name: string): boolean =>
   /^(lock$|\d{16}\.wal)/.test(name) || name.startsWith(COUNTERS_FILE);
 
 async function walFiles(raftPath: string): Promise<readonly string[]> {
-  return existsSync(raftPath) ? (await readdir(raftPath)).filter(isWalFile).sort() : [];
+  // Opening the WAL reports a path that is not a directory.
+  const isDirectory = existsSync(raftPath) && statSync(raftPath).isDirectory();
+  return isDirectory ? (await readdir(raftPath)).filter(isWalFile).sort() : [];
 }
 
 export async function hasWal(raftPath: string): Promise<boolean> {
@@ -166,7 +168,7 @@ export async function hasWal(raftPath: string): Promise<boolean> {
 
 /** True if no start, join, restore or recovery has claimed the directory. */
 export async function isUnclaimed(path: string, raftPath: string): Promise<boolean> {
-  return !(await hasWal(raftPath)) && engineOf(path) === undefined && stateOf(path) === undefined;
+  return engineOf(path) === undefined && stateOf(path) === undefined && !(await hasWal(raftPath));
 }
 
 /** Keeps the directory, which may be a mount point. */

@@ -75,7 +75,7 @@ it('adds nothing at a join', () =>
 it('adds nothing after a recovery, even of an empty log', () =>
   withTestCluster(async (cluster) => {
     await cluster.stop(await cluster.start('a'));
-    await recoverIn(cluster, 'a');
+    await recoverIn(cluster, 'a', { isArchiveDisabled: true });
     const server = await cluster.start('a', { initialSettings, ...newKey(cluster) });
     await add(server, 'one');
     expect(versions(server)).toEqual({ last: 1 });

@@ -303,7 +303,7 @@ const READS = [
   same('POST /tokens', 'a long label', () => ({ body: { label: 'x'.repeat(1_024) } })),
   same('GET /gateways/:range', 'plain', () => ({ path: GATEWAY })),
   same('GET /erasures/archive', 'plain', (version) => query('/erasures/archive', { version })),
-  ...'/info /info/shards /healthcheck /livez /readyz /openapi.json /whoami /checkpoint /snapshots/latest /gateways /archive'
+  ...'/info /info/shards /health /healthcheck /livez /readyz /openapi.json /whoami /checkpoint /snapshots/latest /gateways /archive'
     .split(' ')
     .map((path) => same(`GET ${path}`, 'plain', () => ({}), MANY)),
 ];
