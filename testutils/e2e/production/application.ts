@@ -79,7 +79,11 @@ export async function startApplication(site: Site): Promise<Application> {
       await site.eventually(() => expect(actors.filter((id) => !streamed.includes(id))).toEqual([]));
       await expectHistory(connection);
       // The relay deletes a row once its event is in the archive.
-      await site.eventually(() => expect(database.sql('SELECT count(*) FROM qed.outbox')).toBe('0'), 2_000);
+      await site.eventually(() => {
+        // PostgreSQL keeps the real time, so its rows miss the time that is skipped.
+        database.sql('UPDATE qed.outbox SET due = now()');
+        expect(database.sql('SELECT count(*) FROM qed.outbox')).toBe('0');
+      }, 2_000);
     },
   };
 }
