@@ -26,6 +26,11 @@ x-build: &build { context: .., dockerfile: deploy/Dockerfile }
 # The whole subfolder is mounted, so that a service sees a trust file that a recovery has replaced.
 x-trust: &trust /etc/qed/trust:/etc/qed/trust:ro
 
+x-archive: &archive { path: /etc/qed/archive.env, required: false }
+
+# A shell passes the archive to the jobs as an argument.
+x-shell: &shell [tini, -s, --, sh, -c]
+
 x-client: &client
   QED_TRUST: /etc/qed/trust/trust.txt
   QED_ENDPOINT: http://node:8800
@@ -38,7 +43,7 @@ services:
     command: >-
       start --http-addr :8800 --gossip-addr off
       --private-key /etc/qed/node/log_key.pem --api-keys-file /etc/qed/node/api_keys
-    env_file: [{ path: /etc/qed/node.env, required: false }]
+    env_file: [*archive, { path: /etc/qed/node.env, required: false }]
     environment:
       QED_RECOVER_COMMAND: docker compose run --rm setup recover --deployment /etc/qed --accept-data-loss
     ports: ['${PRIVATE_IP:-127.0.0.1}:8800:8800']
@@ -61,17 +66,23 @@ services:
 
   backup:
     <<: *qed
-    command: archive copy --every 1d --state-dir /var/lib/qed-backup/state --metrics-addr :18600
-    env_file: [{ path: /etc/qed/backup.env, required: false }]
+    entrypoint: *shell
+    command:
+      - >-
+        exec qed archive copy --from "$${QED_ARCHIVE:?run generate deployment first}"
+        --every 1d --state-dir /var/lib/qed-backup/state --metrics-addr :18600
+    env_file: [*archive, { path: /etc/qed/backup.env, required: false }]
     environment: { QED_TRUST: /etc/qed/trust/trust.txt, XDG_CONFIG_HOME: /var/lib/qed-backup }
     volumes: ['backup:/var/lib/qed-backup', *trust, 'backup-tmp:/tmp']
 
   audit:
     <<: *qed
-    # The shell supplies the archive, which is an argument.
-    entrypoint: [tini, -s, --, sh, -c]
-    command: ['exec qed audit "$$ARCHIVE" --every 7d --state-dir /data/state --metrics-addr :18700']
-    env_file: [{ path: /etc/qed/audit.env, required: false }]
+    entrypoint: *shell
+    command:
+      - >-
+        exec qed audit "$${QED_ARCHIVE:?run generate deployment first}"
+        --every 7d --state-dir /data/state --metrics-addr :18700
+    env_file: [*archive, { path: /etc/qed/audit.env, required: false }]
     environment: { QED_TRUST: /etc/qed/trust/trust.txt, XDG_CONFIG_HOME: /data }
     volumes: ['audit:/data', *trust, 'audit-tmp:/tmp']
 

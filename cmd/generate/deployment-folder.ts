@@ -12,6 +12,8 @@ import { usage } from '../cli/flags.ts';
 export const SIGNING_KEY = 'node/log_key.pem';
 export const API_KEYS = 'node/api_keys';
 export const NODE_SETTINGS = 'node.env';
+/** The only file that names the archive, so that no job can go on checking an abandoned one. */
+export const ARCHIVE_SETTINGS = 'archive.env';
 export const TRUST_FILE = 'trust/trust.txt';
 /** The subfolder that no service gets, and that the operator moves off the machine. */
 export const OFFLINE = 'offline';
@@ -37,6 +39,8 @@ export interface DeploymentSettings {
   readonly archive: string;
   readonly lifetime: string | undefined;
   readonly minimumAge: string | undefined;
+  /** The AWS variables that say where the bucket is. */
+  readonly bucket: Variables;
   /** The AWS variables with which the node writes the archive. */
   readonly writer: Variables;
   /** The AWS variables with which backups and audits read it. */
@@ -73,12 +77,15 @@ export function newDeployment(settings: DeploymentSettings): readonly FolderFile
     standbyFile(standby, settings.passphrase),
     trustFile(`log ${formatVkey(log.verifier)}\nquorum none\n`, standby.verifier),
     { path: API_KEYS, content: hashes.join(''), mode: PUBLIC_MODE },
+    settingsFile(ARCHIVE_SETTINGS, 'Where the archive is, for the node, the backup and the audit.', {
+      QED_ARCHIVE: archive,
+      ...settings.bucket,
+    }),
     settingsFile(
       NODE_SETTINGS,
       'The node. Any flag of qed start can be set here. The preset and the retention apply only to a new log.',
       {
         QED_PATH: '/var/lib/qed',
-        QED_ARCHIVE: archive,
         QED_EMBED_ORIGIN: settings.embedOrigins.join(',') || undefined,
         QED_PRESET: 'audit',
         QED_LIFETIME: settings.lifetime,
@@ -92,11 +99,10 @@ export function newDeployment(settings: DeploymentSettings): readonly FolderFile
       { DOMAIN: domain, HEALTH_SECRET: healthSecret },
     ),
     settingsFile('backup.env', 'The daily backup. QED_TO can also be s3://bucket/prefix.', {
-      QED_FROM: archive,
       QED_TO: '/var/lib/qed-backup/log',
       ...reader,
     }),
-    settingsFile('audit.env', 'The weekly audit.', { ARCHIVE: archive, ...reader }),
+    settingsFile('audit.env', 'The weekly audit.', reader),
     settingsFile('relay.env', "The relay. To use it, add DATABASE_URL='postgres://…'.", {
       QED_API_KEY: keys.relay,
     }),

@@ -31,6 +31,7 @@ it('gives each part only its own secrets, with the least scopes', () =>
       expect(out).not.toContain(key);
     }
     expect(holders('writer-$ecret #1')).toEqual(['node.env']);
+    expect([...holders(ARCHIVE), ...holders('eu-west-1')]).toEqual(['archive.env', 'archive.env']);
     expect(holders('reader-secret')).toEqual(['audit.env', 'backup.env']);
     expect(holders(settingsOf(folder, 'feed')['QED_FEED_SECRET'])).toEqual(['application.env', 'feed.env']);
     expect(holders(settingsOf(folder, 'proxy')['HEALTH_SECRET'])).toEqual(['proxy.env']);

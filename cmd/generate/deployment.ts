@@ -120,7 +120,7 @@ function checkRetention(flags: Parameters<typeof readDurations>[0]): void {
   if (lifetimeMs > 0 && minimumAgeMs > lifetimeMs) throw usage('--minimum-age exceeds --lifetime');
 }
 
-function readBucketAccess(env: Variables): Pick<DeploymentSettings, 'writer' | 'reader'> {
+function readBucketAccess(env: Variables): Pick<DeploymentSettings, 'bucket' | 'writer' | 'reader'> {
   const personal = ['AWS_SESSION_TOKEN', 'AWS_PROFILE'].find((name) => env[name]);
   if (personal !== undefined)
     throw usage(`${personal} is set, but the services cannot use temporary credentials or your profile`, {
@@ -137,9 +137,9 @@ function readBucketAccess(env: Variables): Pick<DeploymentSettings, 'writer' | '
   const bucket = Object.fromEntries(BUCKET_VARIABLES.map((name) => [name, valueOf(name)]));
   function accessOf(user: string): Variables {
     const [id, secret] = namesOf(user).map(valueOf);
-    return { ...bucket, AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret };
+    return { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret };
   }
-  return { writer: accessOf('AWS'), reader: accessOf('READER') };
+  return { bucket, writer: accessOf('AWS'), reader: accessOf('READER') };
 }
 
 /** Empty subfolders are allowed: Docker creates them for a service that starts too early. */

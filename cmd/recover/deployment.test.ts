@@ -143,7 +143,7 @@ it('refuses the spent standby key of a copy that is out of date', () =>
     loseDisk();
     rmSync(folder, { recursive: true });
     cpSync(`${folder}.saved`, folder, { recursive: true });
-    expect((await recover(LOSSY)).exitCode).not.toBe(0);
+    expect((await recover(LOSSY)).err).toMatch(/cannot be reused.*-o FILE.*offline/s);
     expect(await recover(LOSSY, '-y', newKey(cluster).logKeyPath)).toMatchObject({ exitCode: 0 });
     await serve();
   }));
@@ -173,7 +173,7 @@ it('recovers from a backup that is older than the last change of the key', () =>
     ]);
     await recover();
     loseDisk();
-    appendFileSync(join(folder, 'node.env'), "QED_ARCHIVE='s3://audit/new'\n");
+    appendFileSync(join(folder, 'archive.env'), "QED_ARCHIVE='s3://audit/new'\n");
     expect(await recover(LOSSY, '--from', backup)).toMatchObject({ exitCode: 0 });
     expect(trust().past.map(({ size }) => size)).toEqual([1, 1]);
   }));

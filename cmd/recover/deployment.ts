@@ -21,6 +21,7 @@ import { readText, usage } from '../cli/flags.ts';
 import { readPassphrase } from '../cli/passphrase.ts';
 import {
   API_KEYS,
+  ARCHIVE_SETTINGS,
   FOLDER_MODES,
   giveToImageUser,
   newSigningKey,
@@ -65,6 +66,7 @@ export async function recoverDeployment(options: DeploymentRecovery): Promise<st
   const { folder, isDryRun } = options;
   const flags = readFolder(folder);
   const trust = parseTrust(flags.trust);
+  restoreModes(folder);
   const phase = phaseOf(folder, flags.path, trust);
   if (phase !== 'unrecovered') {
     if (isDryRun) return undefined;
@@ -74,7 +76,6 @@ export async function recoverDeployment(options: DeploymentRecovery): Promise<st
   const key = options.keyPath === undefined ? readStandby(folder, trust.next) : readKey(options.keyPath);
   const continued = await options.recover(flags, createLogSigner(key.verifier.name, key.privateKey));
   if (isDryRun) return undefined;
-  restoreModes(folder);
   // A trust file that requires cosignatures cannot list a standby key.
   const next = /^quorum none$/m.test(continued) ? newSigningKey(nextOrigin(key.verifier.name)) : undefined;
   for (const kept of next ? [key, next] : [key]) write(folder, standbyFile(kept, readPassphrase()));
@@ -127,9 +128,10 @@ export async function asOwnerOf<Result>(path: string, work: () => Promise<Result
 function readFolder(folder: string): FolderFlags {
   const hint = `Copy your saved folder back to ${folder}, and run this command as root.`;
   const read = (name: string) => readText(join(folder, name), '--deployment', hint);
-  const settings = parseEnv(read(NODE_SETTINGS)) as Variables;
+  const settings = parseEnv([ARCHIVE_SETTINGS, NODE_SETTINGS].map(read).join('\n')) as Variables;
   const { QED_PATH: path, QED_ARCHIVE: archive, QED_CACHE_SIZE: cacheSize } = settings;
-  if (!path || !archive) throw usage(`${join(folder, NODE_SETTINGS)} must set QED_PATH and QED_ARCHIVE`);
+  if (!path || !archive)
+    throw usage(`${folder} must set QED_PATH in ${NODE_SETTINGS}, and QED_ARCHIVE in ${ARCHIVE_SETTINGS}`);
   for (const name of Object.keys(process.env))
     if (name.startsWith('AWS_')) Reflect.deleteProperty(process.env, name);
   for (const [name, value] of Object.entries(settings))
@@ -151,7 +153,7 @@ function phaseOf(
 }
 
 function readStandby(folder: string, verifier: Verifier | undefined): SigningKey {
-  const instead = `run qed generate keypair --origin NEW_ORIGIN -o ${join(folder, 'new_key.pem')}, and pass that file as --private-key. Clients then stop until they have the new trust file.`;
+  const instead = `run qed generate keypair --origin NEW_ORIGIN -o ${join(folder, OFFLINE, 'new_key.pem')}, and pass that file as --private-key. Clients then stop until they have the new trust file.`;
   if (!verifier)
     throw usage(`${join(folder, TRUST_FILE)} lists no standby key`, { hint: `Instead, ${instead}` });
   const path = join(folder, standbyPath(verifier));

@@ -98,7 +98,7 @@ async function recoverFolder(folder: string, flags: Flags, context: ProcessConte
   for (const name of ['to', 'archive', 'origin', 'raftpath'] as const)
     if (flags[name] !== undefined)
       throw usage(`--${name} cannot be combined with --deployment`, {
-        hint: `The node's settings are in ${join(folder, 'node.env')}.`,
+        hint: `The node's settings are in ${folder}: edit node.env or archive.env.`,
       });
   const { asOwnerOf, deploymentSteps, recoverDeployment, refuseDamaged } = await import('./deployment.ts');
   const origin = await recoverDeployment({

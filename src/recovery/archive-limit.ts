@@ -87,7 +87,7 @@ async function inspectObjects(store: ObjectStore, { key }: Keys): Promise<Found 
 /** A key that signs two recoveries signs two histories, which is proof of tampering. */
 function spentKey({ name }: Verifier, where: string): QedError {
   return usage(`cannot recover: the key of ${name} has already signed ${where}, and cannot be reused`, {
-    hint: 'If the node of that recovery still has its data, start it. Otherwise use the newest trust file and its standby key, or create a key with qed generate keypair --origin NEW_ORIGIN, and pass it as --private-key.',
+    hint: 'If the node of that recovery still has its data, start it. Otherwise use the newest trust file and its standby key, or create a key with qed generate keypair --origin NEW_ORIGIN -o FILE, and pass it as --private-key. With --deployment, FILE belongs in the subfolder offline.',
   });
 }
 

@@ -17,7 +17,7 @@ const keyOf = (service: string): string => settingsOf(service)['QED_API_KEY']!;
 
 /** The services share one environment here, so the node gets its generated variables as flags. */
 function nodeLine(name: string): string {
-  const flags = Object.entries({ ...settingsOf('node'), QED_PATH: name })
+  const flags = Object.entries({ ...settingsOf('archive'), ...settingsOf('node'), QED_PATH: name })
     .filter(([variable]) => variable.startsWith('QED_'))
     .map(([variable, value]) => `${toFlag(variable)}=${value}`);
   return `start ${flags.join(' ')} --private-key etc/node/log_key.pem --api-keys-file etc/node/api_keys
@@ -71,7 +71,8 @@ export async function startOneMachine(site: Site, application: Application): Pro
     async expectToWork() {
       await application.expectToWork(connection);
       await site.run(
-        `token create --tenant ${application.tenant} --link -e ${connection.endpoints.at(-1)} ${TRUST} -k ${keyOf('admin')}`,
+        `token create --tenant ${application.tenant} --link --console-url ${settingsOf('application')['QED_CONSOLE_URL']}
+          -e ${connection.endpoints.at(-1)} ${TRUST} -k ${keyOf('admin')}`,
       );
     },
     expectHealthy: () => expectStatus(site, admin, 1),

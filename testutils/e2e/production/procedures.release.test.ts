@@ -77,8 +77,7 @@ describeMachine('the other procedures', (step) => {
   });
 
   step('move the archive to another location', async (machine) => {
-    for (const file of ['node.env', 'backup.env', 'audit.env'])
-      edit(machine, file, 'example-audit/log', 'example-audit/moved');
+    edit(machine, 'archive.env', 'example-audit/log', 'example-audit/moved');
     await machine.run('docker compose up --detach --wait');
     await machine.follow('Replace a lost bucket');
     await expectAllWorks(machine);

@@ -36,7 +36,7 @@ function unitCommand(name: string): string {
 /** Omits what must differ: directories, the interface to listen on, and the syntax of variables. */
 function comparable(command: string): string {
   return command
-    .replaceAll(/^exec qed |["${}]|127\.0\.0\.1| --http-addr :8800|%d\/|\/etc\/qed\/node\//g, '')
+    .replaceAll(/^exec qed |:\?[a-z ]+|["${}]|127\.0\.0\.1| --http-addr :8800|%d\/|\/etc\/qed\/node\//g, '')
     .replace(/--state-dir \S+/, '--state-dir');
 }
 
@@ -62,8 +62,10 @@ describe.each(names.filter((name) => name !== 'proxy'))('%s', (name) => {
 it.each(names)('%s gets only its own secrets and data', (name) => {
   const unit = `qed-${name}.service`;
   const { env_file: files, volumes } = services[name]!;
-  expect(files).toEqual([{ path: `/etc/qed/${name}.env` }]);
-  expect(setting(unit, 'EnvironmentFile')).toEqual([`/etc/qed/${name}.env`]);
+  const shared = ['node', 'backup', 'audit'].includes(name) ? ['archive'] : [];
+  const paths = [...shared, name].map((file) => `/etc/qed/${file}.env`);
+  expect(files.map(({ path }) => path)).toEqual(paths);
+  expect(setting(unit, 'EnvironmentFile')).toEqual(paths);
   const folder = `/etc/qed/${name === 'node' ? 'node' : 'trust'}`;
   for (const credential of setting(unit, 'LoadCredential')) expect(credential).toContain(`:${folder}/`);
   for (const volume of volumes)
