@@ -245,6 +245,9 @@ it('does not take over the objects of another log that has lost its manifest', (
     await stop(server);
     for (const name of ['manifest', ...named('checkpoints/')]) content.delete(name);
     const before = named('');
+    await expect(start('other', options)).rejects.toMatchObject({ code: 'archive-foreign' });
+    // A log that exists already can still be pointed at the wrong archive.
+    await stop(await start('other', SEGMENTS));
     await fill(await start('other', options));
     expect((await repair()).err).toContain('has events that this log lacks');
     expect(named('')).toEqual(before);
