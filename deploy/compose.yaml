@@ -31,6 +31,10 @@ x-archive: &archive { path: /etc/qed/archive.env, required: false }
 # A shell passes the archive to the jobs as an argument.
 x-shell: &shell [tini, -s, --, sh, -c]
 
+# The image asks /healthcheck, which for the relay and the feed fails while PostgreSQL or the
+# application is down. They ask /livez instead, so that `up --wait` does not wait for those.
+x-probe: &probe 'fetch(process.argv[1]).then(({ ok }) => process.exit(ok ? 0 : 1))'
+
 x-client: &client
   QED_TRUST: /etc/qed/trust/trust.txt
   QED_ENDPOINT: http://node:8800
@@ -90,6 +94,7 @@ services:
     <<: *qed
     profiles: [relay]
     command: relay --no-discover --metrics-addr :18400
+    healthcheck: { test: [CMD, node, -e, *probe, 'http://127.0.0.1:18400/livez'] }
     env_file: [{ path: /etc/qed/relay.env, required: false }]
     environment: *client
     volumes: [*trust]
@@ -98,6 +103,7 @@ services:
     <<: *qed
     profiles: [feed]
     command: feed --no-discover --state-dir /data --metrics-addr :18500
+    healthcheck: { test: [CMD, node, -e, *probe, 'http://127.0.0.1:18500/livez'] }
     env_file: [{ path: /etc/qed/feed.env, required: false }]
     environment: *client
     ports: ['${PRIVATE_IP:-127.0.0.1}:18500:18500']

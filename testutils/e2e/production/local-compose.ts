@@ -34,6 +34,8 @@ const definition = z.object({
   profiles: z.array(z.string()).optional(),
   read_only: z.boolean().default(false),
   restart: z.string().default('no'),
+  // The last word is the URL to request.
+  healthcheck: z.object({ test: z.array(z.string()) }).optional(),
 });
 const DEFINITIONS = z
   .object({ services: z.record(z.string(), definition) })
@@ -150,10 +152,12 @@ export class LocalCompose {
     if (!values.wait) return;
     for (const name of SERVICES.filter((one) => names.includes(one))) {
       const run = this.runs(name).at(outdated.includes(name) ? 0 : -1)!;
+      const url = DEFINITIONS[name]!.healthcheck?.test.at(-1);
+      const path = url === undefined ? '/healthcheck' : new URL(url).pathname;
       const isHealthy = async () => {
         if (!run.isRunning()) throw new Error(`the container ${name} has exited`);
         await sleep(250);
-        return (await this.probe(name, '/healthcheck')) === 200;
+        return (await this.probe(name, path)) === 200;
       };
       await until(`the container ${name} is healthy`, isHealthy, DEADLINE_MS);
     }

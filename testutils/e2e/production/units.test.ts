@@ -12,6 +12,7 @@ const service = z.object({
   environment: z.unknown(),
   volumes: z.array(z.string()),
   restart: z.string().default('no'),
+  healthcheck: z.object({ test: z.array(z.string()) }).optional(),
 });
 const { services } = z
   .object({ services: z.record(z.string(), service) })
@@ -76,4 +77,10 @@ it.each(names)('%s gets only its own secrets and data', (name) => {
 
 it.each(names.filter((name) => name !== 'node'))('the dynamic user of %s has a home directory', (name) => {
   expect(setting(`qed-${name}.service`, 'Environment')).toContainEqual(expect.stringMatching(/^HOME=\//));
+});
+
+it.each(['relay', 'feed'])('up --wait needs %s to respond, but not to reach the application', (name) => {
+  const { command, healthcheck } = services[name]!;
+  const [, port] = /-addr :(\d+)/.exec(command)!;
+  expect(healthcheck?.test.at(-1)).toBe(`http://127.0.0.1:${port}/livez`);
 });
