@@ -50,6 +50,7 @@ const MISTAKES: readonly Mistake[] = [
   ['key create app --scope write $LOG', 64, '--scope', 'append, read'],
   ['key create reader --scope read $LOG', 2, 'reader is taken', 'qed key rotate'],
   ['key revoke nobody $LOG', 2, 'no logged key nobody', 'qed key list'],
+  ['start $NODE --api-keys-file $DIR/nothing', 1, 'cannot read API keys', 'qed generate api-key'],
   // Verification
   ['add x -e log.example.org', 64, '--trust must be given', 'from the log operator'],
   ['search $LOG --trust $DIR/other.pem.pub', 2, 'is not trusted', 'the right log'],

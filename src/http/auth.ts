@@ -151,7 +151,8 @@ export function isGuessable(key: string): boolean {
  * of the key in hex. Empty lines and lines that begin with # are skipped.
  */
 export function readApiKeys(path: string): readonly ApiKey[] {
-  const keys = readLines(path).map(({ line, where }) => parseKeyLine(line.split(/\s+/), where));
+  const hint = 'Create the file with qed generate api-key, or a whole set-up with qed generate deployment.';
+  const keys = readLines(path, hint).map(({ line, where }) => parseKeyLine(line.split(/\s+/), where));
   const names = new Set(keys.map(({ name }) => name));
   if (names.size < keys.length) throw badLine(path, 'two keys have the same name');
   return keys;
@@ -167,13 +168,17 @@ export function readDeniedKeys(path: string): ReadonlySet<string> {
   return new Set(names);
 }
 
-function readLines(path: string): { readonly line: string; readonly where: string }[] {
+function readLines(
+  path: string,
+  hintIfMissing?: string,
+): { readonly line: string; readonly where: string }[] {
   let text: string;
   try {
     text = readFileSync(path, 'utf8');
   } catch (cause) {
     throw new QedError('key-file-failed', `cannot read API keys from ${path}: ${reasonOf(cause)}`, {
       cause,
+      hint: (cause as NodeJS.ErrnoException).code === 'ENOENT' ? hintIfMissing : undefined,
     });
   }
   return text
