@@ -43,6 +43,7 @@ const CONNECTIONS = 64;
 const TIMEOUT_MS = 30_000;
 
 const WRONG_REGION = 'Set AWS_REGION to the region of the bucket.';
+const WRONG_ENDPOINT = 'Check the network, and AWS_ENDPOINT_URL or AWS_REGION, which select this address.';
 /** By error code, or else by status. */
 const HINTS = new Map<string | number | undefined, string>([
   ['InvalidAccessKeyId', 'Check AWS_ACCESS_KEY_ID. For a non-AWS store, set AWS_ENDPOINT_URL.'],
@@ -56,7 +57,7 @@ const HINTS = new Map<string | number | undefined, string>([
   [301, WRONG_REGION],
   [
     403,
-    'Check the AWS credentials and the bucket policy, and the policy of any KMS key. Without credentials, requests are anonymous.',
+    "Check the bucket's name, the AWS credentials, the bucket policy, and the policy of any KMS key. Without credentials, requests are anonymous.",
   ],
   [404, 'Check that the bucket exists. For a non-AWS store, set AWS_ENDPOINT_URL.'],
 ]);
@@ -65,6 +66,8 @@ export function createS3Client({ bucket, prefix, region, endpoint, credentials }
   const name = `s3://${bucket}${prefix === '' ? '' : `/${prefix}`}`;
   const base = bucketUrl(bucket, region, endpoint);
   checkProxyFor([base]);
+  // Messages omit any password in the endpoint. A mistyped region can make the URL invalid.
+  const origin = URL.canParse(base) ? new URL(base).origin : base;
   const tooLarge = (url: string) =>
     new QedError(
       'archive-damaged',
@@ -119,10 +122,11 @@ export function createS3Client({ bucket, prefix, region, endpoint, credentials }
         if (tries === TRIES || !isTransient(response)) return response;
       } catch (cause) {
         if (cause instanceof QedError) throw cause;
+        const message = `cannot ${request.action} in ${name} at ${origin}: ${reasonOf(cause)}`;
         if (tries === TRIES || isClosed)
-          throw new QedError('unreachable', `cannot ${request.action} in ${name}: ${reasonOf(cause)}`, {
+          throw new QedError('unreachable', message, {
             cause,
-            hint: connectionHint(cause),
+            hint: connectionHint(cause) ?? WRONG_ENDPOINT,
           });
       }
       await wait(backoffMs(tries - 1, BACKOFF, Math.random));
