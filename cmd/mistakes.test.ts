@@ -60,6 +60,8 @@ const MISTAKES: readonly Mistake[] = [
   ['audit $API $TRUST', 2, 'no checkpoint', 'with http://'],
   ['audit $DIR/data $TRUST', 2, 'no checkpoint', 'not its data directory'],
   ['audit http://$API $TRUST', 2, 'unauthorized', '--api-key'],
+  ['archive copy --from s3:// --to $NEW $TRUST', 64, '--from: invalid S3 URL', 's3://bucket/prefix'],
+  ['archive copy --from $DIR --to s3://log?a=b $TRUST', 64, '--to: invalid S3 URL parameter', '?lock='],
   // Administration
   ['rules set actor=user.name $LOG', 64, 'invalid rule', 'actor=/user/name'],
   ['retention set --lifetime 30 $LOG', 64, 'not a duration', '365d'],
@@ -149,4 +151,18 @@ it.each(MISTAKES)('qed %s', async (line, exitCode, cause, nextStep) => {
 it('does not retry a failed TLS handshake', async () => {
   const { err } = await runQed(expand('add x -e https://$TLS --timeout 3600').split(' '));
   expect(err).toMatch(/^qed: error: .*certificate/);
+});
+
+it.each([
+  ['QED_API_KEY', 'wrong', 'search -e $API', 'invalid API key; --api-key comes from QED_API_KEY'],
+  [
+    'QED_LIST',
+    'app.example.org/feeds',
+    'feed --once --state-dir $NEW $LOG $TRUST',
+    '"app.example.org/feeds": no such file or directory; --list comes from QED_LIST',
+  ],
+])('names the variable in %s=%s qed %s', async (variable, value, line, expected) => {
+  process.env[variable] = value;
+  const { out, err } = await qed(line).finally(() => Reflect.deleteProperty(process.env, variable));
+  expect(out + err).toContain(expected);
 });

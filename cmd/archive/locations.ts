@@ -60,5 +60,5 @@ export async function openStoreAt(target: string, flag: string): Promise<ObjectS
       hint: 'Specify s3://bucket/prefix (with AWS_ENDPOINT_URL for non-AWS stores), or begin a directory with ./ or /.',
     });
   const { openStore } = await import('../../src/archive/store/open-store.ts');
-  return openStore(target);
+  return openStore(target, flag);
 }

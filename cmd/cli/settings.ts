@@ -208,6 +208,8 @@ export function withSources<Thrown>(parser: Argv, error: Thrown): Thrown | QedEr
   const { code, kind, message, hint, cause } = error;
   const words = message.split(/[\s"]+/).map((word) => word.replace(/[:;,]$/, ''));
   const flags = message.match(/(?<=--)[\w-]+/g)?.map(optionName) ?? [];
+  // A server that refuses a key cannot know how the client was given it.
+  if (code === 'unauthorized') flags.push('api-key');
   // A plain word counts only in quotes, because QED_LOG=error is not the subject of every "error".
   const mentions = (text: string): boolean =>
     message.includes(JSON.stringify(text)) || (/\W/.test(text) && words.includes(text));

@@ -36,7 +36,12 @@ export function openListReader(location: string, secret: string | undefined, tim
         return last.list;
       } catch (cause) {
         const reason = cause instanceof QedError ? cause.message : reasonOf(cause);
-        throw new QedError('unreachable', `cannot read the list of feeds: ${reason}`);
+        if (isListUrl(location))
+          throw new QedError('unreachable', `cannot read the list of feeds: ${reason}`);
+        const file = `--list ${JSON.stringify(location)}`;
+        throw new QedError('unreachable', `cannot read the list of feeds in ${file}: ${reason}`, {
+          hint: 'Check --list or QED_LIST, which names a file unless it begins with https:// or http://.',
+        });
       }
     },
     close,

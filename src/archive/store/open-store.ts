@@ -2,9 +2,9 @@
 import { openDirectory } from './directory.ts';
 import { type ObjectStore } from './object-store.ts';
 
-export async function openStore(location: string): Promise<ObjectStore> {
+export async function openStore(location: string, flag?: string): Promise<ObjectStore> {
   if (!location.startsWith('s3://')) return openDirectory(location);
   const { resolveBucket } = await import('./s3-credentials.ts');
   const { openBucket } = await import('./s3.ts');
-  return openBucket(await resolveBucket(location));
+  return openBucket(await resolveBucket(location, flag));
 }

@@ -45,15 +45,19 @@ const ANONYMOUS_CACHE_MS = 60_000;
 
 const CREDENTIALS_TIMEOUT_MS = 30_000;
 
-/** Resolves `s3://bucket/prefix` using the process environment and the files in ~/.aws. */
-export async function resolveBucket(url: string): Promise<Bucket> {
+/**
+ * Resolves `s3://bucket/prefix` using the process environment and the files in ~/.aws. Errors in
+ * the URL begin with `flag`.
+ */
+export async function resolveBucket(url: string, flag?: string): Promise<Bucket> {
+  const invalid = `${flag === undefined ? '' : `${flag}: `}invalid S3 URL`;
   const location = parseS3Url(url);
   if (!location)
-    throw usage(`invalid S3 URL ${JSON.stringify(url.slice(0, 200))}`, {
+    throw usage(`${invalid} ${JSON.stringify(url.slice(0, 200))}`, {
       hint: 'Use s3://bucket/prefix, with letters, digits, dots, dashes and underscores.',
     });
   const { bucket, prefix, query } = location;
-  const parameters = parseParameters(query);
+  const parameters = parseParameters(query, invalid);
   const { region, endpoint } = await readSettings('S3');
   const credentials = credentialProvider(url, region);
   return { bucket, prefix, ...parameters, region, endpoint, credentials };
@@ -74,7 +78,7 @@ async function readSettings(service: 'S3' | 'STS'): Promise<Pick<Bucket, 'region
   return { region, endpoint: endpoint && trimTrailingSlashes(endpoint) };
 }
 
-function parseParameters(query: string): Pick<Bucket, 'lockMs' | 'kmsKey'> {
+function parseParameters(query: string, invalid: string): Pick<Bucket, 'lockMs' | 'kmsKey'> {
   const lockMs: Partial<Record<LockClass, number>> = {};
   let kmsKey: string | undefined;
   for (const [name, value] of new URLSearchParams(query)) {
@@ -83,7 +87,7 @@ function parseParameters(query: string): Pick<Bucket, 'lockMs' | 'kmsKey'> {
     else if (name === 'lock-payloads' && period) lockMs.payloads = period;
     else if (name === 'kms-key' && KMS_KEY.test(value)) kmsKey = value;
     else
-      throw usage(`invalid S3 URL parameter ${JSON.stringify(`${name}=${value}`)}`, {
+      throw usage(`${invalid} parameter ${JSON.stringify(`${name}=${value}`)}`, {
         hint: 'The parameters are Object Lock periods and a KMS key, such as ?lock=365d&lock-payloads=30d&kms-key=alias/qed.',
       });
   }
