@@ -51,6 +51,7 @@ const MISTAKES: readonly Mistake[] = [
   ['key create reader --scope read $LOG', 2, 'reader is taken', 'qed key rotate'],
   ['key revoke nobody $LOG', 2, 'no logged key nobody', 'qed key list'],
   ['start $NODE --api-keys-file $DIR/nothing', 1, 'cannot read API keys', 'qed generate api-key'],
+  ['token create --link --console-url audit.example.org $LOG', 64, 'no scheme', 'https://'],
   // Verification
   ['add x -e log.example.org', 64, '--trust must be given', 'from the log operator'],
   ['search $LOG --trust $DIR/other.pem.pub', 2, 'is not trusted', 'the right log'],
@@ -165,4 +166,13 @@ it.each([
   process.env[variable] = value;
   const { out, err } = await qed(line).finally(() => Reflect.deleteProperty(process.env, variable));
   expect(out + err).toContain(expected);
+});
+
+it.each([
+  ['localhost:8800', 'http://localhost:8800'],
+  ['http://audit.internal', 'http://audit.internal'],
+  ['https://audit.example.org', 'https://audit.example.org'],
+])('accepts the console URL %s', async (given, url) => {
+  const { out } = await qed(`token create --tenant acme --link --console-url ${given} $LOG`);
+  expect(out).toContain(`${url}/#token=`);
 });

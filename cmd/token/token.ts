@@ -1,4 +1,5 @@
 // qed token: creates viewer tokens and console links.
+import { isLoopbackUrl } from '../../src/base/address.ts';
 import { omitUndefined } from '../../src/base/options.ts';
 import { TOKEN_SECONDS_MAX } from '../../src/protocol/limits.ts';
 import { formatJson, type Command, type CommandNode } from '../cli/command.ts';
@@ -31,7 +32,7 @@ const create: Command<typeof options> = {
   async run(flags, context) {
     const ttlSeconds = (parseDuration(flags.ttl) ?? Infinity) / 1000;
     if (ttlSeconds > TOKEN_SECONDS_MAX) throw usage('--ttl: expected a duration from 1s to 1h, such as 15m');
-    const [consoleUrl] = readUrls(flags['console-url'], '--console-url');
+    const consoleUrl = readConsoleUrl(flags['console-url']);
     await checkGivenTrust(flags, context);
     const { client } = await connect(flags, context);
     const created = await client.createViewerToken(
@@ -40,6 +41,15 @@ const create: Command<typeof options> = {
     context.out(flags.json ? formatJson(created) : created[flags.link ? 'link' : 'token']);
   },
 };
+
+/** A link has a token, so plain HTTP to another machine must be asked for. */
+function readConsoleUrl(given = ''): string | undefined {
+  const [url] = readUrls(given, '--console-url');
+  if (!url?.startsWith('http:') || isLoopbackUrl(url) || given.trim().startsWith('http:')) return url;
+  throw usage(`--console-url: ${JSON.stringify(given.slice(0, 120))} has no scheme`, {
+    hint: 'Begin it with https://. With http://, the token would travel unencrypted.',
+  });
+}
 
 export const tokenCommand: CommandNode = {
   command: 'token',
