@@ -1,5 +1,6 @@
 // A bucket in memory and its variables, for tests of a deployment folder.
 import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { type IncomingMessage } from 'node:http';
 import { join } from 'node:path';
 import { parseEnv } from 'node:util';
 import { fakeS3 } from '../../testutils/fakes/fake-s3.ts';
@@ -14,13 +15,19 @@ export interface TestBucket {
   readonly denied: Set<string>;
 }
 
+/** The user `writer` may do anything, and `reader` only read. */
+function isAllowed({ method, headers }: IncomingMessage): boolean {
+  const user = /Credential=(\w+)/.exec(headers.authorization ?? '')?.[1];
+  return user === 'writer' || (user === 'reader' && (method === 'GET' || method === 'HEAD'));
+}
+
 /** Restores the environment and the umask, which the commands change. */
 export function withBucket(work: (bucket: TestBucket) => Promise<void>): Promise<void> {
   const { respond } = fakeS3();
   const denied = new Set<string>();
   return withListener(
     (request, response) =>
-      denied.has(request.method!)
+      denied.has(request.method!) || !isAllowed(request)
         ? void response.writeHead(403).end('<Error><Code>AccessDenied</Code></Error>')
         : respond(request, response),
     async (endpoint) => {

@@ -75,6 +75,12 @@ it.each([
   [{}, { READER_ACCESS_KEY_ID: '' }, /READER_ACCESS_KEY_ID must be set/],
   [{}, { AWS_SESSION_TOKEN: 'token' }, /temporary credentials/],
   [{}, { READER_SECRET_ACCESS_KEY: "a'\nQED_TO='/b" }, /has a quote/],
+  [
+    {},
+    { AWS_ACCESS_KEY_ID: 'reader', READER_ACCESS_KEY_ID: 'writer' },
+    /with AWS_ACCESS_KEY_ID.*cannot write/s,
+  ],
+  [{}, { READER_ACCESS_KEY_ID: 'mistyped' }, /with READER_ACCESS_KEY_ID.*cannot read/s],
 ])('writes nothing for %j with %j', (flags, env, message) =>
   withFolder(async (folder) => {
     Object.assign(process.env, env);
@@ -82,6 +88,18 @@ it.each([
     expect(existsSync(folder)).toBe(false);
   }),
 );
+
+it('warns only of a reader that can write, and leaves no object in the bucket', () =>
+  withFolder(async (folder) => {
+    expect(await generate(folder)).toMatchObject({ exitCode: 0, err: '' });
+    process.env['READER_ACCESS_KEY_ID'] = 'writer';
+    expect((await generate(`${folder}2`)).err).toMatch(/^Warning: READER_ACCESS_KEY_ID can write/);
+    const store = await openStore(ARCHIVE);
+    const names: string[] = [];
+    for await (const name of store.list('')) names.push(name);
+    await store.close();
+    expect(names).toEqual([]);
+  }));
 
 it('writes nothing unless the bucket answers that it has no log', () =>
   withFolder(async (folder, { denied }) => {

@@ -3,12 +3,10 @@
 import { chmodSync, existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseEnv } from 'node:util';
-import { MANIFEST } from '../../src/archive/object-names.ts';
 import { UNIT_MS } from '../../src/base/duration.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { makeDirectorySync } from '../../src/base/make-directory.ts';
 import { writeNewFiles } from '../../src/crypto/keys.ts';
-import { openStoreAt } from '../archive/locations.ts';
 import { type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
 import { readPassphrase } from '../cli/passphrase.ts';
@@ -75,11 +73,12 @@ export const deploymentCommand: Command<typeof options> = {
     "READER_SECRET_ACCESS_KEY. Without any, all use the machine's IAM role. QED_KEY_PASSPHRASE encrypts the standby key. " +
     'See docs/guides/production.md.',
   hasVerdict: false,
-  async run(flags, { out }) {
+  async run(flags, { out, err }) {
     const folder = resolve(flags.out);
     const domain = readDomain(flags.domain);
     const lifetime = flags.lifetime === 'forever' ? undefined : flags.lifetime;
     checkRetention(flags);
+    const access = readBucketAccess(process.env);
     const files = newDeployment({
       folder,
       domain,
@@ -88,10 +87,11 @@ export const deploymentCommand: Command<typeof options> = {
       lifetime,
       minimumAge: flags['minimum-age'],
       passphrase: readPassphrase(),
-      ...readBucketAccess(process.env),
+      ...access,
     });
     checkEmptyFolder(folder);
-    await checkEmptyArchive(flags.archive);
+    const { checkBucket } = await import('./check-bucket.ts');
+    for (const warning of await checkBucket(flags.archive, access.reader)) err(`Warning: ${warning}`);
     writeFolder(folder, files);
     const proxy = parseEnv(files.find(({ path }) => path === 'proxy.env')!.content) as Variables;
     out(`Created the keys and settings in ${folder}. Start the services, and then:`);
@@ -151,18 +151,6 @@ function checkEmptyFolder(folder: string): void {
   if (used)
     throw new QedError('key-exists', `${folder} is not empty: it has ${used.name}`, {
       hint: 'To change a setting, edit its .env file there. For another log, pass an empty folder as --out.',
-    });
-}
-
-async function checkEmptyArchive(location: string): Promise<void> {
-  if (!location.startsWith('s3://'))
-    throw usage(`--archive: ${JSON.stringify(location)} is not a bucket`, {
-      hint: 'The archive must survive this machine. Specify s3://bucket/prefix, with AWS_ENDPOINT_URL for other stores than AWS.',
-    });
-  const store = await openStoreAt(location, '--archive');
-  if (await store.get(MANIFEST).finally(() => store.close()))
-    throw new QedError('archive-foreign', `${store.name} already holds a log`, {
-      hint: 'To continue it, see "A dead disk" in docs/guides/production.md. For a new log, choose another prefix.',
     });
 }
 

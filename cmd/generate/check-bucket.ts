@@ -1,0 +1,67 @@
+// Tries a new deployment's bucket as each of its two users. A wrong access key would otherwise show
+// only as a service that keeps restarting, after the folder has been written.
+import { randomUUID } from 'node:crypto';
+import { MANIFEST } from '../../src/archive/object-names.ts';
+import { PROBE_PREFIX, type ObjectStore } from '../../src/archive/store/object-store.ts';
+import { resolveBucket } from '../../src/archive/store/s3-credentials.ts';
+import { openBucket } from '../../src/archive/store/s3.ts';
+import { hasCode, QedError } from '../../src/base/errors.ts';
+import { openStoreAt } from '../archive/locations.ts';
+import { usage } from '../cli/flags.ts';
+import { type Variables } from './deployment-folder.ts';
+
+/** Throws unless the location is empty, and each user can do its work. Returns warnings. */
+export async function checkBucket(location: string, reader: Variables): Promise<string[]> {
+  if (!location.startsWith('s3://'))
+    throw usage(`--archive: ${JSON.stringify(location)} is not a bucket`, {
+      hint: 'The archive must survive this machine. Specify s3://bucket/prefix, with AWS_ENDPOINT_URL for other stores than AWS.',
+    });
+  const { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey } = reader;
+  const asWriter = await openStoreAt(location, '--archive');
+  try {
+    if (await asWriter.get(MANIFEST))
+      throw new QedError('archive-foreign', `${asWriter.name} already holds a log`, {
+        hint: 'To continue it, see "A dead disk" in docs/guides/production.md. For a new log, choose another prefix.',
+      });
+    // Without access keys, all services use the machine's role.
+    if (accessKeyId === undefined || secretAccessKey === undefined) {
+      await asWriter.checkWritable();
+      return [];
+    }
+    await asWriter.checkWritable().catch(blame('AWS', 'write'));
+    const credentials = () => Promise.resolve({ accessKeyId, secretAccessKey });
+    const asReader = openBucket({ ...(await resolveBucket(location)), credentials });
+    return await checkReader(asReader, asWriter).finally(() => asReader.close());
+  } finally {
+    await asWriter.close();
+  }
+}
+
+async function checkReader(asReader: ObjectStore, asWriter: ObjectStore): Promise<string[]> {
+  await asReader.get(MANIFEST).catch(blame('READER', 'read'));
+  const probe = PROBE_PREFIX + randomUUID();
+  const canWrite = await asReader.create(probe, new Uint8Array(1)).catch((error: unknown) => {
+    if (hasCode(error, 'store-failed')) return false;
+    throw error;
+  });
+  if (!canWrite) return [];
+  await asWriter.remove(probe);
+  return [
+    'READER_ACCESS_KEY_ID can write the archive. Put the access keys of a user who can only read it into backup.env and audit.env.',
+  ];
+}
+
+/** The store's own hints name the writer's variables, whichever user it has refused. */
+function blame(user: 'AWS' | 'READER', action: 'read' | 'write'): (error: unknown) => never {
+  return (cause) => {
+    if (!(cause instanceof QedError) || !/status 40[13]/.test(cause.message)) throw cause;
+    throw new QedError(
+      cause.code,
+      `the user with ${user}_ACCESS_KEY_ID cannot ${action} the archive: ${cause.message}`,
+      {
+        hint: `Check ${user}_ACCESS_KEY_ID and ${user}_SECRET_ACCESS_KEY, and that user's policy in docs/guides/production.md. AWS_* is the writer, and READER_* the reader.`,
+        cause,
+      },
+    );
+  };
+}
