@@ -178,6 +178,36 @@ it('recovers from a backup that is older than the last change of the key', () =>
     expect(trust().past.map(({ size }) => size)).toEqual([1, 1]);
   }));
 
+it('leads from a new log, begun after the loss of the disk and the bucket, back to the backup', () =>
+  withDeployment(async ({ cluster, folder, data, loseDisk, recover }) => {
+    const backup = `${data}.backup`;
+    const moveArchive = (to: string) => appendFileSync(join(folder, 'archive.env'), `QED_ARCHIVE='${to}'\n`);
+    await runQed([
+      'archive',
+      'copy',
+      '--from',
+      ARCHIVE,
+      '--to',
+      backup,
+      '--trust',
+      `${folder}/trust/trust.txt`,
+    ]);
+    loseDisk();
+    moveArchive('s3://audit/emptied');
+    const archive = { store: await openStore('s3://audit/emptied'), everyMs: 20 };
+    const server = await cluster.start('a', { logKeyPath: join(folder, 'node/log_key.pem'), archive });
+    await add(server, 'another history');
+    await cluster.stopGracefully(server);
+
+    expect((await recover(LOSSY, '--from', backup)).err).toMatch(`move the contents of ${data} elsewhere`);
+    loseDisk();
+    expect((await recover(LOSSY, '--from', backup)).err).toMatch(
+      /new location.*QED_ARCHIVE in .*archive\.env/s,
+    );
+    moveArchive('s3://audit/new');
+    expect(await recover(LOSSY, '--from', backup)).toMatchObject({ exitCode: 0 });
+  }));
+
 it('names the other secrets to replace after a theft', () =>
   withDeployment(async ({ recover, trust }) => {
     expect((await recover('--revoke')).err).toMatch('Replace the API keys');

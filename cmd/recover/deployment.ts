@@ -74,7 +74,11 @@ export async function recoverDeployment(options: DeploymentRecovery): Promise<st
     return trust.log.name;
   }
   const key = options.keyPath === undefined ? readStandby(folder, trust.next) : readKey(options.keyPath);
-  const continued = await options.recover(flags, createLogSigner(key.verifier.name, key.privateKey));
+  const continued = await options
+    .recover(flags, createLogSigner(key.verifier.name, key.privateKey))
+    .catch((error: unknown) => {
+      throw withFolderHint(error, folder, flags.path);
+    });
   if (isDryRun) return undefined;
   // A trust file that requires cosignatures cannot list a standby key.
   const next = /^quorum none$/m.test(continued) ? newSigningKey(nextOrigin(key.verifier.name)) : undefined;
@@ -82,6 +86,22 @@ export async function recoverDeployment(options: DeploymentRecovery): Promise<st
   write(folder, trustFile(continued, next?.verifier));
   installKey(folder, key);
   return key.verifier.name;
+}
+
+/** The hints of a recovery name flags that the folder supplies, so this says what to do instead. */
+function withFolderHint(error: unknown, folder: string, path: string): unknown {
+  if (!(error instanceof QedError) || error.hint === undefined) return error;
+  const { code, message, hint } = error;
+  const equivalents = Object.entries({
+    'empty --path': `for an empty --path, move the contents of ${path} elsewhere, if it has any`,
+    '--archive': `--archive is QED_ARCHIVE in ${join(folder, ARCHIVE_SETTINGS)}`,
+    '-o FILE': `FILE belongs in ${join(folder, OFFLINE)}`,
+  }).flatMap(([advice, equivalent]) => (hint.includes(advice) ? equivalent : []));
+  if (equivalents.length === 0) return error;
+  return new QedError(code, message, {
+    hint: `${hint} With --deployment: ${equivalents.join('; ')}.`,
+    cause: error,
+  });
 }
 
 export function deploymentSteps(

@@ -87,7 +87,7 @@ async function inspectObjects(store: ObjectStore, { key }: Keys): Promise<Found 
 /** A key that signs two recoveries signs two histories, which is proof of tampering. */
 function spentKey({ name }: Verifier, where: string): QedError {
   return usage(`cannot recover: the key of ${name} has already signed ${where}, and cannot be reused`, {
-    hint: 'If the node of that recovery still has its data, start it. Otherwise use the newest trust file and its standby key, or create a key with qed generate keypair --origin NEW_ORIGIN -o FILE, and pass it as --private-key. With --deployment, FILE belongs in the subfolder offline.',
+    hint: 'If the node of that recovery still has its data, start it. Otherwise use the newest trust file and its standby key, or create a key with qed generate keypair --origin NEW_ORIGIN -o FILE, and pass it as --private-key.',
   });
 }
 
@@ -104,9 +104,6 @@ interface Request {
   readonly isRevoked?: boolean | undefined;
 }
 
-const DEPLOYMENT_HINT =
-  'With --deployment, instead move the contents of the data directory elsewhere, and repeat the command.';
-
 /** Throws unless the log may be cut at the end of the data that `subject` names. */
 export function checkCut(subject: string, { size, wasArchived }: Extent, request: Request): void {
   const { archiveState: archive, head, isRevoked } = request;
@@ -116,7 +113,7 @@ export function checkCut(subject: string, { size, wasArchived }: Extent, request
   if (size === 0)
     throw refusal(
       'it has no entries, so every event would be declared lost',
-      `Use --from with an archive or a backup. ${DEPLOYMENT_HINT} If no copy of the log is left, start a new one with the new key and an empty --path.`,
+      `Use --from with an archive or a backup. If no copy of the log is left, start a new one with the new key and an empty --path.`,
     );
   // A thief can extend or destroy the archive, which must not prevent the recovery.
   if (head !== undefined || isRevoked) return;
@@ -148,7 +145,7 @@ export function checkCut(subject: string, { size, wasArchived }: Extent, request
       if (archive.size <= size) return;
       throw refusal(
         `it has ${size} entries, but the archive has ${archive.size}`,
-        `Run qed recover --from ${archive.name} with an empty --path. ${DEPLOYMENT_HINT} Only if that archive is damaged, give up its later events with a new location as --archive.`,
+        `Run qed recover --from ${archive.name} with an empty --path. Only if that archive is damaged, give up its later events with a new location as --archive.`,
       );
   }
 }

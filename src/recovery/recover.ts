@@ -535,7 +535,10 @@ async function takeOverArchive(
   } catch (error) {
     if (!(error instanceof QedError)) throw error;
     const message = `the new key has not taken over the archive: ${error.message}`;
-    if (needsArchive) throw new QedError(error.code, message, { hint: error.hint ?? 'Repeat this command.' });
+    if (needsArchive)
+      throw new QedError(error.code, message, {
+        hint: `${error.hint ?? 'Repeat this command.'} To continue without that archive, pass a new location as --archive.`,
+      });
     if (state.sealed.evictedEnd === 0)
       return [`${message}. Repeat this command, if necessary with a new --archive`];
     throw new QedError(error.code, message, {
