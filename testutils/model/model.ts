@@ -137,7 +137,11 @@ export class Model {
   /** True if this lifetime is refused without a confirmation. */
   needsConfirmation(tenant: Tenant, lifetime: number): boolean {
     const isLower = (lifetime || Infinity) < (this.policy(tenant).lifetime || Infinity);
-    return isLower && this.keepUntil(tenant) > Math.max(this.day, this.#extend(tenant, lifetime));
+    const current = this.#history(tenant).at(-1)?.version ?? -1;
+    const hadEvents = this.events.some((event) => event.tenant === tenant && event.version <= current);
+    return (
+      isLower && hadEvents && this.keepUntil(tenant) > Math.max(this.day, this.#extend(tenant, lifetime))
+    );
   }
 
   /** The end of the extension after a confirmed change of the lifetime. */

@@ -7,7 +7,13 @@ import { type RetentionPolicy, type RuleSet } from '../../protocol/system-events
 import { retentionEvent } from '../../protocol/system-events/retention.ts';
 import { postJson } from '../../verify/live/caller.ts';
 import { readSettingHistory } from './setting-history.ts';
-import { readChangeResponse, unexpectedResponse, type Change, type ChangeResponse } from './submit.ts';
+import {
+  readChangeResponse,
+  unexpectedResponse,
+  type AdminReader,
+  type Change,
+  type ChangeResponse,
+} from './submit.ts';
 
 export type PolicySettings = Omit<RetentionPolicy, 'tenant' | 'keepUntil'>;
 
@@ -27,6 +33,13 @@ export interface RetentionResponse extends SettingResponse {
   readonly policy: Omit<RetentionPolicy, 'tenant'>;
   /** The `keepUntil` that a shorter lifetime has reduced or removed. Not verified. */
   readonly previousKeepUntil?: number;
+}
+
+/** False for a tenant that began after this version, for which a policy there kept nothing. */
+async function hadEvents(client: AdminReader, tenant: string | undefined, to: number): Promise<boolean> {
+  if (tenant === undefined) return true;
+  for await (const _ of client.list({ tenant, to })) return true;
+  return false;
 }
 
 /** Changes a retention policy. Omitted settings keep their values. */
@@ -51,10 +64,12 @@ export function retentionChange(
       const last = history.findLast((one) => one.version < version);
       const previous = { ...NO_POLICY, ...last, hold: last?.tenant === logged.tenant && last.hold };
       const loggedAt = history.find((one) => one.version === version)?.time ?? 0;
-      const isShortened = (last?.keepUntil ?? 0) > Math.max(logged.keepUntil ?? 0, loggedAt);
+      const isShortened = last && (last.keepUntil ?? 0) > Math.max(logged.keepUntil ?? 0, loggedAt);
       return (
         verdict.status === 'verified' &&
-        (!isShortened || wanted.confirmDeletion === true) &&
+        (!isShortened ||
+          wanted.confirmDeletion === true ||
+          !(await hadEvents(client, tenant, last.version))) &&
         logged.keepUntil === policy.keepUntil &&
         POLICY_FIELDS.every(
           (name) => logged[name] === policy[name] && logged[name] === (wanted[name] ?? previous[name]),

@@ -10,6 +10,7 @@ import { liveKey } from '../../verify/saved-key.ts';
 import { keysOf, type TrustRoot } from '../../verify/trust.ts';
 import { type TenantKey } from '../../protocol/tenant.ts';
 import { type LabelReader } from '../find.ts';
+import { type ListOptions } from '../list.ts';
 import { type SnapshotFound } from '../proof-requests.ts';
 import { type TenantOption } from '../../verify/live/session.ts';
 import { listCaveats, type Caveat, type ScopedVerdict } from '../../verify/caveats.ts';
@@ -21,6 +22,7 @@ export interface AdminReader extends LabelReader {
   readonly trust: TrustRoot | undefined;
   readonly snapshot: () => Promise<SnapshotFound>;
   readonly tenantKey: (name: string) => Promise<TenantKey>;
+  readonly list: (options: ListOptions) => AsyncIterable<unknown>;
 }
 
 export interface AdminConnection<Reader = AdminReader> {

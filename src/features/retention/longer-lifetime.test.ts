@@ -148,18 +148,30 @@ it('needs a confirmation to release what a lapsed minimum age has kept', async (
   expect(retentionAt(api.state, version, time)).toBe('deletable');
 });
 
-it('does not verify a change to which a proxy has added the confirmation', async () => {
+it('needs no confirmation for a tenant that began after the default was raised', async () => {
   await lifetime(9, ALL)();
-  const wanted = { lifetimeMs: HOUR_MS };
-  const send = async ({ path }: { readonly path: string }): Promise<unknown> =>
-    (await postAs(api, 'k', path, { ...wanted, confirmDeletion: true })).json();
-  const client = clientOf(api, { apiKey: 'k' });
-  const { verdict } = await applyChange(
-    { client, send, reconnect: () => client },
-    retentionChange(undefined, wanted),
-  );
-  expect(verdict.status).toBe('incomplete');
+  await add('globex')();
+  for (const tenant of ['globex', 'initech']) {
+    const { policy } = await clientOf(api, { apiKey: 'k' }).setRetention({ tenant, lifetimeMs: HOUR_MS });
+    expect(policy).toEqual({ ...NO_POLICY, lifetimeMs: HOUR_MS });
+  }
 });
+
+it.each([undefined, 'acme'])(
+  'does not verify a confirmation that a proxy has added for %s',
+  async (tenant) => {
+    await lifetime(9, ALL)();
+    const wanted = { lifetimeMs: HOUR_MS };
+    const send = async ({ path }: { readonly path: string }): Promise<unknown> =>
+      (await postAs(api, 'k', path, { ...wanted, tenant, confirmDeletion: true })).json();
+    const client = clientOf(api, { apiKey: 'k' });
+    const { verdict } = await applyChange(
+      { client, send, reconnect: () => client },
+      retentionChange(tenant, wanted),
+    );
+    expect(verdict.status).toBe('incomplete');
+  },
+);
 
 it('still allows an erasure', async () => {
   await lifetime(FOREVER)();

@@ -77,11 +77,15 @@ async function planExtension(node: Node, change: RetentionChange, current: Logge
         return keepUntil;
     return 0;
   }
+  // The default's extension has kept nothing for a tenant that began later. A concurrent append
+  // cannot change this, so the client can check it too.
+  const isNewTenant =
+    keptUntil > 0 && tenant !== undefined && !(await node.reader.hasEventsUpTo(tenant, current.version));
   const toMs = lifetimeMs || Infinity;
   const keepUntil = extensionAfter({
     fromMs: current.lifetimeMs || Infinity,
     toMs,
-    isConfirmed: confirmDeletion,
+    isConfirmed: confirmDeletion || isNewTenant,
     keptUntil,
     lifetimeReached: await whenAllReach(toMs),
     minimumAgeReached: await whenAllReach(Math.max(minimumAgeAt(current, now), minimumAgeMs)),

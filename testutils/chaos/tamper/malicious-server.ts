@@ -255,6 +255,7 @@ function nodeOf(served: ServedState): Node {
       select: none,
       storedRange: none,
       hasEventsWithoutRule: () => Promise.resolve(false),
+      hasEventsUpTo: () => Promise.resolve(false),
       mayHaveExpiringEvents: () => Promise.resolve(false),
       searchThreads: 1,
       columnBacklog: () => 0,
