@@ -33,7 +33,7 @@ x-shell: &shell [tini, -s, --, sh, -c]
 
 # The image asks /healthcheck, which for the relay and the feed fails while PostgreSQL or the
 # application is down. They ask /livez instead, so that `up --wait` does not wait for those.
-x-probe: &probe 'fetch(process.argv[1]).then(({ ok }) => process.exit(ok ? 0 : 1))'
+x-probe: &probe { test: [CMD, node, /qed/dist/bin/health-probe.js, /livez], start_period: 2m }
 
 x-client: &client
   QED_TRUST: /etc/qed/trust/trust.txt
@@ -94,7 +94,7 @@ services:
     <<: *qed
     profiles: [relay]
     command: relay --no-discover --metrics-addr :18400
-    healthcheck: { test: [CMD, node, -e, *probe, 'http://127.0.0.1:18400/livez'] }
+    healthcheck: *probe
     env_file: [{ path: /etc/qed/relay.env, required: false }]
     environment: *client
     volumes: [*trust]
@@ -103,7 +103,7 @@ services:
     <<: *qed
     profiles: [feed]
     command: feed --no-discover --state-dir /data --metrics-addr :18500
-    healthcheck: { test: [CMD, node, -e, *probe, 'http://127.0.0.1:18500/livez'] }
+    healthcheck: *probe
     env_file: [{ path: /etc/qed/feed.env, required: false }]
     environment: *client
     ports: ['${PRIVATE_IP:-127.0.0.1}:18500:18500']

@@ -41,6 +41,7 @@ itOnLinux('follows the health of a server on all interfaces, and of no later ser
   expect(await probeHealth()).toEqual(report(true, '200'));
   health = 'tampering';
   expect(await probeHealth()).toEqual(report(false, '409 {"status":"tampering"}'));
+  expect(await probeHealth('/livez')).toEqual(report(true, '/livez: 200'));
 });
 
 itOnLinux('is healthy only between the start and the end of a server without checks', async () => {

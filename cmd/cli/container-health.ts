@@ -29,9 +29,9 @@ export function offerHealthCheck(address?: string, scheme: 'http' | 'https' = 'h
   const path = socketPath();
   if (path === undefined) return () => undefined;
   const local = address?.replace(/^(?:0\.0\.0\.0|\[::\])?:/, '127.0.0.1:');
-  const url = local === undefined ? '' : `${scheme}://${local}/healthcheck`;
+  const origin = local === undefined ? '' : `${scheme}://${local}`;
   const server = createServer((socket) => {
-    socket.on('error', () => undefined).end(url, () => socket.destroy());
+    socket.on('error', () => undefined).end(origin, () => socket.destroy());
   });
   // The first server of a container keeps the socket if `docker exec` starts another.
   server.on('error', () => undefined);
@@ -40,12 +40,13 @@ export function offerHealthCheck(address?: string, scheme: 'http' | 'https' = 'h
 }
 
 /** Never rejects. The container engine limits its duration. */
-export async function probeHealth(): Promise<HealthReport> {
+export async function probeHealth(route = '/healthcheck'): Promise<HealthReport> {
   const path = socketPath();
   if (path === undefined) return { isHealthy: false, detail: 'QED_HEALTH_SOCKET is not set' };
-  const url = await text(connect(path)).catch(() => undefined);
-  if (url === undefined) return { isHealthy: false, detail: 'no server has finished starting' };
-  if (url === '') return { isHealthy: true, detail: 'the server responds; it has no other checks' };
+  const origin = await text(connect(path)).catch(() => undefined);
+  if (origin === undefined) return { isHealthy: false, detail: 'no server has finished starting' };
+  if (origin === '') return { isHealthy: true, detail: 'the server responds; it has no other checks' };
+  const url = origin + route;
   try {
     const response = await request(url);
     const { statusCode } = response;

@@ -34,7 +34,7 @@ const definition = z.object({
   profiles: z.array(z.string()).optional(),
   read_only: z.boolean().default(false),
   restart: z.string().default('no'),
-  // The last word is the URL to request.
+  // The last word is the path to request.
   healthcheck: z.object({ test: z.array(z.string()) }).optional(),
 });
 const DEFINITIONS = z
@@ -152,8 +152,7 @@ export class LocalCompose {
     if (!values.wait) return;
     for (const name of SERVICES.filter((one) => names.includes(one))) {
       const run = this.runs(name).at(outdated.includes(name) ? 0 : -1)!;
-      const url = DEFINITIONS[name]!.healthcheck?.test.at(-1);
-      const path = url === undefined ? '/healthcheck' : new URL(url).pathname;
+      const path = DEFINITIONS[name]!.healthcheck?.test.at(-1) ?? '/healthcheck';
       const isHealthy = async () => {
         if (!run.isRunning()) throw new Error(`the container ${name} has exited`);
         await sleep(250);

@@ -80,7 +80,5 @@ it.each(names.filter((name) => name !== 'node'))('the dynamic user of %s has a h
 });
 
 it.each(['relay', 'feed'])('up --wait needs %s to respond, but not to reach the application', (name) => {
-  const { command, healthcheck } = services[name]!;
-  const [, port] = /-addr :(\d+)/.exec(command)!;
-  expect(healthcheck?.test.at(-1)).toBe(`http://127.0.0.1:${port}/livez`);
+  expect(services[name]!.healthcheck?.test.slice(-2)).toEqual(['/qed/dist/bin/health-probe.js', '/livez']);
 });
