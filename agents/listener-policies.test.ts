@@ -1,10 +1,10 @@
 // The authorization matrix of the listeners outside a node. They have only local keys.
 import { Registry } from 'prom-client';
-import { buildMirror } from '../src/archive/mirror-server.ts';
-import { buildGatewayApi } from '../src/gateway/api.ts';
-import { singleKey } from '../src/http/auth.ts';
-import { type App } from '../src/http/create-server.ts';
-import { createMetrics } from '../src/http/metrics.ts';
+import { buildMirror } from '../src/server/archive/mirror-server.ts';
+import { buildGatewayApi } from '../src/delivery/gateway/api.ts';
+import { singleKey } from '../src/server/http-toolkit/auth.ts';
+import { type App } from '../src/server/http-toolkit/create-server.ts';
+import { createMetrics } from '../src/server/http-toolkit/metrics.ts';
 import { silent as logger } from '../testutils/fixtures/silent-logger.ts';
 import { buildMetricsServer } from './runtime/metrics-server.ts';
 import { buildStoreApi, createStoreMetrics } from './store/api.ts';

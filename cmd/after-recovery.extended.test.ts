@@ -1,13 +1,13 @@
 // Commands and gateways continue after a recovery that has lost the newest events.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fieldsOf } from '../src/base/json.ts';
+import { fieldsOf } from '../src/core/base/json.ts';
 import { createClient } from '../src/client/index-node.ts';
 import { fetchTransport, type Transport } from '../src/client/transport/transport.ts';
-import { decodeJson } from '../src/crypto/encoding.ts';
-import { createKeyFiles } from '../src/crypto/keys.ts';
-import { LOG_KEY } from '../src/crypto/vkey.ts';
-import { createGateway } from '../src/gateway/gateway.ts';
+import { decodeJson } from '../src/core/crypto/encoding.ts';
+import { createKeyFiles } from '../src/core/crypto/keys.ts';
+import { LOG_KEY } from '../src/core/crypto/vkey.ts';
+import { createGateway } from '../src/delivery/gateway/gateway.ts';
 import { fakeS3 } from '../testutils/fakes/fake-s3.ts';
 import { jsonResponse } from '../testutils/fakes/log-transport.ts';
 import { eventsByObject, withListener } from '../testutils/fixtures/feed-bucket.ts';

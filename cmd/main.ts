@@ -1,6 +1,6 @@
 // CLI entry point: dispatches the command and maps errors to messages and exit codes. `qed NAME` is
 // implemented in NAME.ts and NAME/; shared code is in cli/.
-import { QedError, usage } from '../src/base/errors.ts';
+import { QedError, usage } from '../src/core/base/errors.ts';
 import { type CommandInfo, describeCommand } from './cli/command-tree.ts';
 import { escapeControls } from './cli/escape-controls.ts';
 import { EXIT_FAILED, EXIT_USAGE } from './cli/exit-codes.ts';

@@ -2,7 +2,7 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createClient } from '../src/client/index-node.ts';
-import { createLogSigner } from '../src/crypto/signer.ts';
+import { createLogSigner } from '../src/core/crypto/signer.ts';
 import { skipBackoff } from '../testutils/fakes/skip-backoff.ts';
 import { type RunOptions, runQed } from '../testutils/fixtures/run-client.ts';
 import { keyOfSeed, witness } from '../testutils/fixtures/signed-log.ts';

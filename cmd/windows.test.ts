@@ -1,9 +1,9 @@
 // The client commands on Windows, which is simulated everywhere but in the workflow's Windows job.
 import fs from 'node:fs';
 import { join } from 'node:path';
-import { tryLock } from '../src/archive/store/untrusted-paths.ts';
-import { writeFileAtomic, writeFileAtomicSync } from '../src/base/atomic-file.ts';
-import { createTemporaryDirectory } from '../src/storage/temporary-directory.ts';
+import { tryLock } from '../src/server/archive/store/untrusted-paths.ts';
+import { writeFileAtomic, writeFileAtomicSync } from '../src/core/base/atomic-file.ts';
+import { createTemporaryDirectory } from '../src/server/storage/temporary-directory.ts';
 import { qedIn, tar } from '../testutils/compatibility/commands.ts';
 import { systemError, useWindows } from '../testutils/fakes/windows.ts';
 import { API_KEY, withMemoryServer } from '../testutils/fixtures/memory-server.ts';

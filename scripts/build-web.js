@@ -1,5 +1,5 @@
 // Part of `npm run build`: bundles the console, the API viewer and the lab into dist/web.
-// src/server/console-routes.ts serves them. watch.html and verifier.html need no server.
+// src/server/api/console-routes.ts serves them. watch.html and verifier.html need no server.
 import { createHash } from 'node:crypto';
 import { copyFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';

@@ -2,16 +2,16 @@
 // evidence. Slow, unreachable, lagging or corrupt logs must never raise a tampering alert.
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { verifyEvidence } from '../../src/verify/evidence/verify.ts';
+import { verifyEvidence } from '../../src/core/verify/evidence/verify.ts';
 import {
   formatSignedSnapshot,
   parseSignedSnapshot,
   type SignedSnapshot,
-} from '../../src/protocol/proofs/proof.ts';
-import { decodeHex, decodeJson, equalBytes } from '../../src/crypto/encoding.ts';
-import { QedError, type ErrorCode } from '../../src/base/errors.ts';
-import { parseTilePath, tileBytes, type TileName } from '../../src/trees/history/tlog-tiles.ts';
-import { memoryDisk, openMemoryStore, type MemoryDisk } from '../../src/storage/memory.ts';
+} from '../../src/core/protocol/proofs/proof.ts';
+import { decodeHex, decodeJson, equalBytes } from '../../src/core/crypto/encoding.ts';
+import { QedError, type ErrorCode } from '../../src/core/base/errors.ts';
+import { parseTilePath, tileBytes, type TileName } from '../../src/core/trees/history/tlog-tiles.ts';
+import { memoryDisk, openMemoryStore, type MemoryDisk } from '../../src/server/storage/memory.ts';
 import { type AlertInput } from '../runtime/alerts/alerts.ts';
 import { trackReadiness } from '../runtime/readiness.ts';
 import { watchConditions } from '../runtime/alerts/conditions.ts';
@@ -19,7 +19,7 @@ import { type LogClient } from '../runtime/log/log-client.ts';
 import { Registry } from 'prom-client';
 import { z } from 'zod';
 import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
-import { continueTrust, parseTrust, trustKey, type TrustRoot } from '../../src/verify/trust.ts';
+import { continueTrust, parseTrust, trustKey, type TrustRoot } from '../../src/core/verify/trust.ts';
 import { type Agent } from '../runtime/agent.ts';
 import { startAuditor } from './auditor.ts';
 import { found, until } from '../../testutils/fixtures/wait-until.ts';

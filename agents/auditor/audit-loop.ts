@@ -1,29 +1,29 @@
 // Runs a pass of the auditor whenever the tracker's verified head advances, and turns its findings
 // into alerts. Snapshots that the replica covers are compared locally; the tracker proves the rest.
-import { type PrivateReaders } from '../../src/archive/private-reader.ts';
-import { QedError } from '../../src/base/errors.ts';
-import { progressLog, type Logger } from '../../src/base/logger.ts';
-import { backoffMs } from '../../src/base/retry.ts';
-import { sleep } from '../../src/base/sleep.ts';
-import { concatAll, decodeUtf8, encodeUtf8 } from '../../src/crypto/encoding.ts';
-import { formatLine, parseLine } from '../../src/gossip/snapshots.ts';
-import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { Recent } from '../../src/protocol/snapshot-conflicts.ts';
-import { corruptReplica } from '../../src/replay/audit-replica-storage.ts';
-import { proveInsideBatch, type SignedTree } from '../../src/replay/batch-end.ts';
-import { describeCheckpoint, headOf, type SignedHead } from '../../src/replay/log-source.ts';
+import { type PrivateReaders } from '../../src/server/archive/private-reader.ts';
+import { QedError } from '../../src/core/base/errors.ts';
+import { progressLog, type Logger } from '../../src/core/base/logger.ts';
+import { backoffMs } from '../../src/core/base/retry.ts';
+import { sleep } from '../../src/core/base/sleep.ts';
+import { concatAll, decodeUtf8, encodeUtf8 } from '../../src/core/crypto/encoding.ts';
+import { formatLine, parseLine } from '../../src/server/gossip/snapshots.ts';
+import { type SignedSnapshot } from '../../src/core/protocol/proofs/proof.ts';
+import { Recent } from '../../src/core/protocol/snapshot-conflicts.ts';
+import { corruptReplica } from '../../src/server/replay/audit-replica-storage.ts';
+import { proveInsideBatch, type SignedTree } from '../../src/server/replay/batch-end.ts';
+import { describeCheckpoint, headOf, type SignedHead } from '../../src/server/replay/log-source.ts';
 import {
   continuedBatch,
   describeViolation,
   implicatesLog,
   type Rule,
   type Violation,
-} from '../../src/replay/public-rules.ts';
-import { openTree } from '../../src/replay/tile-reader.ts';
-import { readEntries } from '../../src/replay/tile-source.ts';
-import { versionsFrom } from '../../src/state/payloads.ts';
-import { type Files } from '../../src/storage/archive-files.ts';
-import { entryAt, inclusionProof } from '../../src/trees/history/reader.ts';
+} from '../../src/server/replay/public-rules.ts';
+import { openTree } from '../../src/server/replay/tile-reader.ts';
+import { readEntries } from '../../src/server/replay/tile-source.ts';
+import { versionsFrom } from '../../src/server/state/payloads.ts';
+import { type Files } from '../../src/server/storage/archive-files.ts';
+import { entryAt, inclusionProof } from '../../src/core/trees/history/reader.ts';
 import { BACKLOG_MS } from '../runtime/alerts/conditions.ts';
 import { remoteError } from '../runtime/log/log-client.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
@@ -32,8 +32,8 @@ import { forkAlert } from '../runtime/snapshots/fork-alert.ts';
 import { type HeadTracker } from '../runtime/snapshots/head-tracker.ts';
 import { type Checks } from './checks.ts';
 import { isAccessDenied, READ_KEY_HINT, type Pass, type Replayer } from './pass.ts';
-import { forkEvidence, ONE_KEY, relate } from '../../src/verify/relate.ts';
-import { type TreeHead } from '../../src/verify/trust.ts';
+import { forkEvidence, ONE_KEY, relate } from '../../src/core/verify/relate.ts';
+import { type TreeHead } from '../../src/core/verify/trust.ts';
 
 export interface AuditOptions extends WatchContext, Pick<Pass, 'signal'> {
   readonly tracker: Pick<HeadTracker, 'head' | 'offer' | 'pending' | 'knownSize'>;

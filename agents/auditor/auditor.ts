@@ -1,13 +1,13 @@
 // The auditor replays the log and compares the result with the log's responses, gossip and snapshot
 // stores.
 import { randomBytes } from 'node:crypto';
-import { openPrivateReaders } from '../../src/archive/private-reader.ts';
-import { QedError, reasonOf } from '../../src/base/errors.ts';
-import { counter, gauge } from '../../src/base/metrics.ts';
-import { sleep } from '../../src/base/sleep.ts';
-import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { type BalloonEvent } from '../../src/state/hyper-disk/open-hyper.ts';
-import { type Files } from '../../src/storage/archive-files.ts';
+import { openPrivateReaders } from '../../src/server/archive/private-reader.ts';
+import { QedError, reasonOf } from '../../src/core/base/errors.ts';
+import { counter, gauge } from '../../src/core/base/metrics.ts';
+import { sleep } from '../../src/core/base/sleep.ts';
+import { type SignedSnapshot } from '../../src/core/protocol/proofs/proof.ts';
+import { type BalloonEvent } from '../../src/server/state/hyper-disk/open-hyper.ts';
+import { type Files } from '../../src/server/storage/archive-files.ts';
 import { type Agent } from '../runtime/agent.ts';
 import { followLog } from '../runtime/log/follower.ts';
 import { createLogClient } from '../runtime/log/log-client.ts';
@@ -22,7 +22,7 @@ import { createProbe } from './membership-probes.ts';
 import { openReplayer, type AuditScope } from './pass.ts';
 import { createListCheck } from './published-list.ts';
 import { createRateLimiter } from './rate-limiter.ts';
-import { Cleanup } from '../../src/base/cleanup.ts';
+import { Cleanup } from '../../src/core/base/cleanup.ts';
 import { describeCaveat } from '../../src/client/display/describe-caveat.ts';
 import { verifiedEventsGauge } from '../runtime/metrics-server.ts';
 

@@ -2,7 +2,7 @@ import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
 import { clientOf, withApi } from '../../testutils/fixtures/api-client.ts';
 import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
 import { type TestApi } from '../../testutils/fixtures/test-node.ts';
-import { SKEW_MS } from '../../src/protocol/limits.ts';
+import { SKEW_MS } from '../../src/core/protocol/limits.ts';
 import { createLogClient, type LinearizableReads } from '../runtime/log/log-client.ts';
 import { createSnapshotSource } from '../runtime/log/snapshot-source.ts';
 import { createBackdatingCheck } from './backdating.ts';

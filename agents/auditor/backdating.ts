@@ -2,11 +2,11 @@
 // payload lifetimes and the delay of a lower minimum age, and a later replay cannot detect it.
 //
 // Reads are linearizable, because a lagging node lacks entries that are correctly dated.
-import { SKEW_MS } from '../../src/protocol/limits.ts';
-import { parseList, verifyList } from '../../src/protocol/proofs/list-proof.ts';
-import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { checkSignedSnapshot } from '../../src/protocol/proofs/verify.ts';
-import { QedError } from '../../src/base/errors.ts';
+import { SKEW_MS } from '../../src/core/protocol/limits.ts';
+import { parseList, verifyList } from '../../src/core/protocol/proofs/list-proof.ts';
+import { type SignedSnapshot } from '../../src/core/protocol/proofs/proof.ts';
+import { checkSignedSnapshot } from '../../src/core/protocol/proofs/verify.ts';
+import { QedError } from '../../src/core/base/errors.ts';
 import { type LinearizableReads } from '../runtime/log/log-client.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { type RunCheck } from './checks.ts';

@@ -1,6 +1,6 @@
 import { signedLog } from '../../testutils/fixtures/signed-log.ts';
-import { QedError, type ErrorCode } from '../../src/base/errors.ts';
-import { sleep } from '../../src/base/sleep.ts';
+import { QedError, type ErrorCode } from '../../src/core/base/errors.ts';
+import { sleep } from '../../src/core/base/sleep.ts';
 import { type AlertInput } from '../runtime/alerts/alerts.ts';
 import { watchConditions } from '../runtime/alerts/conditions.ts';
 import { trackReadiness } from '../runtime/readiness.ts';

@@ -1,8 +1,8 @@
 // Repeats the checks of the auditor agent. Each has its own alert and counts towards readiness, so
 // that the success of one cannot hide the failure of another.
 import { setMaxListeners } from 'node:events';
-import { QedError } from '../../src/base/errors.ts';
-import { sleep } from '../../src/base/sleep.ts';
+import { QedError } from '../../src/core/base/errors.ts';
+import { sleep } from '../../src/core/base/sleep.ts';
 import { remoteError, type LogClient } from '../runtime/log/log-client.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { POLL_OVERDUE_MS, type Readiness } from '../runtime/readiness.ts';

@@ -1,12 +1,12 @@
 // A log can hide a hold or a longer lifetime behind an old head until the auditor has accepted a
 // missing payload as expired. Such payloads are therefore checked against later policies.
-import { isHeldIn, withPolicy } from '../../src/archive/holds.ts';
-import { eventsOfKind, type PrivateSource } from '../../src/archive/private-source.ts';
-import { QedError } from '../../src/base/errors.ts';
-import { KIND } from '../../src/protocol/entry-kinds.ts';
-import { concatAll, encodeHex, encodeU64, readU64 } from '../../src/crypto/encoding.ts';
-import { type Header } from '../../src/protocol/header.ts';
-import { AUDIT_ENTRIES, type AuditReplica } from '../../src/replay/audit-replica.ts';
+import { isHeldIn, withPolicy } from '../../src/server/archive/holds.ts';
+import { eventsOfKind, type PrivateSource } from '../../src/server/archive/private-source.ts';
+import { QedError } from '../../src/core/base/errors.ts';
+import { KIND } from '../../src/core/protocol/entry-kinds.ts';
+import { concatAll, encodeHex, encodeU64, readU64 } from '../../src/core/crypto/encoding.ts';
+import { type Header } from '../../src/core/protocol/header.ts';
+import { AUDIT_ENTRIES, type AuditReplica } from '../../src/server/replay/audit-replica.ts';
 
 const EXPIRED = Uint8Array.of(0x78, 0x70); // x p
 /** u64(expiresAt), u64(size), tenantId[16]. */

@@ -4,12 +4,12 @@ import { filesOfLog } from '../../testutils/fakes/memory-files.ts';
 import { payloadRequest } from '../../testutils/fixtures/records.ts';
 import { NATIVE, signedLog } from '../../testutils/fixtures/signed-log.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
-import { QedError } from '../../src/base/errors.ts';
-import { encodeHex, encodeUtf8 } from '../../src/crypto/encoding.ts';
-import { formatLine } from '../../src/gossip/snapshots.ts';
-import { headOf } from '../../src/replay/log-source.ts';
-import { type Files } from '../../src/storage/archive-files.ts';
-import { verifyEvidence } from '../../src/verify/evidence/verify.ts';
+import { QedError } from '../../src/core/base/errors.ts';
+import { encodeHex, encodeUtf8 } from '../../src/core/crypto/encoding.ts';
+import { formatLine } from '../../src/server/gossip/snapshots.ts';
+import { headOf } from '../../src/server/replay/log-source.ts';
+import { type Files } from '../../src/server/storage/archive-files.ts';
+import { verifyEvidence } from '../../src/core/verify/evidence/verify.ts';
 import { auditOf, build, callers, openAgent, type Forged } from './replay-matrix.suite.ts';
 
 const batches = [['alice logs in'], ['mallory steals'], ['carol logs in', 'carol logs out']].map((events) =>

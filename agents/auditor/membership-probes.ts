@@ -1,15 +1,15 @@
 // Probes the log with membership queries: random logged events must be proven present, and random
 // digests absent. Responses are verified as in the client, and their snapshots are audited.
-import { refusedProof, type Evidence } from '../../src/verify/evidence/evidence.ts';
-import { parseMembership, type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { verifyMembership, type VerifiedMembership } from '../../src/protocol/proofs/verify.ts';
-import { type AuditReplica } from '../../src/replay/audit-replica.ts';
-import { describeCheckpoint } from '../../src/replay/log-source.ts';
-import { QedError, type ErrorCode } from '../../src/base/errors.ts';
+import { refusedProof, type Evidence } from '../../src/core/verify/evidence/evidence.ts';
+import { parseMembership, type SignedSnapshot } from '../../src/core/protocol/proofs/proof.ts';
+import { verifyMembership, type VerifiedMembership } from '../../src/core/protocol/proofs/verify.ts';
+import { type AuditReplica } from '../../src/server/replay/audit-replica.ts';
+import { describeCheckpoint } from '../../src/server/replay/log-source.ts';
+import { QedError, type ErrorCode } from '../../src/core/base/errors.ts';
 import { type LogClient } from '../runtime/log/log-client.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { type RunCheck } from './checks.ts';
-import { DIGEST_BYTES } from '../../src/crypto/hash.ts';
+import { DIGEST_BYTES } from '../../src/core/crypto/hash.ts';
 
 export type ProbeKind = 'presence' | 'absence';
 export type ProbeOutcome = 'verified' | 'refused';

@@ -4,8 +4,8 @@ import { payloadRequest } from '../../testutils/fixtures/records.ts';
 import { readersOf } from '../../testutils/fixtures/replay-inputs.ts';
 import { signedLog, type SignedLog } from '../../testutils/fixtures/signed-log.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
-import { nativeHash as hash } from '../../src/crypto/hash-node.ts';
-import { trustKey, type TrustRoot } from '../../src/verify/trust.ts';
+import { nativeHash as hash } from '../../src/core/crypto/hash-node.ts';
+import { trustKey, type TrustRoot } from '../../src/core/verify/trust.ts';
 import { openReplayer } from './pass.ts';
 
 const NEXT_KEY = { origin: 'example.org/next', seed: 2 };

@@ -2,24 +2,31 @@
 // agent whenever its head advances. The replica grows only by batches that pass all checks.
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type PrivateReaders } from '../../src/archive/private-reader.ts';
-import { QedError } from '../../src/base/errors.ts';
-import { concat, decodeUtf8, encodeU64, encodeUtf8, readU64, U64_BYTES } from '../../src/crypto/encoding.ts';
-import { type Hash } from '../../src/crypto/hash.ts';
-import { type Verifier } from '../../src/crypto/vkey.ts';
+import { type PrivateReaders } from '../../src/server/archive/private-reader.ts';
+import { QedError } from '../../src/core/base/errors.ts';
+import {
+  concat,
+  decodeUtf8,
+  encodeU64,
+  encodeUtf8,
+  readU64,
+  U64_BYTES,
+} from '../../src/core/crypto/encoding.ts';
+import { type Hash } from '../../src/core/crypto/hash.ts';
+import { type Verifier } from '../../src/core/crypto/vkey.ts';
 import {
   AUDIT_ENTRIES,
   openReplica,
   type AuditReplica,
   type ReplicaOptions,
-} from '../../src/replay/audit-replica.ts';
-import { type LogSource, type SignedHead } from '../../src/replay/log-source.ts';
-import { violation, type Violation } from '../../src/replay/public-rules.ts';
-import { recheck, replay, type Progress, type ReplayOptions } from '../../src/replay/replay.ts';
-import { type Tree } from '../../src/replay/tile-reader.ts';
-import { tileSource } from '../../src/replay/tile-source.ts';
-import { pastOf, unlistedOrigin } from '../../src/verify/head.ts';
-import { type PastKey, type TrustRoot } from '../../src/verify/trust.ts';
+} from '../../src/server/replay/audit-replica.ts';
+import { type LogSource, type SignedHead } from '../../src/server/replay/log-source.ts';
+import { violation, type Violation } from '../../src/server/replay/public-rules.ts';
+import { recheck, replay, type Progress, type ReplayOptions } from '../../src/server/replay/replay.ts';
+import { type Tree } from '../../src/server/replay/tile-reader.ts';
+import { tileSource } from '../../src/server/replay/tile-source.ts';
+import { pastOf, unlistedOrigin } from '../../src/core/verify/head.ts';
+import { type PastKey, type TrustRoot } from '../../src/core/verify/trust.ts';
 import { openExpiredPayloads } from './expired-payloads.ts';
 import { openRejection } from './rejection.ts';
 import {
@@ -29,7 +36,7 @@ import {
   survivingSize,
   type Kept,
   type Relation,
-} from '../../src/verify/relate.ts';
+} from '../../src/core/verify/relate.ts';
 
 /** What is checked beyond the public data. */
 export interface AuditScope {

@@ -1,8 +1,8 @@
 // Submits each snapshot that the log lists as published to the audit.
-import { encodeU64, encodeUtf8, readU64 } from '../../src/crypto/encoding.ts';
-import { checkSignedSnapshot } from '../../src/protocol/proofs/verify.ts';
-import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { type AuditReplica } from '../../src/replay/audit-replica.ts';
+import { encodeU64, encodeUtf8, readU64 } from '../../src/core/crypto/encoding.ts';
+import { checkSignedSnapshot } from '../../src/core/protocol/proofs/verify.ts';
+import { type SignedSnapshot } from '../../src/core/protocol/proofs/proof.ts';
+import { type AuditReplica } from '../../src/server/replay/audit-replica.ts';
 import { type LogClient } from '../runtime/log/log-client.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { isSignedBy } from '../runtime/snapshots/signatures.ts';

@@ -2,9 +2,9 @@
 // erase it before the next run. A file is used because a store rejects all writes after a failure.
 import { appendFileSync, existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { writeFileAtomicSync } from '../../src/base/atomic-file.ts';
-import { QedError, reasonOf } from '../../src/base/errors.ts';
-import { sleep } from '../../src/base/sleep.ts';
+import { writeFileAtomicSync } from '../../src/core/base/atomic-file.ts';
+import { QedError, reasonOf } from '../../src/core/base/errors.ts';
+import { sleep } from '../../src/core/base/sleep.ts';
 
 const FILE = 'rejected.txt';
 const RETRY_MS = 1_000;

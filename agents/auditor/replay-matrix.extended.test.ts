@@ -1,7 +1,7 @@
-import { BATCH_EVENTS_MAX } from '../../src/protocol/limits.ts';
-import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { AUDIT_ENTRIES } from '../../src/replay/audit-replica.ts';
-import { verifyEvidence } from '../../src/verify/evidence/verify.ts';
+import { BATCH_EVENTS_MAX } from '../../src/core/protocol/limits.ts';
+import { parseSignedSnapshot } from '../../src/core/protocol/proofs/proof.ts';
+import { AUDIT_ENTRIES } from '../../src/server/replay/audit-replica.ts';
+import { verifyEvidence } from '../../src/core/verify/evidence/verify.ts';
 import { ForgedHyperTree, forgeries } from '../../testutils/adversarial/forgeries/forged-hyper-tree.ts';
 import { filesOfLog } from '../../testutils/fakes/memory-files.ts';
 import { seededRandom } from '../../testutils/fixtures/random.ts';

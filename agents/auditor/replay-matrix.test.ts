@@ -1,12 +1,12 @@
 // Rule violations, scopes and missing payloads, as the callers of the replay pipeline report them.
 import { mkdirSync, rmdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { QedError } from '../../src/base/errors.ts';
-import { type PayloadReader } from '../../src/replay/log-source.ts';
+import { QedError } from '../../src/core/base/errors.ts';
+import { type PayloadReader } from '../../src/server/replay/log-source.ts';
 import { filesOfLog } from '../../testutils/fakes/memory-files.ts';
 import { payloadRequest } from '../../testutils/fixtures/records.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
-import { type Files } from '../../src/storage/archive-files.ts';
+import { type Files } from '../../src/server/storage/archive-files.ts';
 import { erasureOf, retention } from '../../testutils/fixtures/replay-inputs.ts';
 import { ruleViolations, type Scenario } from '../../testutils/adversarial/forgeries/rule-violations.ts';
 import {

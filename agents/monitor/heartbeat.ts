@@ -5,11 +5,11 @@
 // but not an attacker who replays an old head. With a policy, freshness is the quorum's cosignature
 // time, which resists replay, so heads fetched over HTTP count too. With neither gossip nor a
 // policy, only reachability is checked.
-import { SKEW_MS } from '../../src/protocol/limits.ts';
-import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { quorumTimeOf, type Policy } from '../../src/crypto/policy.ts';
-import { type Primitives } from '../../src/protocol/proofs/verify.ts';
-import { type Received } from '../../src/gossip/snapshots.ts';
+import { SKEW_MS } from '../../src/core/protocol/limits.ts';
+import { type SignedSnapshot } from '../../src/core/protocol/proofs/proof.ts';
+import { quorumTimeOf, type Policy } from '../../src/core/crypto/policy.ts';
+import { type Primitives } from '../../src/core/protocol/proofs/verify.ts';
+import { type Received } from '../../src/server/gossip/snapshots.ts';
 import { type Readiness } from '../runtime/readiness.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { type Poll } from '../runtime/log/follower.ts';

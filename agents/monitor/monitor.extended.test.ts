@@ -3,9 +3,9 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { createKeyFiles } from '../../src/crypto/keys.ts';
-import { createLogSigner } from '../../src/crypto/signer.ts';
-import { LOG_KEY } from '../../src/crypto/vkey.ts';
+import { createKeyFiles } from '../../src/core/crypto/keys.ts';
+import { createLogSigner } from '../../src/core/crypto/signer.ts';
+import { LOG_KEY } from '../../src/core/crypto/vkey.ts';
 import { qedProcesses, waitForResponse } from '../../testutils/e2e/harness/processes.ts';
 import { freePort } from '../../testutils/fixtures/temp.ts';
 import { found, until } from '../../testutils/fixtures/wait-until.ts';

@@ -3,21 +3,21 @@
 // tampering alert.
 import pino from 'pino';
 import { Registry } from 'prom-client';
-import { verifyEvidence } from '../../src/verify/evidence/verify.ts';
+import { verifyEvidence } from '../../src/core/verify/evidence/verify.ts';
 import {
   parseSignedSnapshot,
   type SignedSnapshot,
   type SignedSnapshotJson,
-} from '../../src/protocol/proofs/proof.ts';
+} from '../../src/core/protocol/proofs/proof.ts';
 import { type Transport } from '../../src/client/transport/transport.ts';
-import { decodeUtf8, encodeHex } from '../../src/crypto/encoding.ts';
-import { addSignatures } from '../../src/crypto/note.ts';
-import { parsePolicy, type Policy } from '../../src/crypto/policy.ts';
-import { formatVkey } from '../../src/crypto/vkey.ts';
-import { errorTable, type ErrorCode } from '../../src/base/errors.ts';
-import { type Heads, type Received } from '../../src/gossip/snapshots.ts';
-import { parseTilePath, tileBytes } from '../../src/trees/history/tlog-tiles.ts';
-import { memoryDisk, openMemoryStore, type MemoryDisk } from '../../src/storage/memory.ts';
+import { decodeUtf8, encodeHex } from '../../src/core/crypto/encoding.ts';
+import { addSignatures } from '../../src/core/crypto/note.ts';
+import { parsePolicy, type Policy } from '../../src/core/crypto/policy.ts';
+import { formatVkey } from '../../src/core/crypto/vkey.ts';
+import { errorTable, type ErrorCode } from '../../src/core/base/errors.ts';
+import { type Heads, type Received } from '../../src/server/gossip/snapshots.ts';
+import { parseTilePath, tileBytes } from '../../src/core/trees/history/tlog-tiles.ts';
+import { memoryDisk, openMemoryStore, type MemoryDisk } from '../../src/server/storage/memory.ts';
 import { type Agent } from '../runtime/agent.ts';
 import { type AlertInput } from '../runtime/alerts/alerts.ts';
 import { trackReadiness, type Readiness } from '../runtime/readiness.ts';
@@ -34,7 +34,7 @@ import { seededRandom } from '../../testutils/fixtures/random.ts';
 import { NATIVE, signedLog, witness, type SignedLog } from '../../testutils/fixtures/signed-log.ts';
 import { logOf } from '../../testutils/fakes/stub-log.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
-import { continueTrust, parseTrust, trustKey, type TrustRoot } from '../../src/verify/trust.ts';
+import { continueTrust, parseTrust, trustKey, type TrustRoot } from '../../src/core/verify/trust.ts';
 
 const log = logOf(40);
 /**

@@ -3,7 +3,7 @@
 // gossip.
 //
 // Tampering alerts carry evidence that is verifiable with the vkey alone.
-import { repeat } from '../../src/base/sleep.ts';
+import { repeat } from '../../src/core/base/sleep.ts';
 import { type Agent } from '../runtime/agent.ts';
 import { followTiming, type FollowTiming } from '../runtime/log/follower.ts';
 import { startRole } from '../runtime/role.ts';
@@ -15,7 +15,7 @@ import { trackHeartbeat } from './heartbeat.ts';
 import { watchNodes } from './node-checks.ts';
 import { registerMetrics, statusOf, type MonitorComponents } from './status.ts';
 import { watchStores } from './store-checks.ts';
-import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
+import { type SignedSnapshot } from '../../src/core/protocol/proofs/proof.ts';
 
 export interface MonitorOptions {
   /** Configured nodes of the log. */

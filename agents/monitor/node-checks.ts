@@ -5,7 +5,7 @@
 // A discovered address is retired once it fails and no working node lists it. It is still probed,
 // and watched again if it returns. Configured addresses are never retired.
 import { z } from 'zod';
-import { formatVkey } from '../../src/crypto/vkey.ts';
+import { formatVkey } from '../../src/core/crypto/vkey.ts';
 import { dialable } from '../../src/client/transport/node-pool.ts';
 import { type Transport } from '../../src/client/transport/transport.ts';
 import { createLogClient } from '../runtime/log/log-client.ts';

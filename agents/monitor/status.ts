@@ -1,6 +1,6 @@
 // The monitor's GET /status fields and metrics.
 import { type Registry } from 'prom-client';
-import { gauge, gauges } from '../../src/base/metrics.ts';
+import { gauge, gauges } from '../../src/core/base/metrics.ts';
 import { type Journal } from '../runtime/snapshots/journal.ts';
 import { type Conditions } from '../runtime/alerts/conditions.ts';
 import { type WatchedNode } from './node-checks.ts';

@@ -1,7 +1,7 @@
 // Adds snapshots from stores to the journal, which compares them with those from gossip and the
 // log. A signed conflicting snapshot, whether the store served or rejected it, is evidence of a
 // fork.
-import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
+import { type SignedSnapshot } from '../../src/core/protocol/proofs/proof.ts';
 import { type Transport } from '../../src/client/transport/transport.ts';
 import { conflictAlert } from '../runtime/snapshots/fork-alert.ts';
 import { type Journal } from '../runtime/snapshots/journal.ts';

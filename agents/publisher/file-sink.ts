@@ -2,8 +2,8 @@
 // partial line and skips lines that were written but not yet recorded as delivered.
 import { open, type FileHandle } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { syncDirectory } from '../../src/base/atomic-file.ts';
-import { parseLine, SNAPSHOT_BYTES_MAX } from '../../src/gossip/snapshots.ts';
+import { syncDirectory } from '../../src/core/base/atomic-file.ts';
+import { parseLine, SNAPSHOT_BYTES_MAX } from '../../src/server/gossip/snapshots.ts';
 import { originOf, requireOrigin } from '../runtime/snapshots/signatures.ts';
 import { type SnapshotLine } from '../runtime/snapshots/snapshot-index.ts';
 import { sinkError, type Sink } from './sink.ts';

@@ -1,11 +1,11 @@
 // The publisher delivers every published snapshot to all sinks, at least once and in order. Sinks
 // do not wait for each other. If a snapshot contradicts another one, even one in a sink, that is an
 // alert with both as evidence.
-import { reasonOf } from '../../src/base/errors.ts';
-import { Mutex } from '../../src/base/mutex.ts';
-import { repeat } from '../../src/base/sleep.ts';
+import { reasonOf } from '../../src/core/base/errors.ts';
+import { Mutex } from '../../src/core/base/mutex.ts';
+import { repeat } from '../../src/core/base/sleep.ts';
 import { type Agent } from '../runtime/agent.ts';
-import { counter, gauges } from '../../src/base/metrics.ts';
+import { counter, gauges } from '../../src/core/base/metrics.ts';
 import { startDeliveryWorker, type DeliveryWorker } from '../runtime/delivery/delivery-worker.ts';
 import { conflictAlert } from '../runtime/snapshots/fork-alert.ts';
 import { type Contradiction } from '../runtime/snapshots/snapshot-index.ts';

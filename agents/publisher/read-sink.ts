@@ -2,8 +2,8 @@
 import { createReadStream, existsSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { type Database } from 'node-sqlite3-wasm';
-import { QedError, reasonOf } from '../../src/base/errors.ts';
-import { parseLine } from '../../src/gossip/snapshots.ts';
+import { QedError, reasonOf } from '../../src/core/base/errors.ts';
+import { parseLine } from '../../src/server/gossip/snapshots.ts';
 import { type SinkName } from './sink.ts';
 import { openDatabase, signaturesOf } from './sqlite-sink.ts';
 

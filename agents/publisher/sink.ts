@@ -1,7 +1,7 @@
 // The sink interface and its command-line syntax. A sink receives snapshots in journal order,
 // possibly with duplicates after a crash, and stores them durably.
-import { QedError } from '../../src/base/errors.ts';
-import { splitAddress } from '../../src/gossip/address.ts';
+import { QedError } from '../../src/core/base/errors.ts';
+import { splitAddress } from '../../src/server/gossip/address.ts';
 import { type SnapshotLine } from '../runtime/snapshots/snapshot-index.ts';
 
 export interface Sink {

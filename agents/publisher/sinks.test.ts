@@ -5,8 +5,8 @@ import fs, { appendFileSync, existsSync, mkdirSync, readFileSync, renameSync, wr
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { WebSocket } from 'ws';
-import { formatLine } from '../../src/gossip/snapshots.ts';
-import { openMemoryStore } from '../../src/storage/memory.ts';
+import { formatLine } from '../../src/server/gossip/snapshots.ts';
+import { openMemoryStore } from '../../src/server/storage/memory.ts';
 import { type Transport } from '../../src/client/transport/transport.ts';
 import { type SnapshotLine } from '../runtime/snapshots/snapshot-index.ts';
 import { openJournal, type Journal } from '../runtime/snapshots/journal.ts';
@@ -21,7 +21,7 @@ import { NATIVE, signedLog, type SignedLog } from '../../testutils/fixtures/sign
 import { logOf } from '../../testutils/fakes/stub-log.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
-import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
+import { parseSignedSnapshot } from '../../src/core/protocol/proofs/proof.ts';
 
 const log = logOf(50);
 const other = logOf(50, 2);

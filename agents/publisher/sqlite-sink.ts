@@ -12,14 +12,14 @@
 import fs, { existsSync, rmdirSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { type Database } from 'node-sqlite3-wasm';
-import { contradict } from '../../src/protocol/snapshot-conflicts.ts';
-import { checkSignedSnapshot, type Trust } from '../../src/protocol/proofs/verify.ts';
-import { QedError } from '../../src/base/errors.ts';
+import { contradict } from '../../src/core/protocol/snapshot-conflicts.ts';
+import { checkSignedSnapshot, type Trust } from '../../src/core/protocol/proofs/verify.ts';
+import { QedError } from '../../src/core/base/errors.ts';
 import { type Contradiction, type SnapshotLine } from '../runtime/snapshots/snapshot-index.ts';
-import { parseLine } from '../../src/gossip/snapshots.ts';
-import { nativePrimitives } from '../../src/crypto/primitives-node.ts';
+import { parseLine } from '../../src/server/gossip/snapshots.ts';
+import { nativePrimitives } from '../../src/core/crypto/primitives-node.ts';
 import { sinkError, type Sink } from './sink.ts';
-import { tryLock } from '../../src/archive/store/untrusted-paths.ts';
+import { tryLock } from '../../src/server/archive/store/untrusted-paths.ts';
 import { originOf, requireOrigin } from '../runtime/snapshots/signatures.ts';
 
 const TABLE = `

@@ -1,15 +1,15 @@
 // Delivers to a snapshot store with POST /batch. A conflicting snapshot in the store is reported as
 // a fork, and delivery continues. A conflict that the store does not show is a failed delivery.
-import { trimTrailingSlashes } from '../../src/base/address.ts';
-import { QedError } from '../../src/base/errors.ts';
-import { fieldsOf } from '../../src/base/json.ts';
-import { httpRequest, requireSuccess } from '../../src/base/http/http-client.ts';
-import { type Transport } from '../../src/base/http/transport.ts';
-import { contradict } from '../../src/protocol/snapshot-conflicts.ts';
-import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { checkSignedSnapshot, type Primitives, type Trust } from '../../src/protocol/proofs/verify.ts';
-import { decodeUtf8, encodeUtf8, decodeJson } from '../../src/crypto/encoding.ts';
-import { parseLine } from '../../src/gossip/snapshots.ts';
+import { trimTrailingSlashes } from '../../src/core/base/address.ts';
+import { QedError } from '../../src/core/base/errors.ts';
+import { fieldsOf } from '../../src/core/base/json.ts';
+import { httpRequest, requireSuccess } from '../../src/core/base/http/http-client.ts';
+import { type Transport } from '../../src/core/base/http/transport.ts';
+import { contradict } from '../../src/core/protocol/snapshot-conflicts.ts';
+import { parseSignedSnapshot } from '../../src/core/protocol/proofs/proof.ts';
+import { checkSignedSnapshot, type Primitives, type Trust } from '../../src/core/protocol/proofs/verify.ts';
+import { decodeUtf8, encodeUtf8, decodeJson } from '../../src/core/crypto/encoding.ts';
+import { parseLine } from '../../src/server/gossip/snapshots.ts';
 import { type Contradiction, type SnapshotLine } from '../runtime/snapshots/snapshot-index.ts';
 import { type Sink } from './sink.ts';
 import { originOf, requireOrigin } from '../runtime/snapshots/signatures.ts';

@@ -8,14 +8,14 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { promisify } from 'node:util';
 import { type WebSocket } from 'ws';
-import { decodeDecimal } from '../../src/crypto/encoding.ts';
-import { QedError, reasonOf } from '../../src/base/errors.ts';
+import { decodeDecimal } from '../../src/core/crypto/encoding.ts';
+import { QedError, reasonOf } from '../../src/core/base/errors.ts';
 import { type Journal } from '../runtime/snapshots/journal.ts';
-import { boundPort } from '../../src/base/address.ts';
-import { affordableConnections } from '../../src/base/file-descriptors.ts';
-import { limitConnections } from '../../src/http/connections/connection-limit.ts';
-import { RANK } from '../../src/http/connections/fair-pool.ts';
-import { formatAddress } from '../../src/http/listen.ts';
+import { boundPort } from '../../src/core/base/address.ts';
+import { affordableConnections } from '../../src/core/base/file-descriptors.ts';
+import { limitConnections } from '../../src/server/http-toolkit/connections/connection-limit.ts';
+import { RANK } from '../../src/server/http-toolkit/connections/fair-pool.ts';
+import { formatAddress } from '../../src/server/http-toolkit/listen.ts';
 import { type Sink } from './sink.ts';
 
 export interface WsOptions {

@@ -5,37 +5,42 @@
 import { join } from 'node:path';
 import { type FastifyBaseLogger } from 'fastify';
 import { Registry } from 'prom-client';
-import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { type Primitives } from '../../src/protocol/proofs/verify.ts';
-import { nativePrimitives as primitives } from '../../src/crypto/primitives-node.ts';
-import { type TrustRoot } from '../../src/verify/trust.ts';
-import { describeMembersEvent, registerGossipMetrics } from '../../src/gossip/metrics.ts';
-import { type Gossip } from '../../src/gossip/gossip.ts';
-import { startMembership, type AgentState, type Member } from '../../src/gossip/members.ts';
-import { openGossip, portOf } from '../../src/gossip/open.ts';
-import { joinSnapshots, subscribeHeads, type Heads, type Received } from '../../src/gossip/snapshots.ts';
-import { proxyAwareTransport } from '../../src/http/proxy-node.ts';
-import { formatAddress, listen, type ListenConfig } from '../../src/http/listen.ts';
-import { registerDiskMetrics, registerProcessMetrics } from '../../src/http/metrics.ts';
-import { withPublicCas } from '../../src/http/outbound.ts';
-import { checkProxyFor } from '../../src/http/proxy-settings.ts';
-import { openLevelStore } from '../../src/storage/level.ts';
-import { QedError, reasonOf } from '../../src/base/errors.ts';
-import { openMemoryStore } from '../../src/storage/memory.ts';
-import { type Store } from '../../src/storage/store.ts';
+import { type SignedSnapshot } from '../../src/core/protocol/proofs/proof.ts';
+import { type Primitives } from '../../src/core/protocol/proofs/verify.ts';
+import { nativePrimitives as primitives } from '../../src/core/crypto/primitives-node.ts';
+import { type TrustRoot } from '../../src/core/verify/trust.ts';
+import { describeMembersEvent, registerGossipMetrics } from '../../src/server/gossip/metrics.ts';
+import { type Gossip } from '../../src/server/gossip/gossip.ts';
+import { startMembership, type AgentState, type Member } from '../../src/server/gossip/members.ts';
+import { openGossip, portOf } from '../../src/server/gossip/open.ts';
+import {
+  joinSnapshots,
+  subscribeHeads,
+  type Heads,
+  type Received,
+} from '../../src/server/gossip/snapshots.ts';
+import { proxyAwareTransport } from '../../src/server/http-toolkit/proxy-node.ts';
+import { formatAddress, listen, type ListenConfig } from '../../src/server/http-toolkit/listen.ts';
+import { registerDiskMetrics, registerProcessMetrics } from '../../src/server/http-toolkit/metrics.ts';
+import { withPublicCas } from '../../src/server/http-toolkit/outbound.ts';
+import { checkProxyFor } from '../../src/server/http-toolkit/proxy-settings.ts';
+import { openLevelStore } from '../../src/server/storage/level.ts';
+import { QedError, reasonOf } from '../../src/core/base/errors.ts';
+import { openMemoryStore } from '../../src/server/storage/memory.ts';
+import { type Store } from '../../src/server/storage/store.ts';
 import { reportUnmet, trackReadiness, type Readiness } from './readiness.ts';
 import { watchWrites } from './watch-writes.ts';
 import { openAlerts, type Alert, type AlertInput, type AlertKind, type Alerts } from './alerts/alerts.ts';
 import { watchConditions, type Conditions } from './alerts/conditions.ts';
 import { openRunRecord } from './alerts/run-record.ts';
-import { repeat } from '../../src/base/sleep.ts';
+import { repeat } from '../../src/core/base/sleep.ts';
 import { openEvidence, type EvidenceFiles } from './alerts/evidence-files.ts';
 import { buildMetricsServer, type Health } from './metrics-server.ts';
-import { gauge, gauges, counters } from '../../src/base/metrics.ts';
+import { gauge, gauges, counters } from '../../src/core/base/metrics.ts';
 import { openAgentIdentity, type AgentIdentity } from './identity.ts';
 import { openTrustResolver, watchVkey, type TrustedLog, type TrustResolver } from './log/resolve-trust.ts';
 import { createSnapshotSource, gossipAddressOf, type SnapshotSource } from './log/snapshot-source.ts';
-import { Cleanup } from '../../src/base/cleanup.ts';
+import { Cleanup } from '../../src/core/base/cleanup.ts';
 import { type Transport } from '../../src/client/transport/transport.ts';
 
 export interface AgentOptions {

@@ -2,10 +2,10 @@
 // the agent in gossip and signs its alerts.
 import { generateKeyPairSync, type KeyObject } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { publicKeyOf } from '../../src/crypto/ed25519-node.ts';
-import { encodeHex } from '../../src/crypto/encoding.ts';
-import { createKeyFiles, readPrivateKey } from '../../src/crypto/keys.ts';
-import { createVerifier, formatVkey, LOG_KEY, type Verifier } from '../../src/crypto/vkey.ts';
+import { publicKeyOf } from '../../src/core/crypto/ed25519-node.ts';
+import { encodeHex } from '../../src/core/crypto/encoding.ts';
+import { createKeyFiles, readPrivateKey } from '../../src/core/crypto/keys.ts';
+import { createVerifier, formatVkey, LOG_KEY, type Verifier } from '../../src/core/crypto/vkey.ts';
 
 export interface AgentIdentity {
   readonly privateKey: KeyObject;

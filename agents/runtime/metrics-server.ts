@@ -3,10 +3,10 @@
 // /healthcheck returns 200 if healthy, 409 if tampering is proven, and 503 if a check failed or
 // has not succeeded recently.
 import { type Registry } from 'prom-client';
-import { createApp, type App, type AppOptions } from '../../src/http/create-server.ts';
-import { livenessRoute, metricsRoute, PROBE } from '../../src/http/monitoring-routes.ts';
+import { createApp, type App, type AppOptions } from '../../src/server/http-toolkit/create-server.ts';
+import { livenessRoute, metricsRoute, PROBE } from '../../src/server/http-toolkit/monitoring-routes.ts';
 import { type Readiness } from './readiness.ts';
-import { gauge } from '../../src/base/metrics.ts';
+import { gauge } from '../../src/core/base/metrics.ts';
 
 export type Health = 'ready' | 'tampering' | 'degraded';
 

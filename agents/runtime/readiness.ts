@@ -2,8 +2,8 @@
 // not failures, so a loop that hangs, throws or never starts cannot leave the agent ready.
 //
 // Nothing is persisted: after a restart, every check must succeed again.
-import { type Checkpoint } from '../../src/crypto/checkpoint.ts';
-import { isSameTree, signedSize, verifiedAt, type HeadState } from '../../src/verify/tracker.ts';
+import { type Checkpoint } from '../../src/core/crypto/checkpoint.ts';
+import { isSameTree, signedSize, verifiedAt, type HeadState } from '../../src/core/verify/tracker.ts';
 import { BACKLOG_MS, type Conditions } from './alerts/conditions.ts';
 
 /** Time by which a poll may be late. Slow responses can delay it without any request failing. */

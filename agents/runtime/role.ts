@@ -1,5 +1,5 @@
 // Starts an agent's role once the log is known.
-import { QedError, reasonOf } from '../../src/base/errors.ts';
+import { QedError, reasonOf } from '../../src/core/base/errors.ts';
 import { type Agent } from './agent.ts';
 import { type TrustedLog } from './log/resolve-trust.ts';
 

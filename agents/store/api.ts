@@ -4,18 +4,24 @@
 import { type FastifyBaseLogger } from 'fastify';
 import { Registry } from 'prom-client';
 import { z } from 'zod';
-import { RESPONSE_BYTES_MAX } from '../../src/base/http/transport.ts';
-import { parseSignedSnapshot, type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { QedError } from '../../src/base/errors.ts';
-import { formatLine, parseLine, SNAPSHOT_BYTES_MAX } from '../../src/gossip/snapshots.ts';
-import { type Access } from '../../src/http/auth.ts';
-import { refuseUnknownParameters, validate } from '../../src/http/validation.ts';
-import { createApp, sendJson, type App, type HttpLimits, type Tls } from '../../src/http/create-server.ts';
-import { requestSeconds } from '../../src/http/metrics.ts';
-import { decimal } from '../../src/http/schemas.ts';
-import { gauge } from '../../src/base/metrics.ts';
+import { RESPONSE_BYTES_MAX } from '../../src/core/base/http/transport.ts';
+import { parseSignedSnapshot, type SignedSnapshot } from '../../src/core/protocol/proofs/proof.ts';
+import { QedError } from '../../src/core/base/errors.ts';
+import { formatLine, parseLine, SNAPSHOT_BYTES_MAX } from '../../src/server/gossip/snapshots.ts';
+import { type Access } from '../../src/server/http-toolkit/auth.ts';
+import { refuseUnknownParameters, validate } from '../../src/server/http-toolkit/validation.ts';
+import {
+  createApp,
+  sendJson,
+  type App,
+  type HttpLimits,
+  type Tls,
+} from '../../src/server/http-toolkit/create-server.ts';
+import { requestSeconds } from '../../src/server/http-toolkit/metrics.ts';
+import { decimal } from '../../src/server/http-toolkit/schemas.ts';
+import { gauge } from '../../src/core/base/metrics.ts';
 import { type SnapshotDatabase } from './database.ts';
-import { DEFAULT_JSON_LIMITS, jsonBody } from '../../src/http/request-body.ts';
+import { DEFAULT_JSON_LIMITS, jsonBody } from '../../src/server/http-toolkit/request-body.ts';
 
 const BATCH_MAX = 1_000;
 /** A signed snapshot has up to 64 hashes and a few fields. */

@@ -1,6 +1,6 @@
 // A store can neither invent a conflict nor hide one behind a malformed response.
 import { type Transport } from '../../src/client/transport/transport.ts';
-import { encodeUtf8 } from '../../src/crypto/encoding.ts';
+import { encodeUtf8 } from '../../src/core/crypto/encoding.ts';
 import { NATIVE, signedLog } from '../../testutils/fixtures/signed-log.ts';
 import { createSnapshotSource } from '../runtime/log/snapshot-source.ts';
 import { conflictsOf } from './conflicts.ts';

@@ -1,11 +1,11 @@
 // Fetches the snapshots that a store rejected as conflicting. A pair signed by the log proves a
 // fork.
-import { fieldOf, fieldsOf } from '../../src/base/json.ts';
-import { contradict } from '../../src/protocol/snapshot-conflicts.ts';
-import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { checkSignedSnapshot, type Primitives } from '../../src/protocol/proofs/verify.ts';
-import { type Verifier } from '../../src/crypto/vkey.ts';
-import { QedError } from '../../src/base/errors.ts';
+import { fieldOf, fieldsOf } from '../../src/core/base/json.ts';
+import { contradict } from '../../src/core/protocol/snapshot-conflicts.ts';
+import { parseSignedSnapshot } from '../../src/core/protocol/proofs/proof.ts';
+import { checkSignedSnapshot, type Primitives } from '../../src/core/protocol/proofs/verify.ts';
+import { type Verifier } from '../../src/core/crypto/vkey.ts';
+import { QedError } from '../../src/core/base/errors.ts';
 import { type Contradiction } from '../runtime/snapshots/snapshot-index.ts';
 import { type SnapshotSource } from '../runtime/log/snapshot-source.ts';
 

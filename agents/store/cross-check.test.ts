@@ -1,10 +1,10 @@
 // Threat 21: stores that serve unsigned or conflicting snapshots, lose snapshots, lag or are down.
-import { parseSignedSnapshot, type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { QedError } from '../../src/base/errors.ts';
+import { parseSignedSnapshot, type SignedSnapshot } from '../../src/core/protocol/proofs/proof.ts';
+import { QedError } from '../../src/core/base/errors.ts';
 import { type AlertInput } from '../runtime/alerts/alerts.ts';
 import { trackReadiness, type Readiness } from '../runtime/readiness.ts';
 import { watchConditions } from '../runtime/alerts/conditions.ts';
-import { openMemoryStore } from '../../src/storage/memory.ts';
+import { openMemoryStore } from '../../src/server/storage/memory.ts';
 import { openInventory } from './inventory.ts';
 import { watchStore, type StoreWatch, type StoreWatchOptions } from './cross-check.ts';
 import { NATIVE, signedLog } from '../../testutils/fixtures/signed-log.ts';

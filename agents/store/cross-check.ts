@@ -4,13 +4,13 @@
 //
 // The watch resumes where an earlier run stopped. While it is far behind, it reads the store's
 // newest snapshots first, so that they do not wait for the old ones.
-import { repeat } from '../../src/base/sleep.ts';
-import { contradict, Recent } from '../../src/protocol/snapshot-conflicts.ts';
-import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { encodeUtf8 } from '../../src/crypto/encoding.ts';
-import { QedError, type ErrorCode } from '../../src/base/errors.ts';
-import { parseLine } from '../../src/gossip/snapshots.ts';
-import { type Store } from '../../src/storage/store.ts';
+import { repeat } from '../../src/core/base/sleep.ts';
+import { contradict, Recent } from '../../src/core/protocol/snapshot-conflicts.ts';
+import { type SignedSnapshot } from '../../src/core/protocol/proofs/proof.ts';
+import { encodeUtf8 } from '../../src/core/crypto/encoding.ts';
+import { QedError, type ErrorCode } from '../../src/core/base/errors.ts';
+import { parseLine } from '../../src/server/gossip/snapshots.ts';
+import { type Store } from '../../src/server/storage/store.ts';
 import { POLL_OVERDUE_MS, type Readiness } from '../runtime/readiness.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { type Journal } from '../runtime/snapshots/journal.ts';

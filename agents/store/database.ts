@@ -6,10 +6,10 @@
 //
 // Each delivery names the version of the snapshot before it. If that snapshot never arrives, there
 // is a gap.
-import { fieldOf, fieldsOf } from '../../src/base/json.ts';
-import { Mutex } from '../../src/base/mutex.ts';
-import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { checkSignedSnapshot, type Trust } from '../../src/protocol/proofs/verify.ts';
+import { fieldOf, fieldsOf } from '../../src/core/base/json.ts';
+import { Mutex } from '../../src/core/base/mutex.ts';
+import { type SignedSnapshot } from '../../src/core/protocol/proofs/proof.ts';
+import { checkSignedSnapshot, type Trust } from '../../src/core/protocol/proofs/verify.ts';
 import {
   concat,
   encodeHex,
@@ -18,16 +18,16 @@ import {
   equalBytes,
   readU64,
   U64_BYTES,
-} from '../../src/crypto/encoding.ts';
-import { nativePrimitives as primitives } from '../../src/crypto/primitives-node.ts';
-import { ifValid, QedError } from '../../src/base/errors.ts';
-import { formatLine } from '../../src/gossip/snapshots.ts';
-import { rowKey, rowsOf } from '../../src/storage/numbered-rows.ts';
-import { del, put, type Span, type Store, type Write } from '../../src/storage/store.ts';
+} from '../../src/core/crypto/encoding.ts';
+import { nativePrimitives as primitives } from '../../src/core/crypto/primitives-node.ts';
+import { ifValid, QedError } from '../../src/core/base/errors.ts';
+import { formatLine } from '../../src/server/gossip/snapshots.ts';
+import { rowKey, rowsOf } from '../../src/server/storage/numbered-rows.ts';
+import { del, put, type Span, type Store, type Write } from '../../src/server/storage/store.ts';
 import { openQueue } from '../runtime/delivery/queue.ts';
 import { openSnapshotIndex, textOf } from '../runtime/snapshots/snapshot-index.ts';
 import { originOf, requireOrigin } from '../runtime/snapshots/signatures.ts';
-import { verifyEvidence } from '../../src/verify/evidence/verify.ts';
+import { verifyEvidence } from '../../src/core/verify/evidence/verify.ts';
 import { RECENT_SNAPSHOTS } from './thinning-rule.ts';
 import { Thinning } from './thinning.ts';
 

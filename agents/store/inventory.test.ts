@@ -1,6 +1,6 @@
 // Compares the inventory with a plain list, and has it follow the thinning of a very dense store.
-import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { openMemoryStore } from '../../src/storage/memory.ts';
+import { parseSignedSnapshot } from '../../src/core/protocol/proofs/proof.ts';
+import { openMemoryStore } from '../../src/server/storage/memory.ts';
 import { seededRandom } from '../../testutils/fixtures/random.ts';
 import { NATIVE, signedLog } from '../../testutils/fixtures/signed-log.ts';
 import { FINGERPRINT_BYTES, openInventory, type Item } from './inventory.ts';

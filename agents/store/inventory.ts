@@ -2,9 +2,16 @@
 // the agent proves each snapshot once, and notices a deletion even if it was stopped at the time.
 //
 // Items are saved in chunks of neighbouring versions. Memory holds only where each chunk begins.
-import { bisect } from '../../src/base/bisect.ts';
-import { concat, concatAll, encodeU64, encodeUtf8, readU64, U64_BYTES } from '../../src/crypto/encoding.ts';
-import { del, put, putNumber, readNumber, type Store } from '../../src/storage/store.ts';
+import { bisect } from '../../src/core/base/bisect.ts';
+import {
+  concat,
+  concatAll,
+  encodeU64,
+  encodeUtf8,
+  readU64,
+  U64_BYTES,
+} from '../../src/core/crypto/encoding.ts';
+import { del, put, putNumber, readNumber, type Store } from '../../src/server/storage/store.ts';
 import { type Position } from './thinning-rule.ts';
 
 export const FINGERPRINT_BYTES = 16;

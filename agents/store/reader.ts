@@ -3,11 +3,11 @@
 //
 // A store lists by version, not by arrival, so snapshots can be inserted among those that were
 // read, or deleted. The reader therefore lists the whole store again and again, slowly.
-import { QedError, type ErrorCode } from '../../src/base/errors.ts';
-import { encodeUtf8, equalBytes } from '../../src/crypto/encoding.ts';
-import { formatLine } from '../../src/gossip/snapshots.ts';
-import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { checkSignedSnapshot } from '../../src/protocol/proofs/verify.ts';
+import { QedError, type ErrorCode } from '../../src/core/base/errors.ts';
+import { encodeUtf8, equalBytes } from '../../src/core/crypto/encoding.ts';
+import { formatLine } from '../../src/server/gossip/snapshots.ts';
+import { type SignedSnapshot } from '../../src/core/protocol/proofs/proof.ts';
+import { checkSignedSnapshot } from '../../src/core/protocol/proofs/verify.ts';
 import { type SnapshotSource } from '../runtime/log/snapshot-source.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { originOf, requireOrigin } from '../runtime/snapshots/signatures.ts';

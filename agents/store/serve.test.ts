@@ -2,10 +2,10 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import pino from 'pino';
-import { encodeUtf8 } from '../../src/crypto/encoding.ts';
-import { openLevelStore } from '../../src/storage/level.ts';
-import { rowKey } from '../../src/storage/numbered-rows.ts';
-import { put } from '../../src/storage/store.ts';
+import { encodeUtf8 } from '../../src/core/crypto/encoding.ts';
+import { openLevelStore } from '../../src/server/storage/level.ts';
+import { rowKey } from '../../src/server/storage/numbered-rows.ts';
+import { put } from '../../src/server/storage/store.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { CHECKED_LATER } from './database.ts';
 import { serveStore } from './serve.ts';

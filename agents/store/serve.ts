@@ -4,15 +4,15 @@ import {
   registerDiskMetrics,
   registerProcessMetrics,
   type CurrentCertificate,
-} from '../../src/http/metrics.ts';
-import { formatAddress, listen, type ListenConfig } from '../../src/http/listen.ts';
+} from '../../src/server/http-toolkit/metrics.ts';
+import { formatAddress, listen, type ListenConfig } from '../../src/server/http-toolkit/listen.ts';
 import { buildMetricsServer, type Health } from '../runtime/metrics-server.ts';
 import { watchWrites } from '../runtime/watch-writes.ts';
 import { buildStoreApi, createStoreMetrics, type StoreApiOptions } from './api.ts';
 import { openSnapshotDatabase, type SnapshotDatabase, type SnapshotDatabaseOptions } from './database.ts';
-import { reasonOf } from '../../src/base/errors.ts';
-import { gauge } from '../../src/base/metrics.ts';
-import { Cleanup } from '../../src/base/cleanup.ts';
+import { reasonOf } from '../../src/core/base/errors.ts';
+import { gauge } from '../../src/core/base/metrics.ts';
+import { Cleanup } from '../../src/core/base/cleanup.ts';
 
 export interface ServeOptions extends SnapshotDatabaseOptions, Omit<StoreApiOptions, 'database'> {
   readonly http: ListenConfig;

@@ -4,7 +4,7 @@
 //   of the same period.
 //
 // The rule reads no clock, so both sides agree, and no timestamp can make a snapshot old.
-import { type Snapshot } from '../../src/protocol/proofs/proof.ts';
+import { type Snapshot } from '../../src/core/protocol/proofs/proof.ts';
 
 /** Number of newest snapshots that are never thinned: 55 hours at one snapshot a second. */
 export const RECENT_SNAPSHOTS = 200_000;

@@ -1,13 +1,13 @@
 // Tests what a store keeps under replays, false timestamps and crashes, and what thinning reads.
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { encodeUtf8 } from '../../src/crypto/encoding.ts';
-import { formatLine, parseLine } from '../../src/gossip/snapshots.ts';
-import { parseSignedSnapshot, type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { openLevelStore } from '../../src/storage/level.ts';
-import { crashDisk, memoryDisk, openMemoryStore } from '../../src/storage/memory.ts';
-import { rowKey } from '../../src/storage/numbered-rows.ts';
-import { put, type Store } from '../../src/storage/store.ts';
+import { encodeUtf8 } from '../../src/core/crypto/encoding.ts';
+import { formatLine, parseLine } from '../../src/server/gossip/snapshots.ts';
+import { parseSignedSnapshot, type SignedSnapshot } from '../../src/core/protocol/proofs/proof.ts';
+import { openLevelStore } from '../../src/server/storage/level.ts';
+import { crashDisk, memoryDisk, openMemoryStore } from '../../src/server/storage/memory.ts';
+import { rowKey } from '../../src/server/storage/numbered-rows.ts';
+import { put, type Store } from '../../src/server/storage/store.ts';
 import { logOf } from '../../testutils/fakes/stub-log.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { openSnapshotDatabase, type SnapshotDatabase } from './database.ts';

@@ -3,12 +3,12 @@
 // Each row is considered once, so no later delivery can displace a row that was kept. Each period
 // also pins the last of its snapshots that arrived in order. Otherwise a log could insert a
 // rewritten snapshot at the end of every recent period, and have the original ones thinned.
-import { ifValid } from '../../src/base/errors.ts';
-import { encodeUtf8 } from '../../src/crypto/encoding.ts';
-import { parseLine } from '../../src/gossip/snapshots.ts';
-import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { rowKey, rowsOf } from '../../src/storage/numbered-rows.ts';
-import { del, putNumber, readNumber, type Store, type Write } from '../../src/storage/store.ts';
+import { ifValid } from '../../src/core/base/errors.ts';
+import { encodeUtf8 } from '../../src/core/crypto/encoding.ts';
+import { parseLine } from '../../src/server/gossip/snapshots.ts';
+import { type SignedSnapshot } from '../../src/core/protocol/proofs/proof.ts';
+import { rowKey, rowsOf } from '../../src/server/storage/numbered-rows.ts';
+import { del, putNumber, readNumber, type Store, type Write } from '../../src/server/storage/store.ts';
 import { textOf } from '../runtime/snapshots/snapshot-index.ts';
 import { periodOf } from './thinning-rule.ts';
 

@@ -1,13 +1,13 @@
 // Proves that what the witness has cosigned is a prefix of the agent's verified head. Otherwise a
 // log could show one history to the witness and another to the agent, each consistent by itself.
-import { QedError } from '../../src/base/errors.ts';
-import { pairOf } from '../../src/verify/tracker.ts';
+import { QedError } from '../../src/core/base/errors.ts';
+import { pairOf } from '../../src/core/verify/tracker.ts';
 import { type Conditions } from '../runtime/alerts/conditions.ts';
 import { type LogClient } from '../runtime/log/log-client.ts';
 import { type Approve, type SignedCheckpoint, type Witness, type WitnessOptions } from './witness.ts';
 import { proofSource } from '../runtime/snapshots/proof-source.ts';
-import { ONE_KEY, relateByProof } from '../../src/verify/relate.ts';
-import { headOf } from '../../src/verify/snapshot-head.ts';
+import { ONE_KEY, relateByProof } from '../../src/core/verify/relate.ts';
+import { headOf } from '../../src/core/verify/snapshot-head.ts';
 
 interface ComparisonOptions extends Pick<WitnessOptions, 'log' | 'head' | 'primitives' | 'onConflict'> {
   readonly client: Pick<LogClient, 'incremental' | 'tile' | 'failover'>;

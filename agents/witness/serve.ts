@@ -3,17 +3,17 @@
 // are accepted.
 //
 // The agent's key signs both cosignatures and alerts. Distinct prefixes provide domain separation.
-import { createCosigner } from '../../src/crypto/signer.ts';
-import { createApp, type App } from '../../src/http/create-server.ts';
-import { formatAddress, listen, type ListenConfig } from '../../src/http/listen.ts';
-import { repeat } from '../../src/base/sleep.ts';
+import { createCosigner } from '../../src/core/crypto/signer.ts';
+import { createApp, type App } from '../../src/server/http-toolkit/create-server.ts';
+import { formatAddress, listen, type ListenConfig } from '../../src/server/http-toolkit/listen.ts';
+import { repeat } from '../../src/core/base/sleep.ts';
 import { createLogClient } from '../runtime/log/log-client.ts';
 import { approveOwnBranch, createCosignedCheck } from './cosigned-check.ts';
 import { forkAlert } from '../runtime/snapshots/fork-alert.ts';
 import { type Agent } from '../runtime/agent.ts';
-import { counter, gauge } from '../../src/base/metrics.ts';
+import { counter, gauge } from '../../src/core/base/metrics.ts';
 import { openWitness, type WitnessOptions, type Witness, type WitnessResponse } from './witness.ts';
-import { bytesOf } from '../../src/http/request-body.ts';
+import { bytesOf } from '../../src/server/http-toolkit/request-body.ts';
 
 export interface ServeWitnessOptions {
   /** The state of the agent must be on disk. */

@@ -2,22 +2,22 @@
 // responding.
 import { hash } from 'node:crypto';
 import pino from 'pino';
-import { sign } from '../../src/crypto/ed25519-node.ts';
-import { addSignatures, formatNote } from '../../src/crypto/note.ts';
-import { openCosignatures } from '../../src/crypto/checkpoint.ts';
-import { encodeBase64, encodeUtf8 } from '../../src/crypto/encoding.ts';
-import { parseVkey } from '../../src/crypto/vkey.ts';
-import { verifyEvidence } from '../../src/verify/evidence/verify.ts';
-import { type Evidence } from '../../src/verify/evidence/evidence.ts';
+import { sign } from '../../src/core/crypto/ed25519-node.ts';
+import { addSignatures, formatNote } from '../../src/core/crypto/note.ts';
+import { openCosignatures } from '../../src/core/crypto/checkpoint.ts';
+import { encodeBase64, encodeUtf8 } from '../../src/core/crypto/encoding.ts';
+import { parseVkey } from '../../src/core/crypto/vkey.ts';
+import { verifyEvidence } from '../../src/core/verify/evidence/verify.ts';
+import { type Evidence } from '../../src/core/verify/evidence/evidence.ts';
 import {
   parseIncremental,
   parseSignedSnapshot,
   type SignedSnapshot,
-} from '../../src/protocol/proofs/proof.ts';
-import { parsePolicy } from '../../src/crypto/policy.ts';
-import { createWitnessClient, type Post } from '../../src/node/publish/witness-client.ts';
-import { crashDisk, memoryDisk, openMemoryStore, type MemoryDisk } from '../../src/storage/memory.ts';
-import { openLevelStore } from '../../src/storage/level.ts';
+} from '../../src/core/protocol/proofs/proof.ts';
+import { parsePolicy } from '../../src/core/crypto/policy.ts';
+import { createWitnessClient, type Post } from '../../src/server/runtime/publish/witness-client.ts';
+import { crashDisk, memoryDisk, openMemoryStore, type MemoryDisk } from '../../src/server/storage/memory.ts';
+import { openLevelStore } from '../../src/server/storage/level.ts';
 import {
   keyOfSeed,
   NATIVE,

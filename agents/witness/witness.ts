@@ -7,11 +7,11 @@
 //
 // Anyone can submit an old checkpoint, and clients take the time of a cosignature as its age. The
 // time is therefore the last at which the agent knew no larger tree.
-import { Mutex } from '../../src/base/mutex.ts';
-import { type Evidence } from '../../src/verify/evidence/evidence.ts';
-import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { type Primitives } from '../../src/protocol/proofs/verify.ts';
-import { openCheckpoint, type Checkpoint } from '../../src/crypto/checkpoint.ts';
+import { Mutex } from '../../src/core/base/mutex.ts';
+import { type Evidence } from '../../src/core/verify/evidence/evidence.ts';
+import { type SignedSnapshot } from '../../src/core/protocol/proofs/proof.ts';
+import { type Primitives } from '../../src/core/protocol/proofs/verify.ts';
+import { openCheckpoint, type Checkpoint } from '../../src/core/crypto/checkpoint.ts';
 import {
   concat,
   decodeBase64,
@@ -19,16 +19,16 @@ import {
   decodeUtf8,
   encodeHex,
   encodeUtf8,
-} from '../../src/crypto/encoding.ts';
-import { DIGEST_BYTES } from '../../src/crypto/hash.ts';
-import { parseNote, formatNote } from '../../src/crypto/note.ts';
-import { type Cosigner } from '../../src/crypto/signer.ts';
-import { type Verifier } from '../../src/crypto/vkey.ts';
-import { QedError } from '../../src/base/errors.ts';
-import { put, type Store } from '../../src/storage/store.ts';
-import { provePrefix } from '../../src/verify/prefix-proof.ts';
-import { ONE_KEY, relate, type Relation } from '../../src/verify/relate.ts';
-import { headOf } from '../../src/verify/snapshot-head.ts';
+} from '../../src/core/crypto/encoding.ts';
+import { DIGEST_BYTES } from '../../src/core/crypto/hash.ts';
+import { parseNote, formatNote } from '../../src/core/crypto/note.ts';
+import { type Cosigner } from '../../src/core/crypto/signer.ts';
+import { type Verifier } from '../../src/core/crypto/vkey.ts';
+import { QedError } from '../../src/core/base/errors.ts';
+import { put, type Store } from '../../src/server/storage/store.ts';
+import { provePrefix } from '../../src/core/verify/prefix-proof.ts';
+import { ONE_KEY, relate, type Relation } from '../../src/core/verify/relate.ts';
+import { headOf } from '../../src/core/verify/snapshot-head.ts';
 
 /** A checkpoint that the log has signed, with its note. Other signatures are removed. */
 export interface SignedCheckpoint extends Checkpoint {

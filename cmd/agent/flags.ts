@@ -1,7 +1,7 @@
 // Flags common to all agents. --alertsUrls may precede or follow the agent name.
 import { type InferredOptionTypes } from 'yargs';
 import type { AgentOptions } from '../../agents/runtime/agent.ts';
-import { dialAddress } from '../../src/gossip/address.ts';
+import { dialAddress } from '../../src/server/gossip/address.ts';
 import { createLogger, restrictNewFiles, logOption, readListenAddress } from '../cli/daemon.ts';
 import { readCount, readUrls, splitList, usage, listOption, readCa } from '../cli/flags.ts';
 import { software } from '../version/version.ts';

@@ -1,8 +1,8 @@
 // qed agent status: shows what agents have verified, and how far behind they are. The exit code is
 // that of the worst agent.
-import { fieldOf, itemsOf, fieldsOf } from '../../src/base/json.ts';
-import { QedError, reasonOf } from '../../src/base/errors.ts';
-import { decodeUtf8 } from '../../src/crypto/encoding.ts';
+import { fieldOf, itemsOf, fieldsOf } from '../../src/core/base/json.ts';
+import { QedError, reasonOf } from '../../src/core/base/errors.ts';
+import { decodeUtf8 } from '../../src/core/crypto/encoding.ts';
 import { EXIT_REJECTED, EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { readUrls, listOption } from '../cli/flags.ts';
 import { type Command } from '../cli/command.ts';
@@ -31,8 +31,8 @@ export const status: Command<typeof options> = {
   async run(flags, context) {
     const given = readUrls(flags['agent-endpoint'], '--agent-endpoint');
     const urls = given.length > 0 ? given : readUrls(DEFAULT_ENDPOINTS, '--agent-endpoint');
-    const { httpRequest } = await import('../../src/base/http/http-client.ts');
-    const { proxyAwareTransport } = await import('../../src/http/proxy-node.ts');
+    const { httpRequest } = await import('../../src/core/base/http/http-client.ts');
+    const { proxyAwareTransport } = await import('../../src/server/http-toolkit/proxy-node.ts');
     const { transport, close } = proxyAwareTransport();
     context.defer(close);
     const found: string[] = [];

@@ -1,9 +1,9 @@
 // Starts the HTTP server of an archive, for qed archive serve and qed search --from.
 import { type Server } from 'node:http';
 import { join } from 'node:path';
-import { buildMirror, mirrorAccess, type MirrorOptions } from '../../src/archive/mirror-server.ts';
-import { signedArchiveFiles } from '../../src/archive/open-archive.ts';
-import { readHead } from '../../src/archive/signed-notes.ts';
+import { buildMirror, mirrorAccess, type MirrorOptions } from '../../src/server/archive/mirror-server.ts';
+import { signedArchiveFiles } from '../../src/server/archive/open-archive.ts';
+import { readHead } from '../../src/server/archive/signed-notes.ts';
 import {
   formatAddress,
   listen,
@@ -11,19 +11,19 @@ import {
   reachableHost,
   type Address,
   type ListenConfig,
-} from '../../src/http/listen.ts';
-import { type Snapshot } from '../../src/protocol/proofs/proof.ts';
-import { type CheckHistory } from '../../src/replay/stored-head.ts';
-import { openTree } from '../../src/replay/tile-reader.ts';
-import { nativeHash as hash } from '../../src/crypto/hash-node.ts';
-import { openArchivedLog, type ArchivedLog } from '../../src/recovery/archived-log.ts';
-import { consoleRoutes, readConsole } from '../../src/server/console-routes.ts';
-import { type TrustRoot } from '../../src/verify/trust.ts';
+} from '../../src/server/http-toolkit/listen.ts';
+import { type Snapshot } from '../../src/core/protocol/proofs/proof.ts';
+import { type CheckHistory } from '../../src/server/replay/stored-head.ts';
+import { openTree } from '../../src/server/replay/tile-reader.ts';
+import { nativeHash as hash } from '../../src/core/crypto/hash-node.ts';
+import { openArchivedLog, type ArchivedLog } from '../../src/server/recovery/archived-log.ts';
+import { consoleRoutes, readConsole } from '../../src/server/api/console-routes.ts';
+import { type TrustRoot } from '../../src/core/verify/trust.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { temporaryDirectory } from '../cli/temporary-directory.ts';
 import { openFiles, isUrl, openStoreAt } from './locations.ts';
 import { software } from '../version/version.ts';
-import { describeGaps } from '../../src/storage/sealed/gaps.ts';
+import { describeGaps } from '../../src/server/storage/sealed/gaps.ts';
 
 export interface ArchiveServerOptions extends MirrorOptions {
   readonly checkHistory: CheckHistory;

@@ -3,10 +3,10 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { archiveFiles, openArchive } from '../../src/archive/open-archive.ts';
-import { openBucket } from '../../src/archive/store/s3.ts';
-import { createKeyFiles } from '../../src/crypto/keys.ts';
-import { LOG_KEY, parseVkey } from '../../src/crypto/vkey.ts';
+import { archiveFiles, openArchive } from '../../src/server/archive/open-archive.ts';
+import { openBucket } from '../../src/server/archive/store/s3.ts';
+import { createKeyFiles } from '../../src/core/crypto/keys.ts';
+import { LOG_KEY, parseVkey } from '../../src/core/crypto/vkey.ts';
 import { noObjectStore, startObjectStore } from '../../testutils/e2e/harness/object-store.ts';
 import { qedProcesses, waitForResponse } from '../../testutils/e2e/harness/processes.ts';
 import { auditArchive } from '../../testutils/fixtures/audit-archive.ts';
@@ -14,8 +14,8 @@ import { itUnless } from '../../testutils/fixtures/prerequisites.ts';
 import { seededRandom, testSeed } from '../../testutils/fixtures/random.ts';
 import { freePort } from '../../testutils/fixtures/temp.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
-import { openDirectory } from '../../src/archive/store/directory.ts';
-import { type ObjectStore } from '../../src/archive/store/object-store.ts';
+import { openDirectory } from '../../src/server/archive/store/directory.ts';
+import { type ObjectStore } from '../../src/server/archive/store/object-store.ts';
 
 const seed = testSeed();
 const random = seededRandom(seed);

@@ -1,8 +1,8 @@
 // What qed archive repair shows before --accept-data-loss, and what it remembers afterwards.
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { eraseEvents } from '../../src/features/erasure/service.ts';
-import { type Server } from '../../src/server/server.ts';
+import { eraseEvents } from '../../src/server/administration/erasure/service.ts';
+import { type Server } from '../../src/server/api/server.ts';
 import { memoryObjectStore } from '../../testutils/fakes/memory-object-store.ts';
 import { fill, flipBit, read, segmentFiles, SEGMENTS } from '../../testutils/fixtures/damaged-log.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';

@@ -1,10 +1,10 @@
 // Every command that copies a log either copies and counts its payloads, or does not succeed.
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { openDirectory } from '../../src/archive/store/directory.ts';
-import { parseManifest } from '../../src/archive/manifest.ts';
-import { encodeUtf8 } from '../../src/crypto/encoding.ts';
-import { createCosigner } from '../../src/crypto/signer.ts';
+import { openDirectory } from '../../src/server/archive/store/directory.ts';
+import { parseManifest } from '../../src/server/archive/manifest.ts';
+import { encodeUtf8 } from '../../src/core/crypto/encoding.ts';
+import { createCosigner } from '../../src/core/crypto/signer.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { add, withTestCluster, type TestCluster } from '../../testutils/fixtures/servers.ts';
 import { keyOfSeed } from '../../testutils/fixtures/signed-log.ts';
@@ -12,7 +12,7 @@ import { filesContaining } from '../../testutils/fixtures/files-containing.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { archiveCommand } from './archive.ts';
 import { auditCommand } from '../audit/audit.ts';
-import { eraseEvents } from '../../src/features/erasure/service.ts';
+import { eraseEvents } from '../../src/server/administration/erasure/service.ts';
 
 const KEY = '-k key-of-the-operator';
 const success = (payloads: object) => ({ exitCode: 0, verified: true, payloads });

@@ -1,9 +1,9 @@
 // qed archive copy: updates a verified backup of an archive.
 import { type InferredOptionTypes } from 'yargs';
-import { copyVerdict, describeEvents, withLost } from '../../src/archive/copy-verdict.ts';
-import type { Reread } from '../../src/archive/copy/reread.ts';
-import { UNIT_MS } from '../../src/base/duration.ts';
-import { type CheckResult, type Verdict } from '../../src/base/verdict.ts';
+import { copyVerdict, describeEvents, withLost } from '../../src/server/archive/copy-verdict.ts';
+import type { Reread } from '../../src/server/archive/copy/reread.ts';
+import { UNIT_MS } from '../../src/core/base/duration.ts';
+import { type CheckResult, type Verdict } from '../../src/core/base/verdict.ts';
 import { type Command } from '../cli/command.ts';
 import { everyOptions, runOnceOrEvery } from '../cli/every/every.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
@@ -47,7 +47,7 @@ async function copyOnce(
   context: ProcessContext,
 ): Promise<Verdict> {
   const trust = readTrust(flags.trust);
-  const { copyArchive } = await import('../../src/archive/copy/copy-archive.ts');
+  const { copyArchive } = await import('../../src/server/archive/copy/copy-archive.ts');
   const { openStoredHeads } = await import('./stored-heads.ts');
   const heads = openStoredHeads(flags.from, trust, flags, context);
   const from = await openStoreAt(flags.from, '--from');

@@ -2,15 +2,15 @@
 // The server answers from a local copy of the archive, so after a removal it is closed, with its
 // copy and caches, and another is started. The archive decides what has expired, and not a local
 // clock, because a hold may follow the copy.
-import { watchErasures } from '../../src/archive/erasure-watch.ts';
-import { isArchiveFiles } from '../../src/archive/open-archive.ts';
-import { Cleanup } from '../../src/base/cleanup.ts';
-import { QedError } from '../../src/base/errors.ts';
-import { sleep } from '../../src/base/sleep.ts';
-import { reserve } from '../../src/http/listen.ts';
-import { createStartingServer } from '../../src/http/starting-server.ts';
-import { type Snapshot } from '../../src/protocol/proofs/proof.ts';
-import { type CheckHistory } from '../../src/replay/stored-head.ts';
+import { watchErasures } from '../../src/server/archive/erasure-watch.ts';
+import { isArchiveFiles } from '../../src/server/archive/open-archive.ts';
+import { Cleanup } from '../../src/core/base/cleanup.ts';
+import { QedError } from '../../src/core/base/errors.ts';
+import { sleep } from '../../src/core/base/sleep.ts';
+import { reserve } from '../../src/server/http-toolkit/listen.ts';
+import { createStartingServer } from '../../src/server/http-toolkit/starting-server.ts';
+import { type Snapshot } from '../../src/core/protocol/proofs/proof.ts';
+import { type CheckHistory } from '../../src/server/replay/stored-head.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { type ListenerTls } from '../cli/tls-flags.ts';
 import { startArchiveServer, type ArchiveServer, type ArchiveServerOptions } from './archive-server.ts';

@@ -2,13 +2,13 @@
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pino } from 'pino';
-import { encodeManifest, parseManifest, type Manifest } from '../../src/archive/manifest.ts';
-import { openDirectory } from '../../src/archive/store/directory.ts';
+import { encodeManifest, parseManifest, type Manifest } from '../../src/server/archive/manifest.ts';
+import { openDirectory } from '../../src/server/archive/store/directory.ts';
 import { createClient } from '../../src/client/client.ts';
-import { eraseEvents } from '../../src/features/erasure/service.ts';
-import { setRetention } from '../../src/features/retention/service.ts';
-import { type Server } from '../../src/server/server.ts';
-import { type Diagnosis } from '../../src/server/status/diagnose.ts';
+import { eraseEvents } from '../../src/server/administration/erasure/service.ts';
+import { setRetention } from '../../src/server/administration/retention/service.ts';
+import { type Server } from '../../src/server/api/server.ts';
+import { type Diagnosis } from '../../src/server/api/status/diagnose.ts';
 import { fill, flipBit, read, segmentFiles, SEGMENTS } from '../../testutils/fixtures/damaged-log.ts';
 import { runQed } from '../../testutils/fixtures/run-client.ts';
 import {

@@ -1,6 +1,6 @@
 // Opens a log location: a directory, s3://bucket/prefix, or the URL of a node or mirror.
-import type { Files } from '../../src/storage/archive-files.ts';
-import type { ObjectStore } from '../../src/archive/store/object-store.ts';
+import type { Files } from '../../src/server/storage/archive-files.ts';
+import type { ObjectStore } from '../../src/server/archive/store/object-store.ts';
 import { readCa, readUrls, usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 
@@ -36,13 +36,13 @@ export async function openFiles(
   { network, defer }: ProcessContext,
 ): Promise<Files> {
   if (!isUrl(target)) {
-    const { archiveFiles } = await import('../../src/archive/open-archive.ts');
+    const { archiveFiles } = await import('../../src/server/archive/open-archive.ts');
     const files = archiveFiles(await openStoreAt(target, flag));
     defer(() => files.close());
     return files;
   }
-  const { openHttpFiles } = await import('../../src/archive/http-files.ts');
-  const { proxyAwareTransport } = await import('../../src/http/proxy-node.ts');
+  const { openHttpFiles } = await import('../../src/server/archive/http-files.ts');
+  const { proxyAwareTransport } = await import('../../src/server/http-toolkit/proxy-node.ts');
   const { transport, close } = proxyAwareTransport({ ca: readCa(flags['tls-ca']) });
   defer(close);
   return openHttpFiles({
@@ -59,6 +59,6 @@ export async function openStoreAt(target: string, flag: string): Promise<ObjectS
     throw usage(`${flag}: unsupported location ${JSON.stringify(target)}`, {
       hint: 'Specify s3://bucket/prefix (with AWS_ENDPOINT_URL for non-AWS stores), or begin a directory with ./ or /.',
     });
-  const { openStore } = await import('../../src/archive/store/open-store.ts');
+  const { openStore } = await import('../../src/server/archive/store/open-store.ts');
   return openStore(target, flag);
 }

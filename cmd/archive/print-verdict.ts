@@ -1,6 +1,6 @@
 // Derives the text, JSON and exit code of audit, sync and restore from a verdict.
-import { VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
-import { type Caveat, type ScopedVerdict } from '../../src/verify/caveats.ts';
+import { VERDICT_EXIT_CODES } from '../../src/core/base/verdict.ts';
+import { type Caveat, type ScopedVerdict } from '../../src/core/verify/caveats.ts';
 import { print } from '../cli/command.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { formatVerdict, notCheckedClauses } from '../client/print.ts';

@@ -1,15 +1,15 @@
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { matchesRef, objectsOf } from '../../src/archive/manifest.ts';
-import { openArchive } from '../../src/archive/open-archive.ts';
-import { openDirectory } from '../../src/archive/store/directory.ts';
-import { encodeUtf8 } from '../../src/crypto/encoding.ts';
-import { eraseEvents } from '../../src/features/erasure/service.ts';
-import { setRetention } from '../../src/features/retention/service.ts';
-import { type ServerOptions } from '../../src/server/server.ts';
-import { nodeCodec } from '../../src/storage/sealed/codec-node.ts';
-import { encodePayloadsObject } from '../../src/storage/sealed/payloads-object.ts';
-import { compressRows } from '../../src/storage/segments/payload-block.ts';
+import { matchesRef, objectsOf } from '../../src/server/archive/manifest.ts';
+import { openArchive } from '../../src/server/archive/open-archive.ts';
+import { openDirectory } from '../../src/server/archive/store/directory.ts';
+import { encodeUtf8 } from '../../src/core/crypto/encoding.ts';
+import { eraseEvents } from '../../src/server/administration/erasure/service.ts';
+import { setRetention } from '../../src/server/administration/retention/service.ts';
+import { type ServerOptions } from '../../src/server/api/server.ts';
+import { nodeCodec } from '../../src/server/storage/sealed/codec-node.ts';
+import { encodePayloadsObject } from '../../src/server/storage/sealed/payloads-object.ts';
+import { compressRows } from '../../src/server/storage/segments/payload-block.ts';
 import { memoryObjectStore } from '../../testutils/fakes/memory-object-store.ts';
 import {
   EVENTS,
@@ -32,7 +32,7 @@ import {
 import { manifestIn, storeContains } from '../../testutils/fixtures/store-contents.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { archiveCommand } from './archive.ts';
-import { statusOf } from '../../src/server/node-status.ts';
+import { statusOf } from '../../src/server/api/node-status.ts';
 
 const DAY_MS = 86_400_000;
 const DAMAGED = { code: 'block-damaged' };

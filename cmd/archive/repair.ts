@@ -1,14 +1,14 @@
 // qed archive repair: asks a running node to check and repair its files and its archive.
 import { resolve } from 'node:path';
-import { isErrorCode, QedError } from '../../src/base/errors.ts';
-import { get, postJson } from '../../src/verify/live/caller.ts';
+import { isErrorCode, QedError } from '../../src/core/base/errors.ts';
+import { get, postJson } from '../../src/core/verify/live/caller.ts';
 import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
-import { repairStatus } from '../../src/server/node-status.ts';
+import { repairStatus } from '../../src/server/api/node-status.ts';
 import { mgmtOptions, parseResponse, printUnverified, EXIT_CODES_HELP } from '../cli/admin.ts';
 import { type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
 import { mgmtTarget, sendAdminRequest } from '../client/admin-request.ts';
-import { describeGaps } from '../../src/storage/sealed/gaps.ts';
+import { describeGaps } from '../../src/server/storage/sealed/gaps.ts';
 
 const options = {
   from: { type: 'string', describe: 'A backup that the node can read: a directory or s3://bucket/prefix' },

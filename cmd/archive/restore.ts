@@ -4,13 +4,13 @@ import { payloadOptions, locationOptions, openFiles } from './locations.ts';
 import { type Command } from '../cli/command.ts';
 import { limitMemory, memoryOption, readMemory } from '../cli/memory-flag.ts';
 import { headOptions, readTrust, trustOption } from '../cli/trust-flag.ts';
-import { copyVerdict, describeEvents, withLost } from '../../src/archive/copy-verdict.ts';
+import { copyVerdict, describeEvents, withLost } from '../../src/server/archive/copy-verdict.ts';
 import { printVerdict } from './print-verdict.ts';
-import { TABLES } from '../../src/features/tables.ts';
-import type { Verifier } from '../../src/crypto/vkey.ts';
-import type { Files } from '../../src/storage/archive-files.ts';
-import { pastOf, type Head } from '../../src/verify/head.ts';
-import type { TrustRoot } from '../../src/verify/trust.ts';
+import { TABLES } from '../../src/server/administration/tables.ts';
+import type { Verifier } from '../../src/core/crypto/vkey.ts';
+import type { Files } from '../../src/server/storage/archive-files.ts';
+import { pastOf, type Head } from '../../src/core/verify/head.ts';
+import type { TrustRoot } from '../../src/core/verify/trust.ts';
 
 const options = {
   from: {
@@ -46,9 +46,9 @@ export const restoreCommand: Command<typeof options> = {
     context.defer(await limitMemory(readMemory(flags.memory), context.err));
     const { openStoredHeads } = await import('./stored-heads.ts');
     const heads = openStoredHeads(flags.from, trust, flags, context);
-    const { readCheckpoint, restore } = await import('../../src/recovery/restore.ts');
-    const { openHeadOf } = await import('../../src/archive/signed-notes.ts');
-    const { nativeHash: hash } = await import('../../src/crypto/hash-node.ts');
+    const { readCheckpoint, restore } = await import('../../src/server/recovery/restore.ts');
+    const { openHeadOf } = await import('../../src/server/archive/signed-notes.ts');
+    const { nativeHash: hash } = await import('../../src/core/crypto/hash-node.ts');
     const files = await openFiles(flags.from, '--from', flags, context);
     const { path } = flags;
     const discovered = flags.replay ? await discover(files, trust.log) : undefined;
@@ -110,14 +110,14 @@ export const restoreCommand: Command<typeof options> = {
  * of `head`.
  */
 async function hasSnapshots(files: Files, trust: TrustRoot, head: Head): Promise<boolean> {
-  const { isArchiveFiles } = await import('../../src/archive/open-archive.ts');
-  const { readTrustedManifest } = await import('../../src/archive/read/layout.ts');
+  const { isArchiveFiles } = await import('../../src/server/archive/open-archive.ts');
+  const { readTrustedManifest } = await import('../../src/server/archive/read/layout.ts');
   return isArchiveFiles(files) && (await readTrustedManifest(files.store, trust, head)).snapshots.length > 0;
 }
 
 /** Undefined for a URL, which is always replayed. */
 async function discover(files: Files, log: Verifier) {
-  const { isArchiveFiles } = await import('../../src/archive/open-archive.ts');
-  const { discoverArchive } = await import('../../src/archive/repair/discover.ts');
+  const { isArchiveFiles } = await import('../../src/server/archive/open-archive.ts');
+  const { discoverArchive } = await import('../../src/server/archive/repair/discover.ts');
   return isArchiveFiles(files) ? discoverArchive(files.store, log) : undefined;
 }

@@ -1,5 +1,5 @@
-import { formatBoundCredential } from '../../src/verify/live/bound-credential.ts';
-import { TENANT_KEY_BYTES } from '../../src/protocol/tenant.ts';
+import { formatBoundCredential } from '../../src/core/verify/live/bound-credential.ts';
+import { TENANT_KEY_BYTES } from '../../src/core/protocol/tenant.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { archiveCommand } from './archive.ts';
 

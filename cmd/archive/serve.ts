@@ -1,10 +1,10 @@
 // qed archive serve: serves an archive over HTTP without a node.
 import { randomUUID } from 'node:crypto';
-import { isLoopback } from '../../src/http/listen.ts';
-import { parseBoundCredential, tokenClaims } from '../../src/verify/live/bound-credential.ts';
-import { shellQuote } from '../../src/crypto/private-key.ts';
+import { isLoopback } from '../../src/server/http-toolkit/listen.ts';
+import { parseBoundCredential, tokenClaims } from '../../src/core/verify/live/bound-credential.ts';
+import { shellQuote } from '../../src/core/crypto/private-key.ts';
 import { describeCaveat } from '../../src/client/display/describe-caveat.ts';
-import { type ApiKey, singleKey } from '../../src/http/auth.ts';
+import { type ApiKey, singleKey } from '../../src/server/http-toolkit/auth.ts';
 import { ARCHIVE_HEADS, type Command } from '../cli/command.ts';
 import { offerHealthCheck } from '../cli/container-health.ts';
 import { createLogger, logOption, readListenAddress, waitForShutdown } from '../cli/daemon.ts';

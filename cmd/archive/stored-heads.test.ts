@@ -1,14 +1,14 @@
 // A stored head moves only along a proof, also if the source declares versions around it as lost.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { nativeHash as hash } from '../../src/crypto/hash-node.ts';
-import { parseIncremental, parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { type SignedTree } from '../../src/replay/stored-head.ts';
-import { checkNotLost, type Gaps } from '../../src/storage/sealed/gaps.ts';
-import { encodeEntry } from '../../src/trees/history/entry.ts';
-import { TILE_WIDTH } from '../../src/trees/history/position.ts';
-import { openHead } from '../../src/verify/head.ts';
-import { parseTrust } from '../../src/verify/trust.ts';
+import { nativeHash as hash } from '../../src/core/crypto/hash-node.ts';
+import { parseIncremental, parseSignedSnapshot } from '../../src/core/protocol/proofs/proof.ts';
+import { type SignedTree } from '../../src/server/replay/stored-head.ts';
+import { checkNotLost, type Gaps } from '../../src/server/storage/sealed/gaps.ts';
+import { encodeEntry } from '../../src/core/trees/history/entry.ts';
+import { TILE_WIDTH } from '../../src/core/trees/history/position.ts';
+import { openHead } from '../../src/core/verify/head.ts';
+import { parseTrust } from '../../src/core/verify/trust.ts';
 import { signedLog, type SignedLog } from '../../testutils/fixtures/signed-log.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { type ProcessContext } from '../cli/process-context.ts';

@@ -1,12 +1,12 @@
 // Applies the heads file of the client commands to commands that read tiles, so that no source can
 // show a history that contradicts what another one has shown.
 import { type InferredOptionTypes } from 'yargs';
-import { isLoopbackUrl } from '../../src/base/address.ts';
-import { ifValid, hasCode, QedError, reasonOf } from '../../src/base/errors.ts';
-import { nativeVerify as verify } from '../../src/crypto/ed25519-node.ts';
-import { nativeHash as hash } from '../../src/crypto/hash-node.ts';
-import { checkPolicy } from '../../src/crypto/policy.ts';
-import { formatSignedSnapshot, parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
+import { isLoopbackUrl } from '../../src/core/base/address.ts';
+import { ifValid, hasCode, QedError, reasonOf } from '../../src/core/base/errors.ts';
+import { nativeVerify as verify } from '../../src/core/crypto/ed25519-node.ts';
+import { nativeHash as hash } from '../../src/core/crypto/hash-node.ts';
+import { checkPolicy } from '../../src/core/crypto/policy.ts';
+import { formatSignedSnapshot, parseSignedSnapshot } from '../../src/core/protocol/proofs/proof.ts';
 import {
   compareWithStored,
   notCheckedBy,
@@ -18,20 +18,20 @@ import {
   type SignedTree,
   type StoredHead,
   type StoredHeads,
-} from '../../src/replay/stored-head.ts';
-import { decodeEntry, ENTRY_BYTES } from '../../src/trees/history/entry.ts';
-import { TILE_WIDTH } from '../../src/trees/history/position.ts';
-import { historyLost, pastOf } from '../../src/verify/head.ts';
-import { openSnapshot, type OpenedSnapshot } from '../../src/verify/snapshot-head.ts';
-import { type TrustRoot } from '../../src/verify/trust.ts';
+} from '../../src/server/replay/stored-head.ts';
+import { decodeEntry, ENTRY_BYTES } from '../../src/core/trees/history/entry.ts';
+import { TILE_WIDTH } from '../../src/core/trees/history/position.ts';
+import { historyLost, pastOf } from '../../src/core/verify/head.ts';
+import { openSnapshot, type OpenedSnapshot } from '../../src/core/verify/snapshot-head.ts';
+import { type TrustRoot } from '../../src/core/verify/trust.ts';
 import { splitList } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { type headOptions } from '../cli/trust-flag.ts';
 import { headsPath, saveEvidence, saveLostHead } from '../client/connect.ts';
 import { forgetHeads, listHeads, otherKeys, replaceHeads, type HeadRecord } from '../client/heads-file.ts';
 import { isUrl } from './locations.ts';
-import { cutOf, survivingSize } from '../../src/verify/relate.ts';
-import { type Caveat } from '../../src/verify/caveats.ts';
+import { cutOf, survivingSize } from '../../src/core/verify/relate.ts';
+import { type Caveat } from '../../src/core/verify/caveats.ts';
 
 export interface HeadsFile extends StoredHeads {
   /** Like `compare`, but saves the evidence of a conflict and throws. */

@@ -1,31 +1,31 @@
 // Tampers with each object of an archive, then audits and restores it.
 // Invariant: a result is true of the real log or is not a success, and nothing yields evidence.
 import { join } from 'node:path';
-import { trustKey } from '../../src/verify/trust.ts';
+import { trustKey } from '../../src/core/verify/trust.ts';
 import { audit } from '../../agents/auditor/one-shot/audit.ts';
-import { archiveFiles } from '../../src/archive/open-archive.ts';
-import { type Files } from '../../src/storage/archive-files.ts';
-import { restore } from '../../src/recovery/restore.ts';
-import { decodeUtf8, encodeUtf8, equalBytes } from '../../src/crypto/encoding.ts';
-import { nativeHash as hash } from '../../src/crypto/hash-node.ts';
-import { QedError } from '../../src/base/errors.ts';
-import { hyperInMemory } from '../../src/state/hyper-disk/in-memory.ts';
-import { openLevelStore } from '../../src/storage/level.ts';
-import { openStateMachine } from '../../src/state/open-state-machine.ts';
+import { archiveFiles } from '../../src/server/archive/open-archive.ts';
+import { type Files } from '../../src/server/storage/archive-files.ts';
+import { restore } from '../../src/server/recovery/restore.ts';
+import { decodeUtf8, encodeUtf8, equalBytes } from '../../src/core/crypto/encoding.ts';
+import { nativeHash as hash } from '../../src/core/crypto/hash-node.ts';
+import { QedError } from '../../src/core/base/errors.ts';
+import { hyperInMemory } from '../../src/server/state/hyper-disk/in-memory.ts';
+import { openLevelStore } from '../../src/server/storage/level.ts';
+import { openStateMachine } from '../../src/server/state/open-state-machine.ts';
 import { memoryObjectStore } from '../../testutils/fakes/memory-object-store.ts';
 import { publishLog } from '../../testutils/fixtures/publish-log.ts';
 import { payloadRequest } from '../../testutils/fixtures/records.ts';
 import { erasureOf, readersOf } from '../../testutils/fixtures/replay-inputs.ts';
 import { signedLog } from '../../testutils/fixtures/signed-log.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
-import { TABLES } from '../../src/features/tables.ts';
-import { type PayloadItem } from '../../src/replay/log-source.ts';
-import { type PayloadCounts, emptyCounts } from '../../src/replay/payload-rules.ts';
+import { TABLES } from '../../src/server/administration/tables.ts';
+import { type PayloadItem } from '../../src/server/replay/log-source.ts';
+import { type PayloadCounts, emptyCounts } from '../../src/server/replay/payload-rules.ts';
 import { itemOf } from '../../testutils/fixtures/archived-payloads.ts';
-import { diskFiles } from '../../src/storage/segments/disk-files.ts';
-import { nodeDisk } from '../../src/storage/disk.ts';
-import { versionsFrom } from '../../src/state/payloads.ts';
-import { KIND } from '../../src/protocol/entry-kinds.ts';
+import { diskFiles } from '../../src/server/storage/segments/disk-files.ts';
+import { nodeDisk } from '../../src/server/storage/disk.ts';
+import { versionsFrom } from '../../src/server/state/payloads.ts';
+import { KIND } from '../../src/core/protocol/entry-kinds.ts';
 import { auditArchive } from '../../testutils/fixtures/audit-archive.ts';
 
 type Mutation = readonly [description: string, bytes: Uint8Array | undefined];

@@ -1,7 +1,7 @@
 // Writes the file of --evidence, without replacing other evidence.
 import { readFile, stat } from 'node:fs/promises';
-import { reasonOf } from '../../src/base/errors.ts';
-import { shellQuote } from '../../src/crypto/private-key.ts';
+import { reasonOf } from '../../src/core/base/errors.ts';
+import { shellQuote } from '../../src/core/crypto/private-key.ts';
 import { formatJson } from '../cli/command.ts';
 import { SHARED_MODE, writeOutputFile } from '../cli/output-file.ts';
 import { type ProcessContext } from '../cli/process-context.ts';

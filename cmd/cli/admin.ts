@@ -1,9 +1,9 @@
 // Options and output of the administrative commands, whose responses carry no proofs.
 import { type InferredOptionTypes } from 'yargs';
 import { type z } from 'zod';
-import { fieldsOf } from '../../src/base/json.ts';
+import { fieldsOf } from '../../src/core/base/json.ts';
 import { unexpectedResponse } from '../../src/client/admin/submit.ts';
-import { urlOf } from '../../src/http/listen.ts';
+import { urlOf } from '../../src/server/http-toolkit/listen.ts';
 import { print } from './command.ts';
 import { listOption, splitList } from './flags.ts';
 import { type ProcessContext } from './process-context.ts';

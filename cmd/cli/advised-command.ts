@@ -1,6 +1,6 @@
 // Writes a command to paste, with the user's own flags, so that it reaches the same log.
 import { type Options } from 'yargs';
-import { shellQuote } from '../../src/crypto/private-key.ts';
+import { shellQuote } from '../../src/core/crypto/private-key.ts';
 import { visible } from '../client/print-events.ts';
 import { variableOf } from './settings.ts';
 

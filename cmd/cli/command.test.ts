@@ -1,4 +1,4 @@
-import { type VerdictStatus } from '../../src/base/verdict.ts';
+import { type VerdictStatus } from '../../src/core/base/verdict.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { reportVerdict } from '../client/print.ts';
 import { type CommandNode } from './command.ts';

@@ -5,13 +5,13 @@ import {
   decideVerdict,
   VERDICT_EXIT_CODES,
   type VerdictStatus,
-} from '../../src/base/verdict.ts';
-import { QedError, type ErrorCode } from '../../src/base/errors.ts';
+} from '../../src/core/base/verdict.ts';
+import { QedError, type ErrorCode } from '../../src/core/base/errors.ts';
 import { escapeControls } from './escape-controls.ts';
 import { EXIT_USAGE } from './exit-codes.ts';
 import { withSettings, withSources } from './settings.ts';
 import { type ProcessContext, type Host, type Print } from './process-context.ts';
-import { Cleanup } from '../../src/base/cleanup.ts';
+import { Cleanup } from '../../src/core/base/cleanup.ts';
 import { withProgressBar } from './progress-bar.ts';
 
 /** A command, or a group of subcommands. */

@@ -1,9 +1,9 @@
 import { randomUUID } from 'node:crypto';
 import { Registry } from 'prom-client';
 import { buildMetricsServer, type Health } from '../../agents/runtime/metrics-server.ts';
-import { Cleanup } from '../../src/base/cleanup.ts';
-import { makeCertificates } from '../../src/http/certificates.ts';
-import { formatAddress, listen } from '../../src/http/listen.ts';
+import { Cleanup } from '../../src/core/base/cleanup.ts';
+import { makeCertificates } from '../../src/server/http-toolkit/certificates.ts';
+import { formatAddress, listen } from '../../src/server/http-toolkit/listen.ts';
 import { itUnless, optional } from '../../testutils/fixtures/prerequisites.ts';
 import { silent } from '../../testutils/fixtures/silent-logger.ts';
 import { freePort } from '../../testutils/fixtures/temp.ts';

@@ -7,7 +7,7 @@ import { readlinkSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
 import { connect, createServer } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { reasonOf } from '../../src/base/errors.ts';
+import { reasonOf } from '../../src/core/base/errors.ts';
 
 export interface HealthReport {
   readonly isHealthy: boolean;

@@ -1,8 +1,8 @@
 // Helpers for long-running commands: file modes, logging, listen addresses and signals.
 import pino, { type DestinationStream, type Logger } from 'pino';
 import pretty from 'pino-pretty';
-import { QedError } from '../../src/base/errors.ts';
-import { isLoopback, parseAddress, type ListenConfig } from '../../src/http/listen.ts';
+import { QedError } from '../../src/core/base/errors.ts';
+import { isLoopback, parseAddress, type ListenConfig } from '../../src/server/http-toolkit/listen.ts';
 import { escapeControls } from './escape-controls.ts';
 import { EXIT_FAILED } from './exit-codes.ts';
 import { usage } from './flags.ts';

@@ -1,11 +1,11 @@
 // Parses flag values. Errors name the flag and are raised before any resource is opened.
 import { type Options } from 'yargs';
 import { readFileSync } from 'node:fs';
-import { trimTrailingSlashes } from '../../src/base/address.ts';
-import { parseDuration } from '../../src/base/duration.ts';
-import { decodeTextFile } from '../../src/crypto/encoding.ts';
-import { parsePolicy, type Policy } from '../../src/crypto/policy.ts';
-import { reasonOf, usage } from '../../src/base/errors.ts';
+import { trimTrailingSlashes } from '../../src/core/base/address.ts';
+import { parseDuration } from '../../src/core/base/duration.ts';
+import { decodeTextFile } from '../../src/core/crypto/encoding.ts';
+import { parsePolicy, type Policy } from '../../src/core/crypto/policy.ts';
+import { reasonOf, usage } from '../../src/core/base/errors.ts';
 
 export { usage };
 

@@ -1,5 +1,5 @@
-import { divideMemory, MEMORY_MIN, MIB } from '../../src/base/memory/budget.ts';
-import { SHIPPED_BYTES_MAX } from '../../src/ingest/http/shipper-requests.ts';
+import { divideMemory, MEMORY_MIN, MIB } from '../../src/core/base/memory/budget.ts';
+import { SHIPPED_BYTES_MAX } from '../../src/server/ingest/http/shipper-requests.ts';
 import { checkAvailable, readMemory } from './memory-flag.ts';
 
 const GIB = 1024 * MIB;

@@ -1,6 +1,6 @@
 // --memory: the limit of the whole process, for commands that maintain the trees.
-import { MEMORY_MIN, memoryBudget, MIB, setMemoryLimit } from '../../src/base/memory/budget.ts';
-import { defaultMemoryLimit, thisMachine } from '../../src/base/memory/machine.ts';
+import { MEMORY_MIN, memoryBudget, MIB, setMemoryLimit } from '../../src/core/base/memory/budget.ts';
+import { defaultMemoryLimit, thisMachine } from '../../src/core/base/memory/machine.ts';
 import { parseSize, usage } from './flags.ts';
 
 const VARIABLE = 'QED_MEMORY';
@@ -43,7 +43,7 @@ export function checkAvailable(limit: number, { available, isContainer } = thisM
 
 /** Sizes everything that is opened afterwards. Returns the function that ends the limit. */
 export async function limitMemory(limit: number, warn: (message: string) => void): Promise<() => void> {
-  const { watchMemory } = await import('../../src/base/memory/garbage.ts');
+  const { watchMemory } = await import('../../src/core/base/memory/garbage.ts');
   setMemoryLimit(limit);
   let hasWarned = false;
   const stop = watchMemory(memoryBudget(), (resident) => {

@@ -2,9 +2,9 @@
 // content, and leaves no other file. Only SIGKILL or a power failure can leave the temporary one.
 import { closeSync, fsync, openSync, realpathSync, statSync, writeFileSync } from 'node:fs';
 import { promisify } from 'node:util';
-import { renameDurably, temporaryPath } from '../../src/base/atomic-file.ts';
-import { reasonOf } from '../../src/base/errors.ts';
-import { removeAtExit, removeNow } from '../../src/storage/remove-at-exit.ts';
+import { renameDurably, temporaryPath } from '../../src/core/base/atomic-file.ts';
+import { reasonOf } from '../../src/core/base/errors.ts';
+import { removeAtExit, removeNow } from '../../src/server/storage/remove-at-exit.ts';
 import { usage } from './flags.ts';
 
 /** Readable only by its owner, because a proof can contain payloads and the tenant key. */

@@ -1,6 +1,6 @@
 // The command-line parser. Usage errors include a suggestion and a pointer to the relevant help.
 import yargs, { type Argv } from 'yargs';
-import { QedError } from '../../src/base/errors.ts';
+import { QedError } from '../../src/core/base/errors.ts';
 import { dashed } from './command-tree.ts';
 import {
   checkNotEmpty,

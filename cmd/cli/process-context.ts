@@ -4,8 +4,8 @@ import { fstatSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { isAbsolute, join } from 'node:path';
 import type { ClientOptions } from '../../src/client/client.ts';
-import { QedError, reasonOf } from '../../src/base/errors.ts';
-import { type VerdictStatus } from '../../src/base/verdict.ts';
+import { QedError, reasonOf } from '../../src/core/base/errors.ts';
+import { type VerdictStatus } from '../../src/core/base/verdict.ts';
 import { EXIT_CLOSED_PIPE, EXIT_INCOMPLETE } from './exit-codes.ts';
 import { LINE_WIDTH } from './text-width.ts';
 

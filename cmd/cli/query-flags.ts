@@ -1,7 +1,7 @@
 // Reads queries and times from the command line, so that a mistake is reported before connecting.
-import { QedError, usage } from '../../src/base/errors.ts';
-import { parseQuery, QueryError } from '../../src/search/parse.ts';
-import { parseTime } from '../../src/search/time.ts';
+import { QedError, usage } from '../../src/core/base/errors.ts';
+import { parseQuery, QueryError } from '../../src/core/search/parse.ts';
+import { parseTime } from '../../src/core/search/time.ts';
 
 /** Characters shown on each side of a mistake. A wrapped line would misplace the caret. */
 const CONTEXT = 36;

@@ -1,8 +1,8 @@
 // An option comes from the command line, else from an environment variable, else from the file in
 // --config. For --http-addr, the variable is QED_HTTP_ADDR, and the file is {"http-addr": ":8800"}.
 import { type Arguments, type Argv, type InferredOptionTypes, type Options } from 'yargs';
-import { isObject } from '../../src/base/json.ts';
-import { QedError, reasonOf } from '../../src/base/errors.ts';
+import { isObject } from '../../src/core/base/json.ts';
+import { QedError, reasonOf } from '../../src/core/base/errors.ts';
 import { readText, splitList, usage } from './flags.ts';
 
 const PREFIX = 'QED_';

@@ -2,7 +2,7 @@
 import { type ProcessContext } from './process-context.ts';
 
 export async function temporaryDirectory(context: ProcessContext): Promise<string> {
-  const { createTemporaryDirectory } = await import('../../src/storage/temporary-directory.ts');
+  const { createTemporaryDirectory } = await import('../../src/server/storage/temporary-directory.ts');
   const { path, remove } = await createTemporaryDirectory();
   context.defer(remove);
   return path;

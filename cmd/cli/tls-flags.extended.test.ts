@@ -2,9 +2,9 @@
 import { X509Certificate } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { openDirectory } from '../../src/archive/store/directory.ts';
-import { makeCertificates } from '../../src/http/certificates.ts';
-import { createOutbound } from '../../src/http/outbound.ts';
+import { openDirectory } from '../../src/server/archive/store/directory.ts';
+import { makeCertificates } from '../../src/server/http-toolkit/certificates.ts';
+import { createOutbound } from '../../src/server/http-toolkit/outbound.ts';
 import { withProcesses } from '../../testutils/e2e/harness/processes.ts';
 import { runQed } from '../../testutils/fixtures/run-client.ts';
 import { isReady, OPERATOR_KEY as API_KEY, withTestCluster } from '../../testutils/fixtures/servers.ts';

@@ -1,6 +1,6 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { parseTrust } from '../../src/verify/trust.ts';
+import { parseTrust } from '../../src/core/verify/trust.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { advisedCommand } from './advised-command.ts';
 import { readTrust, trustOption } from './trust-flag.ts';

@@ -1,6 +1,6 @@
 // The --trust flag of every verifying command.
-import { QedError, reasonOf } from '../../src/base/errors.ts';
-import { parseTrust, type TrustRoot } from '../../src/verify/trust.ts';
+import { QedError, reasonOf } from '../../src/core/base/errors.ts';
+import { parseTrust, type TrustRoot } from '../../src/core/verify/trust.ts';
 import { readText, usage } from './flags.ts';
 
 /** Declare it as `trust: trustOption`. */

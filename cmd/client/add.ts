@@ -1,7 +1,7 @@
 // qed add: adds one event, and verifies its receipt.
-import { formatSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { encodeHex } from '../../src/crypto/encoding.ts';
-import { QedError, usage } from '../../src/base/errors.ts';
+import { formatSignedSnapshot } from '../../src/core/protocol/proofs/proof.ts';
+import { encodeHex } from '../../src/core/crypto/encoding.ts';
+import { QedError, usage } from '../../src/core/base/errors.ts';
 import { type Command } from '../cli/command.ts';
 import { connect, connectionOptions, sendOptions, tenantOptions } from './connect.ts';
 import { digestFields, verboseOption, printResult } from './print.ts';

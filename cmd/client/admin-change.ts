@@ -1,6 +1,6 @@
 // Submits the administrative change of a command, and reports whether the verified log has it.
 import { type InferredOptionTypes } from 'yargs';
-import { VERDICT_EXIT_CODES, type Verdict } from '../../src/base/verdict.ts';
+import { VERDICT_EXIT_CODES, type Verdict } from '../../src/core/base/verdict.ts';
 import { administration } from '../../src/client/admin/administration.ts';
 import { type Administration, type LoggedChange } from '../../src/client/admin/api.ts';
 import {
@@ -11,7 +11,7 @@ import {
 } from '../../src/client/admin/submit.ts';
 import { type Client } from '../../src/client/client.ts';
 import { readWholeCredential } from '../../src/client/tenants.ts';
-import { readCredential } from '../../src/verify/live/bound-credential.ts';
+import { readCredential } from '../../src/core/verify/live/bound-credential.ts';
 import { adminUrls, apiOptions, UNVERIFIED } from '../cli/admin.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { apiRequest } from './admin-request.ts';

@@ -3,13 +3,13 @@
 // may have taken effect.
 import { type InferredOptionTypes } from 'yargs';
 import { z } from 'zod';
-import { omitUndefined } from '../../src/base/options.ts';
-import { QedError, connectionHint } from '../../src/base/errors.ts';
+import { omitUndefined } from '../../src/core/base/options.ts';
+import { QedError, connectionHint } from '../../src/core/base/errors.ts';
 import { openSession } from '../../src/client/client.ts';
-import { get } from '../../src/verify/live/caller.ts';
+import { get } from '../../src/core/verify/live/caller.ts';
 import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
-import { proxyAwareTransport } from '../../src/http/proxy-node.ts';
-import { formatVkey } from '../../src/crypto/vkey.ts';
+import { proxyAwareTransport } from '../../src/server/http-toolkit/proxy-node.ts';
+import { formatVkey } from '../../src/core/crypto/vkey.ts';
 import { adminUrls, parseResponse, type adminOptions, type mgmtOptions } from '../cli/admin.ts';
 import { readCa, readSeconds, usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';

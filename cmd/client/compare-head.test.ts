@@ -1,5 +1,5 @@
-import { openHead } from '../../src/verify/head.ts';
-import { trustKey } from '../../src/verify/trust.ts';
+import { openHead } from '../../src/core/verify/head.ts';
+import { trustKey } from '../../src/core/verify/trust.ts';
 import { codeOf } from '../../testutils/fixtures/error-code.ts';
 import { signedLog } from '../../testutils/fixtures/signed-log.ts';
 import { compareWithHead } from './compare-head.ts';

@@ -1,11 +1,11 @@
 // Compares a verified file with the stored head of its log, as far as that needs no proof.
-import { QedError } from '../../src/base/errors.ts';
-import { parseCheckpoint, type Checkpoint } from '../../src/crypto/checkpoint.ts';
-import { parseNote } from '../../src/crypto/note.ts';
-import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { cutOf, relate } from '../../src/verify/relate.ts';
-import { keysOf, type TrustRoot } from '../../src/verify/trust.ts';
-import { type Caveat } from '../../src/verify/caveats.ts';
+import { QedError } from '../../src/core/base/errors.ts';
+import { parseCheckpoint, type Checkpoint } from '../../src/core/crypto/checkpoint.ts';
+import { parseNote } from '../../src/core/crypto/note.ts';
+import { parseSignedSnapshot } from '../../src/core/protocol/proofs/proof.ts';
+import { cutOf, relate } from '../../src/core/verify/relate.ts';
+import { keysOf, type TrustRoot } from '../../src/core/verify/trust.ts';
+import { type Caveat } from '../../src/core/verify/caveats.ts';
 
 /** Throws if the file contradicts the head. Returns what could not be checked. */
 export function compareWithHead(

@@ -1,12 +1,12 @@
 // qed verify --compare, against honest, rewritten, recovered and evasive logs.
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type CheckResult } from '../../src/base/verdict.ts';
+import { type CheckResult } from '../../src/core/base/verdict.ts';
 import { type Transport } from '../../src/client/transport/transport.ts';
-import { decodeHex, decodeJson, encodeUtf8 } from '../../src/crypto/encoding.ts';
-import { createCosigner, createLogSigner } from '../../src/crypto/signer.ts';
-import { RECENT_MAX } from '../../src/verify/live/compare.ts';
-import { continueTrust, parseTrust } from '../../src/verify/trust.ts';
+import { decodeHex, decodeJson, encodeUtf8 } from '../../src/core/crypto/encoding.ts';
+import { createCosigner, createLogSigner } from '../../src/core/crypto/signer.ts';
+import { RECENT_MAX } from '../../src/core/verify/live/compare.ts';
+import { continueTrust, parseTrust } from '../../src/core/verify/trust.ts';
 import { runQed } from '../../testutils/fixtures/run-client.ts';
 import { savedText } from '../../testutils/fixtures/saved-proof.ts';
 import { keyOfSeed, signedLog, type SignedLog } from '../../testutils/fixtures/signed-log.ts';

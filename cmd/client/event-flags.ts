@@ -1,8 +1,8 @@
 // Flags that select an event, digest or version.
 import { type Options } from 'yargs';
-import { decodeHex } from '../../src/crypto/encoding.ts';
-import { nativeHash } from '../../src/crypto/hash-node.ts';
-import { checkLookupPayload } from '../../src/protocol/tenant.ts';
+import { decodeHex } from '../../src/core/crypto/encoding.ts';
+import { nativeHash } from '../../src/core/crypto/hash-node.ts';
+import { checkLookupPayload } from '../../src/core/protocol/tenant.ts';
 import { readBytes, usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 

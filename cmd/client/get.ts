@@ -1,5 +1,5 @@
 // qed client get: shows the signed snapshot of a version, or the newest one.
-import { formatSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
+import { formatSignedSnapshot } from '../../src/core/protocol/proofs/proof.ts';
 import { type Command } from '../cli/command.ts';
 import { connect, connectionOptions, readOptions } from './connect.ts';
 import { digestFields, verboseOption, printResult } from './print.ts';

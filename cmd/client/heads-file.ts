@@ -9,17 +9,17 @@
 // An unreadable file is an error: silently recreating it would hide a rollback.
 import { readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { makeDirectorySync } from '../../src/base/make-directory.ts';
-import { fieldOf, fieldsOf, isObject } from '../../src/base/json.ts';
-import { editFileAtomicSync } from '../../src/base/atomic-file.ts';
-import { checkUnchanged, type HeadStore } from '../../src/verify/live/verified-head.ts';
-import { QedError, reasonOf } from '../../src/base/errors.ts';
-import { decodeHex, encodeHex, isSize } from '../../src/crypto/encoding.ts';
-import { formatVkey } from '../../src/crypto/vkey.ts';
-import { thinRoots } from '../../src/replay/stored-head.ts';
-import { liveKey } from '../../src/verify/saved-key.ts';
-import { keysOf, type TreeHead, type TrustRoot } from '../../src/verify/trust.ts';
-import { cutOf, survivingSize } from '../../src/verify/relate.ts';
+import { makeDirectorySync } from '../../src/core/base/make-directory.ts';
+import { fieldOf, fieldsOf, isObject } from '../../src/core/base/json.ts';
+import { editFileAtomicSync } from '../../src/core/base/atomic-file.ts';
+import { checkUnchanged, type HeadStore } from '../../src/core/verify/live/verified-head.ts';
+import { QedError, reasonOf } from '../../src/core/base/errors.ts';
+import { decodeHex, encodeHex, isSize } from '../../src/core/crypto/encoding.ts';
+import { formatVkey } from '../../src/core/crypto/vkey.ts';
+import { thinRoots } from '../../src/server/replay/stored-head.ts';
+import { liveKey } from '../../src/core/verify/saved-key.ts';
+import { keysOf, type TreeHead, type TrustRoot } from '../../src/core/verify/trust.ts';
+import { cutOf, survivingSize } from '../../src/core/verify/relate.ts';
 
 const FORMAT = 'qed-heads/v1';
 

@@ -5,7 +5,7 @@ import { type AddressInfo } from 'node:net';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createClient } from '../../src/client/index-node.ts';
-import { EVENT_BYTES_MAX } from '../../src/protocol/limits.ts';
+import { EVENT_BYTES_MAX } from '../../src/core/protocol/limits.ts';
 import { digestOf } from '../../testutils/fakes/log-transport.ts';
 import { skipBackoff } from '../../testutils/fakes/skip-backoff.ts';
 import { runQed } from '../../testutils/fixtures/run-client.ts';

@@ -4,28 +4,28 @@ import { join, resolve } from 'node:path';
 import { createReadStream, existsSync } from 'node:fs';
 import { Readable } from 'node:stream';
 import { type InferredOptionTypes } from 'yargs';
-import { makeDirectorySync } from '../../src/base/make-directory.ts';
-import { describeVersions } from '../../src/base/describe-versions.ts';
-import { QedError, reasonOf } from '../../src/base/errors.ts';
-import { RECORD_FORMATS } from '../../src/ingest/split.ts';
-import { type LabelRule } from '../../src/protocol/label-rules/rule.ts';
-import { UndatedCounter, type Undated } from '../../src/search/undated.ts';
-import { type InputFile, listFiles } from '../../src/import/list-files.ts';
-import { type SkipReason } from '../../src/import/read-export.ts';
-import { readEvents } from '../../src/import/read-records.ts';
-import { RuleSuggester } from '../../src/import/suggest-rules.ts';
+import { makeDirectorySync } from '../../src/core/base/make-directory.ts';
+import { describeVersions } from '../../src/core/base/describe-versions.ts';
+import { QedError, reasonOf } from '../../src/core/base/errors.ts';
+import { RECORD_FORMATS } from '../../src/server/ingest/split.ts';
+import { type LabelRule } from '../../src/core/protocol/label-rules/rule.ts';
+import { UndatedCounter, type Undated } from '../../src/core/search/undated.ts';
+import { type InputFile, listFiles } from '../../src/delivery/import/list-files.ts';
+import { type SkipReason } from '../../src/delivery/import/read-export.ts';
+import { readEvents } from '../../src/delivery/import/read-records.ts';
+import { RuleSuggester } from '../../src/delivery/import/suggest-rules.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
 import { onStopSignal, type ProcessContext } from '../cli/process-context.ts';
 import { connect, connectionOptions, sendOptions, tenantOptions } from './connect.ts';
 import { readRuleHistory } from './setting-history.ts';
-import { type BulkResult } from '../../src/import/append-lines.ts';
-import { importEvents, openProgress } from '../../src/import/import-events.ts';
-import { BATCH_EVENTS_MAX } from '../../src/protocol/limits.ts';
-import { formatSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
+import { type BulkResult } from '../../src/delivery/import/append-lines.ts';
+import { importEvents, openProgress } from '../../src/delivery/import/import-events.ts';
+import { BATCH_EVENTS_MAX } from '../../src/core/protocol/limits.ts';
+import { formatSignedSnapshot } from '../../src/core/protocol/proofs/proof.ts';
 import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { SUMMARIES } from '../cli/summaries.ts';
-import { openEventReader, untilStopped, type InputEvent } from '../../src/import/stream-input.ts';
+import { openEventReader, untilStopped, type InputEvent } from '../../src/delivery/import/stream-input.ts';
 import {
   digestFields,
   exitWith,
@@ -36,9 +36,9 @@ import {
   notCheckedClauses,
 } from './print.ts';
 import { counted } from './print-events.ts';
-import { waitOutOutages } from '../../src/import/wait-out.ts';
+import { waitOutOutages } from '../../src/delivery/import/wait-out.ts';
 import { dateRuleCommand } from '../rules/date-advice.ts';
-import { type Brief } from '../../src/base/verdict.ts';
+import { type Brief } from '../../src/core/base/verdict.ts';
 
 const { default: TIMEOUT, ...timeoutOption } = connectionOptions.timeout;
 

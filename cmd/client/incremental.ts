@@ -1,5 +1,5 @@
 // qed client incremental: proves that the log only grew between two versions.
-import { formatIncremental, formatSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
+import { formatIncremental, formatSignedSnapshot } from '../../src/core/protocol/proofs/proof.ts';
 import { type Incremental } from '../../src/client/proof-requests.ts';
 import { type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';

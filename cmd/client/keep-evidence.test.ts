@@ -7,8 +7,8 @@ import { playDispute, REMOVED_ACTION } from '../../testutils/fixtures/dishonest-
 import { runQed } from '../../testutils/fixtures/run-client.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { verifySavedFile } from '../../src/web/verifier/verify-file.ts';
-import { parseBoundCredential } from '../../src/verify/live/bound-credential.ts';
-import { parseTrust } from '../../src/verify/trust.ts';
+import { parseBoundCredential } from '../../src/core/verify/live/bound-credential.ts';
+import { parseTrust } from '../../src/core/verify/trust.ts';
 
 const page = readFileSync(join(import.meta.dirname, '../../docs/guides/keep-evidence.md'), 'utf8');
 const commands = Array.from(page.matchAll(/^ *qed (.*)$/gm), ([, line]) => line!);

@@ -1,9 +1,9 @@
 // qed client membership: proves whether an event is in the log, and since which version.
-import { formatMembership } from '../../src/protocol/proofs/proof.ts';
-import { encodeHex } from '../../src/crypto/encoding.ts';
+import { formatMembership } from '../../src/core/protocol/proofs/proof.ts';
+import { encodeHex } from '../../src/core/crypto/encoding.ts';
 import { type Membership } from '../../src/client/membership.ts';
-import { tenantName } from '../../src/verify/live/session.ts';
-import { byIndex } from '../../src/verify/index-reliance.ts';
+import { tenantName } from '../../src/core/verify/live/session.ts';
+import { byIndex } from '../../src/core/verify/index-reliance.ts';
 import { type Command } from '../cli/command.ts';
 import { connect, connectionOptions, readOptions, tenantOptions } from './connect.ts';
 import { verboseOption, printResult } from './print.ts';

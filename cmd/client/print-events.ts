@@ -1,8 +1,8 @@
 // How commands show events: a line for each, as text or as JSON.
-import { encodeBase64, encodeHex } from '../../src/crypto/encoding.ts';
-import { type LoggedEvent } from '../../src/verify/logged-event.ts';
-import { lacksLabels } from '../../src/protocol/proofs/payloads.ts';
-import { KIND, kindName } from '../../src/protocol/entry-kinds.ts';
+import { encodeBase64, encodeHex } from '../../src/core/crypto/encoding.ts';
+import { type LoggedEvent } from '../../src/core/verify/logged-event.ts';
+import { lacksLabels } from '../../src/core/protocol/proofs/payloads.ts';
+import { KIND, kindName } from '../../src/core/protocol/entry-kinds.ts';
 
 export { counted } from '../../src/client/counted.ts';
 

@@ -1,9 +1,14 @@
 // Prints results on standard output, and verdicts on standard error.
-import { formatSnapshot, type Snapshot } from '../../src/protocol/proofs/proof.ts';
-import { type Checked, type ClientVerdict } from '../../src/verify/checks.ts';
-import { type Caveat, type ScopedVerdict } from '../../src/verify/caveats.ts';
+import { formatSnapshot, type Snapshot } from '../../src/core/protocol/proofs/proof.ts';
+import { type Checked, type ClientVerdict } from '../../src/core/verify/checks.ts';
+import { type Caveat, type ScopedVerdict } from '../../src/core/verify/caveats.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
-import { hasPassed, VERDICT_EXIT_CODES, type Brief, type VerdictStatus } from '../../src/base/verdict.ts';
+import {
+  hasPassed,
+  VERDICT_EXIT_CODES,
+  type Brief,
+  type VerdictStatus,
+} from '../../src/core/base/verdict.ts';
 import { describeCaveat } from '../../src/client/display/describe-caveat.ts';
 import { describeVerdict } from '../../src/client/display/describe-verdict.ts';
 import { formatJson, STATUS_WORDS } from '../cli/command.ts';

@@ -4,7 +4,7 @@ import { statSync, type Stats } from 'node:fs';
 import { resolve } from 'node:path';
 import { type Options } from 'yargs';
 import { type Membership } from '../../src/client/membership.ts';
-import { QedError, reasonOf, usage } from '../../src/base/errors.ts';
+import { QedError, reasonOf, usage } from '../../src/core/base/errors.ts';
 import { writeOutputFile, writeOutputParts } from '../cli/output-file.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 

@@ -1,6 +1,6 @@
 // Spreads the scan of a search over threads. The SDK starts none in its caller's process.
-import { createPool, poolSize, startWorker } from '../../src/base/workers.ts';
-import { type ScanJob, type ScanResult } from '../../src/search/verify/scan/block-scan.ts';
+import { createPool, poolSize, startWorker } from '../../src/core/base/workers.ts';
+import { type ScanJob, type ScanResult } from '../../src/core/search/verify/scan/block-scan.ts';
 import { scanOnNode } from '../../src/client/search/scan/scan-node.ts';
 
 /** The number of scan threads. Each takes about 35 MB. */

@@ -1,9 +1,9 @@
 // Reads the history of label rules for a command, and prints the verdict on a setting.
-import { type Verdict } from '../../src/base/verdict.ts';
+import { type Verdict } from '../../src/core/base/verdict.ts';
 import { readSettingHistory } from '../../src/client/admin/setting-history.ts';
 import { readWholeCredential } from '../../src/client/tenants.ts';
-import { rulesEvent } from '../../src/protocol/system-events/label-rules.ts';
-import { byIndex, type IndexReliance } from '../../src/verify/index-reliance.ts';
+import { rulesEvent } from '../../src/core/protocol/system-events/label-rules.ts';
+import { byIndex, type IndexReliance } from '../../src/core/verify/index-reliance.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { connect, readScope, type ConnectionFlags } from './connect.ts';
 import { formatVerdict } from './print.ts';

@@ -2,9 +2,9 @@
 import { readdirSync, readFileSync, statSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createClient, type Client } from '../../src/client/index-node.ts';
-import { type SignedSnapshotJson } from '../../src/protocol/proofs/proof.ts';
-import { EARLIER_ROOTS_MAX, thinRoots } from '../../src/replay/stored-head.ts';
-import { parseTrust } from '../../src/verify/trust.ts';
+import { type SignedSnapshotJson } from '../../src/core/protocol/proofs/proof.ts';
+import { EARLIER_ROOTS_MAX, thinRoots } from '../../src/server/replay/stored-head.ts';
+import { parseTrust } from '../../src/core/verify/trust.ts';
 import { logTransport } from '../../testutils/fakes/log-transport.ts';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { API_KEY, withMemoryServer, type MemoryServer } from '../../testutils/fixtures/memory-server.ts';

@@ -1,12 +1,12 @@
 // qed verify OLD NEW: compares exports with each other, without the log.
 import { createReadStream, statSync } from 'node:fs';
-import { reasonOf } from '../../src/base/errors.ts';
-import { VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
+import { reasonOf } from '../../src/core/base/errors.ts';
+import { VERDICT_EXIT_CODES } from '../../src/core/base/verdict.ts';
 import { compareExports, type CompareOptions } from '../../src/client/compare-exports.ts';
-import { encodeHex } from '../../src/crypto/encoding.ts';
-import { eventJson } from '../../src/verify/logged-event.ts';
-import { COMPARISON_CAVEATS, type ExportComparison } from '../../src/verify/saved/exports/compare.ts';
-import { type ExportSource } from '../../src/verify/saved/exports/read-export.ts';
+import { encodeHex } from '../../src/core/crypto/encoding.ts';
+import { eventJson } from '../../src/core/verify/logged-event.ts';
+import { COMPARISON_CAVEATS, type ExportComparison } from '../../src/core/verify/saved/exports/compare.ts';
+import { type ExportSource } from '../../src/core/verify/saved/exports/read-export.ts';
 import { formatNumber } from '../../src/web/console/format.ts';
 import {
   describeComparison,

@@ -9,13 +9,13 @@ import {
   notCheckedSection,
   page,
 } from '../../src/web/report/html-page.ts';
-import { reasonOf } from '../../src/base/errors.ts';
-import { checkFromError } from '../../src/base/verdict.ts';
+import { reasonOf } from '../../src/core/base/errors.ts';
+import { checkFromError } from '../../src/core/base/verdict.ts';
 import { type FileRequest } from '../../src/client/verify-file.ts';
-import { encodeHex } from '../../src/crypto/encoding.ts';
-import { formatVkey } from '../../src/crypto/vkey.ts';
-import { type CheckedFile } from '../../src/verify/saved/file.ts';
-import { type TrustRoot } from '../../src/verify/trust.ts';
+import { encodeHex } from '../../src/core/crypto/encoding.ts';
+import { formatVkey } from '../../src/core/crypto/vkey.ts';
+import { type CheckedFile } from '../../src/core/verify/saved/file.ts';
+import { type TrustRoot } from '../../src/core/verify/trust.ts';
 import { describeFile, headingOf, TOO_LARGE, type FileReport } from '../../src/web/verifier/verify-file.ts';
 import { eventsSection } from '../../src/web/report/html-events.ts';
 import { usage } from '../cli/flags.ts';

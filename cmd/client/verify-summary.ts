@@ -1,12 +1,16 @@
 // The result of qed verify, in brief and as JSON. A file chooses its own subject, so its scope and
 // limits are stated even without --verbose.
-import { hasPassed, type Brief } from '../../src/base/verdict.ts';
-import { encodeHex } from '../../src/crypto/encoding.ts';
-import { shellQuote } from '../../src/crypto/private-key.ts';
-import { BY_INDEX } from '../../src/verify/index-reliance.ts';
-import { COMPLETENESS_HINT, describeAuthentic, type SavedMatches } from '../../src/verify/queries/matches.ts';
-import { type FileContent } from '../../src/verify/saved/file.ts';
-import { type CaveatCode } from '../../src/verify/caveats.ts';
+import { hasPassed, type Brief } from '../../src/core/base/verdict.ts';
+import { encodeHex } from '../../src/core/crypto/encoding.ts';
+import { shellQuote } from '../../src/core/crypto/private-key.ts';
+import { BY_INDEX } from '../../src/core/verify/index-reliance.ts';
+import {
+  COMPLETENESS_HINT,
+  describeAuthentic,
+  type SavedMatches,
+} from '../../src/core/verify/queries/matches.ts';
+import { type FileContent } from '../../src/core/verify/saved/file.ts';
+import { type CaveatCode } from '../../src/core/verify/caveats.ts';
 import { wrap } from '../cli/text-width.ts';
 import { counted, visible } from './print-events.ts';
 import { COMPLETE_EXPORT } from './print.ts';

@@ -1,16 +1,16 @@
 // The output of qed verify --compare: the log's snapshot, and one verdict for several files.
-import { QedError } from '../../src/base/errors.ts';
+import { QedError } from '../../src/core/base/errors.ts';
 import {
   checkFromError,
   decideVerdict,
   hasPassed,
   VERDICT_EXIT_CODES,
   type Brief,
-} from '../../src/base/verdict.ts';
+} from '../../src/core/base/verdict.ts';
 import { type ComparedFile } from '../../src/client/compare-file.ts';
-import { type Evidence } from '../../src/verify/evidence/evidence.ts';
-import { type ComparedLog } from '../../src/verify/live/compare.ts';
-import { listCaveats, caveatsOf, type ScopedVerdict } from '../../src/verify/caveats.ts';
+import { type Evidence } from '../../src/core/verify/evidence/evidence.ts';
+import { type ComparedLog } from '../../src/core/verify/live/compare.ts';
+import { listCaveats, caveatsOf, type ScopedVerdict } from '../../src/core/verify/caveats.ts';
 import { describeEvidence, EVIDENCE_PATH, writeEvidence } from '../audit/evidence-file.ts';
 import { formatJson } from '../cli/command.ts';
 import { type ProcessContext } from '../cli/process-context.ts';

@@ -7,7 +7,7 @@ import { WebSocket } from 'ws';
 import { programArgs, programPath } from '../../testutils/e2e/harness/programs.ts';
 import { runTutorial } from '../../testutils/e2e/harness/tutorial.ts';
 import { found, until } from '../../testutils/fixtures/wait-until.ts';
-import { parseTrace, type TraceEvent } from '../../src/consensus/trace/format.ts';
+import { parseTrace, type TraceEvent } from '../../src/server/consensus/trace/format.ts';
 import { verifyLoad } from './local/verify-load.ts';
 import { missingEtcd } from './local/etcd.ts';
 import { dataPath, openCluster, pidPath, tracePath, urlOf } from './local/layout.ts';

@@ -1,7 +1,7 @@
 // qed cluster create, run, stop and clean.
 import { join, resolve } from 'node:path';
 import { startAll, stopAll } from './local/start-stop.ts';
-import { QedError } from '../../src/base/errors.ts';
+import { QedError } from '../../src/core/base/errors.ts';
 import { type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
 import { checkEtcd } from './local/etcd.ts';

@@ -1,5 +1,5 @@
 // qed cluster start-node, stop-node, pause-node and resume-node: act on one node.
-import { QedError } from '../../src/base/errors.ts';
+import { QedError } from '../../src/core/base/errors.ts';
 import { type Command } from '../cli/command.ts';
 import { sharedOptions } from './flags.ts';
 import { isEtcd, openCluster, runnerNamed, urlOf, type Cluster, type Runner } from './local/layout.ts';

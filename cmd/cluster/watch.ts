@@ -2,11 +2,16 @@
 // process, so it survives node crashes.
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { httpRequest } from '../../src/base/http/http-client.ts';
-import { QedError, reasonOf } from '../../src/base/errors.ts';
-import { formatAddress, listen } from '../../src/http/listen.ts';
-import { formatUnreachable, formatTrace, parseTrace, type Trace } from '../../src/consensus/trace/format.ts';
-import { mergeTraces } from '../../src/consensus/trace/merge.ts';
+import { httpRequest } from '../../src/core/base/http/http-client.ts';
+import { QedError, reasonOf } from '../../src/core/base/errors.ts';
+import { formatAddress, listen } from '../../src/server/http-toolkit/listen.ts';
+import {
+  formatUnreachable,
+  formatTrace,
+  parseTrace,
+  type Trace,
+} from '../../src/server/consensus/trace/format.ts';
+import { mergeTraces } from '../../src/server/consensus/trace/merge.ts';
 import { type Command } from '../cli/command.ts';
 import { readListenAddress, waitForShutdown, createLogger } from '../cli/daemon.ts';
 import { usage } from '../cli/flags.ts';

@@ -2,17 +2,17 @@
 // pipe.
 import { createInterface } from 'node:readline';
 import { Readable } from 'node:stream';
-import { checkFromError, VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
+import { checkFromError, VERDICT_EXIT_CODES } from '../../src/core/base/verdict.ts';
 import { createClient, type Client } from '../../src/client/client.ts';
-import { QedError } from '../../src/base/errors.ts';
+import { QedError } from '../../src/core/base/errors.ts';
 import { type Command } from '../cli/command.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { SUMMARIES } from '../cli/summaries.ts';
-import { byIndex } from '../../src/verify/index-reliance.ts';
+import { byIndex } from '../../src/core/verify/index-reliance.ts';
 import { connect, connectionOptions, readEndpoints, sendOptions, tenantOptions } from '../client/connect.ts';
 import { visible, counted, eventLine } from '../client/print-events.ts';
 import { formatVerdict } from '../client/print.ts';
-import { type ClientVerdict } from '../../src/verify/checks.ts';
+import { type ClientVerdict } from '../../src/core/verify/checks.ts';
 import { DEFAULT_DIRECTORY } from '../cluster/local/layout.ts';
 import { findLocalNode } from '../cluster/local/processes.ts';
 

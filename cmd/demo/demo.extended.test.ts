@@ -3,8 +3,8 @@ import { withProcesses } from '../../testutils/e2e/harness/processes.ts';
 import { findBrowser, withPageAt } from '../../testutils/e2e/browser.ts';
 import { createClient } from '../../src/client/client.ts';
 import { parseViewerLink } from '../../src/client/viewer-token.ts';
-import { readConsole } from '../../src/server/console-routes.ts';
-import { type Diagnosis } from '../../src/server/status/diagnose.ts';
+import { readConsole } from '../../src/server/api/console-routes.ts';
+import { type Diagnosis } from '../../src/server/api/status/diagnose.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { itUnless } from '../../testutils/fixtures/prerequisites.ts';
 

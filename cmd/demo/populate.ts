@@ -1,16 +1,16 @@
 // Fills a demonstration log: three days of history, and then new events as time passes.
-import { sleep } from '../../src/base/sleep.ts';
-import { concat, encodeUtf8 } from '../../src/crypto/encoding.ts';
-import { nativeDigest } from '../../src/crypto/hash-node.ts';
-import { issueKey } from '../../src/features/credentials/service.ts';
-import { eraseEvents } from '../../src/features/erasure/service.ts';
-import { PRESETS } from '../../src/features/label-rules/presets.ts';
-import { setRetention } from '../../src/features/retention/service.ts';
-import { type Node } from '../../src/node/node.ts';
-import { RELEASED } from '../../src/node/safety/clock-skew.ts';
-import { type Scope } from '../../src/protocol/system-events/log-view.ts';
-import { rulesEvent } from '../../src/protocol/system-events/label-rules.ts';
-import { randomSeed } from '../../src/state/request.ts';
+import { sleep } from '../../src/core/base/sleep.ts';
+import { concat, encodeUtf8 } from '../../src/core/crypto/encoding.ts';
+import { nativeDigest } from '../../src/core/crypto/hash-node.ts';
+import { issueKey } from '../../src/server/administration/credentials/service.ts';
+import { eraseEvents } from '../../src/server/administration/erasure/service.ts';
+import { PRESETS } from '../../src/server/administration/label-rules/presets.ts';
+import { setRetention } from '../../src/server/administration/retention/service.ts';
+import { type Node } from '../../src/server/runtime/node.ts';
+import { RELEASED } from '../../src/server/runtime/safety/clock-skew.ts';
+import { type Scope } from '../../src/core/protocol/system-events/log-view.ts';
+import { rulesEvent } from '../../src/core/protocol/system-events/label-rules.ts';
+import { randomSeed } from '../../src/server/state/request.ts';
 import { delegated, DEMO_TENANTS, demoEvents, type DemoEvent } from './events.ts';
 
 const HOUR_MS = 3_600_000;

@@ -4,11 +4,16 @@ import { once } from 'node:events';
 import { createServer, request as send, type IncomingMessage, type ServerResponse } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
-import { errorTable, QedError } from '../../src/base/errors.ts';
-import { fieldsOf } from '../../src/base/json.ts';
-import { rejectCrossOrigin, rejectUnknownHost } from '../../src/http/cors.ts';
-import { errorBody } from '../../src/http/create-server.ts';
-import { formatAddress, reachableHost, reserve, type ListenConfig } from '../../src/http/listen.ts';
+import { errorTable, QedError } from '../../src/core/base/errors.ts';
+import { fieldsOf } from '../../src/core/base/json.ts';
+import { rejectCrossOrigin, rejectUnknownHost } from '../../src/server/http-toolkit/cors.ts';
+import { errorBody } from '../../src/server/http-toolkit/create-server.ts';
+import {
+  formatAddress,
+  reachableHost,
+  reserve,
+  type ListenConfig,
+} from '../../src/server/http-toolkit/listen.ts';
 import { TAMPER_MODES, tamperingOf, type TamperMode } from './tamper.ts';
 import { addToolbar, TOOLBAR_FILES } from './toolbar.ts';
 

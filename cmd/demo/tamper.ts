@@ -1,10 +1,10 @@
 // What a dishonest operator would do to a response. Proofs and signatures stay as they are.
-import { fieldsOf } from '../../src/base/json.ts';
-import { encodeBase64 } from '../../src/crypto/encoding.ts';
-import { KIND } from '../../src/protocol/entry-kinds.ts';
-import { formatListedEntry, type ListedEntry } from '../../src/protocol/proofs/listed-entry.ts';
-import { encodePageEvents, readPageEvents } from '../../src/protocol/proofs/page-events.ts';
-import { parseStats, type MatchJson } from '../../src/search/wire.ts';
+import { fieldsOf } from '../../src/core/base/json.ts';
+import { encodeBase64 } from '../../src/core/crypto/encoding.ts';
+import { KIND } from '../../src/core/protocol/entry-kinds.ts';
+import { formatListedEntry, type ListedEntry } from '../../src/core/protocol/proofs/listed-entry.ts';
+import { encodePageEvents, readPageEvents } from '../../src/core/protocol/proofs/page-events.ts';
+import { parseStats, type MatchJson } from '../../src/core/search/wire.ts';
 
 export const TAMPER_MODES = ['alter', 'hide', 'off'] as const;
 export type TamperMode = (typeof TAMPER_MODES)[number];

@@ -1,7 +1,7 @@
-import { encodeUtf8 } from '../../src/crypto/encoding.ts';
-import { nativeHash } from '../../src/crypto/hash-node.ts';
-import { createCosigner, createLogSigner } from '../../src/crypto/signer.ts';
-import { emptyRoot } from '../../src/trees/history/merkle.ts';
+import { encodeUtf8 } from '../../src/core/crypto/encoding.ts';
+import { nativeHash } from '../../src/core/crypto/hash-node.ts';
+import { createCosigner, createLogSigner } from '../../src/core/crypto/signer.ts';
+import { emptyRoot } from '../../src/core/trees/history/merkle.ts';
 import { jsonResponse } from '../../testutils/fakes/log-transport.ts';
 import { keyOfSeed } from '../../testutils/fixtures/signed-log.ts';
 import { postToAuditor } from './witness.ts';

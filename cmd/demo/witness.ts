@@ -1,12 +1,12 @@
 // Connects the demo's node to its auditor. The auditor starts only after the link is printed, and
 // then has to replay the history, so the node waits for it instead of reporting an outage.
-import { sleep } from '../../src/base/sleep.ts';
+import { sleep } from '../../src/core/base/sleep.ts';
 import { fetchTransport } from '../../src/client/transport/transport.ts';
-import { parseCheckpoint } from '../../src/crypto/checkpoint.ts';
-import { encodeUtf8 } from '../../src/crypto/encoding.ts';
-import { parseNote } from '../../src/crypto/note.ts';
-import { type Cosigner } from '../../src/crypto/signer.ts';
-import { type Post } from '../../src/node/publish/witness-client.ts';
+import { parseCheckpoint } from '../../src/core/crypto/checkpoint.ts';
+import { encodeUtf8 } from '../../src/core/crypto/encoding.ts';
+import { parseNote } from '../../src/core/crypto/note.ts';
+import { type Cosigner } from '../../src/core/crypto/signer.ts';
+import { type Post } from '../../src/server/runtime/publish/witness-client.ts';
 
 const RETRY_MS = 100;
 const STATUS_NOT_REPLAYED = 503;

@@ -2,11 +2,11 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import pino from 'pino';
-import { parseObjectName } from '../../src/archive/object-names.ts';
-import { openDirectory } from '../../src/archive/store/directory.ts';
+import { parseObjectName } from '../../src/server/archive/object-names.ts';
+import { openDirectory } from '../../src/server/archive/store/directory.ts';
 import { createClient } from '../../src/client/index-node.ts';
-import { fieldOf } from '../../src/base/json.ts';
-import { encodeHex } from '../../src/crypto/encoding.ts';
+import { fieldOf } from '../../src/core/base/json.ts';
+import { encodeHex } from '../../src/core/crypto/encoding.ts';
 import { LOCK_END, memoryObjectStore } from '../../testutils/fakes/memory-object-store.ts';
 import { filesContaining } from '../../testutils/fixtures/files-containing.ts';
 import { runCommand, runQed } from '../../testutils/fixtures/run-client.ts';

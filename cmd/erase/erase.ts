@@ -1,16 +1,16 @@
 // qed erase: removes payloads from every node and the archive. Their digests and proofs remain.
 import { type InferredOptionTypes } from 'yargs';
-import { byIndex } from '../../src/verify/index-reliance.ts';
+import { byIndex } from '../../src/core/verify/index-reliance.ts';
 import { print, type Command } from '../cli/command.ts';
 import { apiOptions, EXIT_CODES_HELP } from '../cli/admin.ts';
 import { readSeconds, splitList, usage, listOption } from '../cli/flags.ts';
 import { readQuery } from '../cli/query-flags.ts';
 import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
-import { isLoopbackUrl } from '../../src/base/address.ts';
-import { QedError } from '../../src/base/errors.ts';
-import { sleep } from '../../src/base/sleep.ts';
-import { checkFromError, decideVerdict, VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
-import { decodeDecimal } from '../../src/crypto/encoding.ts';
+import { isLoopbackUrl } from '../../src/core/base/address.ts';
+import { QedError } from '../../src/core/base/errors.ts';
+import { sleep } from '../../src/core/base/sleep.ts';
+import { checkFromError, decideVerdict, VERDICT_EXIT_CODES } from '../../src/core/base/verdict.ts';
+import { decodeDecimal } from '../../src/core/crypto/encoding.ts';
 import { type Send } from '../../src/client/admin/change.ts';
 import { openSession, type Client } from '../../src/client/client.ts';
 import { type ErasurePreview, type ErasureResult } from '../../src/client/erasure/api.ts';
@@ -29,10 +29,10 @@ import {
 } from '../../src/client/erasure/requests.ts';
 import { checkReason, readSelection } from '../../src/client/erasure/selection.ts';
 import { tenantOrAll } from '../../src/client/read-scope.ts';
-import { tenantName, type TenantOption } from '../../src/verify/live/session.ts';
+import { tenantName, type TenantOption } from '../../src/core/verify/live/session.ts';
 import { readWholeCredential } from '../../src/client/tenants.ts';
-import { readCredential } from '../../src/verify/live/bound-credential.ts';
-import { countVersions, erasureEvent } from '../../src/protocol/system-events/erasure.ts';
+import { readCredential } from '../../src/core/verify/live/bound-credential.ts';
+import { countVersions, erasureEvent } from '../../src/core/protocol/system-events/erasure.ts';
 import {
   confirm,
   describeGuessable,

@@ -1,4 +1,4 @@
-import { openBucket } from '../../src/archive/store/s3.ts';
+import { openBucket } from '../../src/server/archive/store/s3.ts';
 import { noObjectStore, startObjectStore } from '../../testutils/e2e/harness/object-store.ts';
 import { describeUnless } from '../../testutils/fixtures/prerequisites.ts';
 import { expectLocksReported } from './locked-objects.suite.ts';

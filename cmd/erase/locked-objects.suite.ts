@@ -1,11 +1,11 @@
 // What qed erase and the metrics report if Object Lock retains a replaced object.
 import { join } from 'node:path';
-import { type ObjectStore } from '../../src/archive/store/object-store.ts';
+import { type ObjectStore } from '../../src/server/archive/store/object-store.ts';
 import { fill, SEGMENTS } from '../../testutils/fixtures/damaged-log.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { OPERATOR_KEY, withTestCluster } from '../../testutils/fixtures/servers.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
-import { openArchive } from '../../src/archive/open-archive.ts';
+import { openArchive } from '../../src/server/archive/open-archive.ts';
 import { eraseCommand } from './erase.ts';
 
 /** `lock` returns the end of the lock on a sealed payloads object, which it may first create. */

@@ -1,5 +1,5 @@
 // Shows what an erasure would remove, asks for confirmation, and shows the progress.
-import { type Match } from '../../src/search/verify/match.ts';
+import { type Match } from '../../src/core/search/verify/match.ts';
 import { usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { counted, eventLine, visible } from '../client/print-events.ts';

@@ -1,5 +1,5 @@
 // What the erasure of a whole tenant says about the permanent events that name it.
-import { KIND } from '../../src/protocol/entry-kinds.ts';
+import { KIND } from '../../src/core/protocol/entry-kinds.ts';
 import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
 import { administrators, clientOf, postAs, withApi } from '../../testutils/fixtures/api-client.ts';
 import { createBoundKey } from '../../testutils/fixtures/bound-key.ts';

@@ -1,7 +1,7 @@
 // How qed erase waits for the archive, and what it prints if the wait or the erasure ends early.
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { sleep } from '../../src/base/sleep.ts';
+import { sleep } from '../../src/core/base/sleep.ts';
 import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
 import { jsonResponse } from '../../testutils/fakes/log-transport.ts';
 import { administrators, clientOf, withApi } from '../../testutils/fixtures/api-client.ts';

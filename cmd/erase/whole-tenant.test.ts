@@ -2,11 +2,11 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import pino from 'pino';
-import { parseManifest } from '../../src/archive/manifest.ts';
-import { openDirectory } from '../../src/archive/store/directory.ts';
-import { sleep } from '../../src/base/sleep.ts';
+import { parseManifest } from '../../src/server/archive/manifest.ts';
+import { openDirectory } from '../../src/server/archive/store/directory.ts';
+import { sleep } from '../../src/core/base/sleep.ts';
 import { createClient } from '../../src/client/index-node.ts';
-import { type Server } from '../../src/server/server.ts';
+import { type Server } from '../../src/server/api/server.ts';
 import { filesContaining } from '../../testutils/fixtures/files-containing.ts';
 import { runQed } from '../../testutils/fixtures/run-client.ts';
 import { isReady, joining, OPERATOR_KEY, withTestCluster } from '../../testutils/fixtures/servers.ts';

@@ -1,7 +1,7 @@
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
-import { openBucket } from '../../src/archive/store/s3.ts';
+import { openBucket } from '../../src/server/archive/store/s3.ts';
 import { createClient } from '../../src/client/index-node.ts';
 import { KEYS, noObjectStore, startObjectStore } from '../../testutils/e2e/harness/object-store.ts';
 import { programArgs } from '../../testutils/e2e/harness/programs.ts';

@@ -1,8 +1,8 @@
 // qed feed: delivers verified events to one destination, or to those in an application's list.
-import { createThreadCollector } from '../../src/base/memory/garbage.ts';
-import { type Daemon } from '../../src/feed/daemon.ts';
-import { isGuessable } from '../../src/http/auth.ts';
-import { formatAddress, listen } from '../../src/http/listen.ts';
+import { createThreadCollector } from '../../src/core/base/memory/garbage.ts';
+import { type Daemon } from '../../src/delivery/feed/daemon.ts';
+import { isGuessable } from '../../src/server/http-toolkit/auth.ts';
+import { formatAddress, listen } from '../../src/server/http-toolkit/listen.ts';
 import { type Command } from '../cli/command.ts';
 import { offerHealthCheck } from '../cli/container-health.ts';
 import { createLogger, readListenAddress, waitForShutdown } from '../cli/daemon.ts';
@@ -40,7 +40,7 @@ export const feedCommand: Command<typeof options> = {
     const daemon = await openDaemon(flags, context, { logger, stop });
     if (flags.once) return deliverOnce(daemon, flags.list !== undefined, context);
 
-    const { buildFeedApi } = await import('../../src/feed/api.ts');
+    const { buildFeedApi } = await import('../../src/delivery/feed/api.ts');
     const app = await buildFeedApi(daemon, secret, logger);
     context.defer(() => app.close());
     const address = formatAddress(await listen(app, wanted));

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { buffer } from 'node:stream/consumers';
-import { boundPort } from '../../src/base/address.ts';
+import { boundPort } from '../../src/core/base/address.ts';
 import { createClient } from '../../src/client/index-node.ts';
 import { withFeed } from '../../testutils/fixtures/feed-daemon.ts';
 import { API_KEY, withMemoryServer, type MemoryServer } from '../../testutils/fixtures/memory-server.ts';

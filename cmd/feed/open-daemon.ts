@@ -1,30 +1,35 @@
 // Builds the daemon from flags. One feed is a list of one entry, whose position is in a cursor.
 import { setMaxListeners } from 'node:events';
 import { join, resolve } from 'node:path';
-import { tryLock } from '../../src/archive/store/untrusted-paths.ts';
-import { QedError, reasonOf } from '../../src/base/errors.ts';
-import { type Logger } from '../../src/base/logger.ts';
-import { makeDirectorySync } from '../../src/base/make-directory.ts';
+import { tryLock } from '../../src/server/archive/store/untrusted-paths.ts';
+import { QedError, reasonOf } from '../../src/core/base/errors.ts';
+import { type Logger } from '../../src/core/base/logger.ts';
+import { makeDirectorySync } from '../../src/core/base/make-directory.ts';
 import { openSession } from '../../src/client/client.ts';
 import { tenantOrAll } from '../../src/client/read-scope.ts';
 import { type SearchStatus } from '../../src/client/search/api.ts';
 import { scanOnNode } from '../../src/client/search/scan/scan-node.ts';
-import { guardAddresses } from '../../src/feed/address-guard.ts';
-import { isBucketUrl, resolveOwnBucket } from '../../src/feed/bucket/settings.ts';
-import { openCursor, type Cursor } from '../../src/feed/cursor.ts';
-import { FeedDaemon, type Daemon } from '../../src/feed/daemon.ts';
-import { type FeedEntry } from '../../src/feed/list.ts';
-import { isListUrl, openListReader } from '../../src/feed/list-reader.ts';
-import { openNamesRoute, type Ask } from '../../src/feed/names/route.ts';
-import { bucketDestination, createPoster, readDestination, type Destination } from '../../src/feed/post.ts';
-import { type Start } from '../../src/feed/schedule.ts';
-import { searchSource } from '../../src/feed/search-source.ts';
-import { withSignal } from '../../src/feed/source.ts';
-import { openStateFile } from '../../src/feed/state-file.ts';
-import { TenantSource } from '../../src/feed/tenant-source.ts';
-import { checkProxyFor } from '../../src/http/proxy-settings.ts';
-import { type SearchPrimitives } from '../../src/search/verify/source.ts';
-import { indexNotes } from '../../src/verify/index-reliance.ts';
+import { guardAddresses } from '../../src/delivery/feed/address-guard.ts';
+import { isBucketUrl, resolveOwnBucket } from '../../src/delivery/feed/bucket/settings.ts';
+import { openCursor, type Cursor } from '../../src/delivery/feed/cursor.ts';
+import { FeedDaemon, type Daemon } from '../../src/delivery/feed/daemon.ts';
+import { type FeedEntry } from '../../src/delivery/feed/list.ts';
+import { isListUrl, openListReader } from '../../src/delivery/feed/list-reader.ts';
+import { openNamesRoute, type Ask } from '../../src/delivery/feed/names/route.ts';
+import {
+  bucketDestination,
+  createPoster,
+  readDestination,
+  type Destination,
+} from '../../src/delivery/feed/post.ts';
+import { type Start } from '../../src/delivery/feed/schedule.ts';
+import { searchSource } from '../../src/delivery/feed/search-source.ts';
+import { withSignal } from '../../src/delivery/feed/source.ts';
+import { openStateFile } from '../../src/delivery/feed/state-file.ts';
+import { TenantSource } from '../../src/delivery/feed/tenant-source.ts';
+import { checkProxyFor } from '../../src/server/http-toolkit/proxy-settings.ts';
+import { type SearchPrimitives } from '../../src/core/search/verify/source.ts';
+import { indexNotes } from '../../src/core/verify/index-reliance.ts';
 import { readSeconds, readText, splitList, usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { readQuery } from '../cli/query-flags.ts';

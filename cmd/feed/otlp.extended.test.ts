@@ -7,7 +7,7 @@ import { type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { createClient } from '../../src/client/client.ts';
-import { encodeHex } from '../../src/crypto/encoding.ts';
+import { encodeHex } from '../../src/core/crypto/encoding.ts';
 import { findProgram, itWith } from '../../testutils/e2e/harness/find-program.ts';
 import { programArgs } from '../../testutils/e2e/harness/programs.ts';
 import { withFeed } from '../../testutils/fixtures/feed-daemon.ts';

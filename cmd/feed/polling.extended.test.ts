@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer, request } from 'node:http';
 import { promisify } from 'node:util';
-import { boundPort } from '../../src/base/address.ts';
+import { boundPort } from '../../src/core/base/address.ts';
 import { createClient } from '../../src/client/index-node.ts';
 import { findProgram } from '../../testutils/e2e/harness/find-program.ts';
 import { API_KEY, withMemoryServer } from '../../testutils/fixtures/memory-server.ts';

@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { createClient } from '../../src/client/index-node.ts';
 import { fetchTransport, type Transport } from '../../src/client/transport/transport.ts';
-import { deliverMatches } from '../../src/feed/follow.ts';
+import { deliverMatches } from '../../src/delivery/feed/follow.ts';
 import { jsonResponse } from '../../testutils/fakes/log-transport.ts';
 import { withFeed } from '../../testutils/fixtures/feed-daemon.ts';
 import { withReceiver } from '../../testutils/fixtures/feed-receiver.ts';

@@ -1,13 +1,19 @@
 // qed gateway: runs or manages a sidecar that spools events and delivers each exactly once.
 import { z } from 'zod';
 import { type InferredOptionTypes } from 'yargs';
-import { RANGE_MAX } from '../../src/protocol/writer-identity.ts';
-import { parseBoundCredential } from '../../src/verify/live/bound-credential.ts';
-import { QedError } from '../../src/base/errors.ts';
-import { withHint } from '../../src/base/logger.ts';
-import { singleKey } from '../../src/http/auth.ts';
-import { formatAddress, isLoopback, listen, parseAddress, type ListenConfig } from '../../src/http/listen.ts';
-import type { GatewayEvent } from '../../src/gateway/gateway.ts';
+import { RANGE_MAX } from '../../src/core/protocol/writer-identity.ts';
+import { parseBoundCredential } from '../../src/core/verify/live/bound-credential.ts';
+import { QedError } from '../../src/core/base/errors.ts';
+import { withHint } from '../../src/core/base/logger.ts';
+import { singleKey } from '../../src/server/http-toolkit/auth.ts';
+import {
+  formatAddress,
+  isLoopback,
+  listen,
+  parseAddress,
+  type ListenConfig,
+} from '../../src/server/http-toolkit/listen.ts';
+import type { GatewayEvent } from '../../src/delivery/gateway/gateway.ts';
 import { print, type Command, type CommandNode } from '../cli/command.ts';
 import { offerHealthCheck } from '../cli/container-health.ts';
 import { createLogger, restrictNewFiles, logOption, waitForShutdown } from '../cli/daemon.ts';
@@ -25,7 +31,7 @@ import {
   EXIT_CODES_HELP,
 } from '../cli/admin.ts';
 import { apiRequest, sendAdminRequest } from '../client/admin-request.ts';
-import { get, postJson } from '../../src/verify/live/caller.ts';
+import { get, postJson } from '../../src/core/verify/live/caller.ts';
 import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
 import { software } from '../version/version.ts';
 import { readTrustText, trustOption } from '../cli/trust-flag.ts';
@@ -233,8 +239,8 @@ const serve: Command<typeof options> = {
     const range = readRange(flags.range ?? process.env['KEY_RANGE'] ?? 'auto');
     if (!(flags['spool-max'] > 0)) throw usage('--spool-max: not a number of megabytes');
     const { trust } = flags;
-    const { createGateway } = await import('../../src/gateway/gateway.ts');
-    const { buildGatewayApi } = await import('../../src/gateway/api.ts');
+    const { createGateway } = await import('../../src/delivery/gateway/gateway.ts');
+    const { buildGatewayApi } = await import('../../src/delivery/gateway/api.ts');
     let fail = (_error: QedError): void => undefined;
     const failed = new Promise<QedError>((resolve) => (fail = resolve));
     const gateway = await createGateway({

@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto';
 import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { readApiKeys } from '../../src/http/auth.ts';
+import { readApiKeys } from '../../src/server/http-toolkit/auth.ts';
 import { runQed } from '../../testutils/fixtures/run-client.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 

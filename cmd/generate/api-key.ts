@@ -1,9 +1,9 @@
 // qed generate api-key: creates a local API key, which needs no running log.
 import { hash } from 'node:crypto';
 import { appendFileSync, existsSync, readFileSync } from 'node:fs';
-import { QedError, reasonOf } from '../../src/base/errors.ts';
-import { parseKeyLine, readApiKeys } from '../../src/http/auth.ts';
-import { SCOPES } from '../../src/protocol/system-events/log-view.ts';
+import { QedError, reasonOf } from '../../src/core/base/errors.ts';
+import { parseKeyLine, readApiKeys } from '../../src/server/http-toolkit/auth.ts';
+import { SCOPES } from '../../src/core/protocol/system-events/log-view.ts';
 import { type Command } from '../cli/command.ts';
 import { listOption, usage } from '../cli/flags.ts';
 

@@ -1,11 +1,11 @@
 // Tries a new deployment's bucket as each of its two users. A wrong access key would otherwise show
 // only as a service that keeps restarting, after the folder has been written.
 import { randomUUID } from 'node:crypto';
-import { MANIFEST } from '../../src/archive/object-names.ts';
-import { PROBE_PREFIX, type ObjectStore } from '../../src/archive/store/object-store.ts';
-import { resolveBucket } from '../../src/archive/store/s3-credentials.ts';
-import { openBucket } from '../../src/archive/store/s3.ts';
-import { hasCode, QedError } from '../../src/base/errors.ts';
+import { MANIFEST } from '../../src/server/archive/object-names.ts';
+import { PROBE_PREFIX, type ObjectStore } from '../../src/server/archive/store/object-store.ts';
+import { resolveBucket } from '../../src/server/archive/store/s3-credentials.ts';
+import { openBucket } from '../../src/server/archive/store/s3.ts';
+import { hasCode, QedError } from '../../src/core/base/errors.ts';
 import { openStoreAt } from '../archive/locations.ts';
 import { usage } from '../cli/flags.ts';
 import { type Variables } from './deployment-folder.ts';

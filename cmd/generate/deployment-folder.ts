@@ -4,9 +4,9 @@
 // Only its owner can open the folder. Compose and systemd hand each service its own files.
 import { createHash, generateKeyPairSync, randomBytes, type KeyObject } from 'node:crypto';
 import { chownSync } from 'node:fs';
-import { publicKeyOf } from '../../src/crypto/ed25519-node.ts';
-import { formatPrivateKey } from '../../src/crypto/keys.ts';
-import { createVerifier, formatVkey, LOG_KEY, type Verifier } from '../../src/crypto/vkey.ts';
+import { publicKeyOf } from '../../src/core/crypto/ed25519-node.ts';
+import { formatPrivateKey } from '../../src/core/crypto/keys.ts';
+import { createVerifier, formatVkey, LOG_KEY, type Verifier } from '../../src/core/crypto/vkey.ts';
 import { usage } from '../cli/flags.ts';
 
 export const SIGNING_KEY = 'node/log_key.pem';

@@ -1,8 +1,8 @@
 import { hash } from 'node:crypto';
 import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { MANIFEST } from '../../src/archive/object-names.ts';
-import { openStore } from '../../src/archive/store/open-store.ts';
+import { MANIFEST } from '../../src/server/archive/object-names.ts';
+import { openStore } from '../../src/server/archive/store/open-store.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import {
   ARCHIVE,

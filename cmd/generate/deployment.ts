@@ -3,10 +3,10 @@
 import { chmodSync, existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseEnv } from 'node:util';
-import { UNIT_MS } from '../../src/base/duration.ts';
-import { QedError, reasonOf } from '../../src/base/errors.ts';
-import { makeDirectorySync } from '../../src/base/make-directory.ts';
-import { writeNewFiles } from '../../src/crypto/keys.ts';
+import { UNIT_MS } from '../../src/core/base/duration.ts';
+import { QedError, reasonOf } from '../../src/core/base/errors.ts';
+import { makeDirectorySync } from '../../src/core/base/make-directory.ts';
+import { writeNewFiles } from '../../src/core/crypto/keys.ts';
 import { type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
 import { readPassphrase } from '../cli/passphrase.ts';

@@ -1,10 +1,10 @@
 // qed generate: creates a deployment, a signing key or TLS certificates. Never overwrites a file.
 import { join } from 'node:path';
-import { makeDirectorySync } from '../../src/base/make-directory.ts';
-import { createKeyFiles, writeNewFiles } from '../../src/crypto/keys.ts';
-import { LOG_KEY } from '../../src/crypto/vkey.ts';
-import { QedError, reasonOf } from '../../src/base/errors.ts';
-import { defaultOrigin } from '../../src/node/startup/identity.ts';
+import { makeDirectorySync } from '../../src/core/base/make-directory.ts';
+import { createKeyFiles, writeNewFiles } from '../../src/core/crypto/keys.ts';
+import { LOG_KEY } from '../../src/core/crypto/vkey.ts';
+import { QedError, reasonOf } from '../../src/core/base/errors.ts';
+import { defaultOrigin } from '../../src/server/runtime/startup/identity.ts';
 import { apiKey } from './api-key.ts';
 import { usage } from '../cli/flags.ts';
 import { readPassphrase } from '../cli/passphrase.ts';
@@ -68,7 +68,7 @@ const certs: Command<typeof certsOptions> = {
   async run({ out, host, days }) {
     if (!Number.isInteger(days) || days < 1) throw usage('--days is not a number of days');
     // Imported lazily: it is slow to load and only this command needs it.
-    const { makeCertificates } = await import('../../src/http/certificates.ts');
+    const { makeCertificates } = await import('../../src/server/http-toolkit/certificates.ts');
     const { authority, server, client } = await makeCertificates({ hosts: host, days, now: Date.now() });
     try {
       makeDirectorySync(out);

@@ -1,12 +1,12 @@
 // qed key: manages logged API keys.
 import { z } from 'zod';
-import { parseDuration } from '../../src/base/duration.ts';
+import { parseDuration } from '../../src/core/base/duration.ts';
 import { keyConfirmation } from '../../src/client/admin/api-keys.ts';
 import { type IssuedApiKey, type LoggedChange } from '../../src/client/admin/api.ts';
-import { get } from '../../src/verify/live/caller.ts';
-import { EXPIRES_AT_MAX } from '../../src/protocol/system-events/credential.ts';
-import { SCOPES } from '../../src/protocol/system-events/log-view.ts';
-import { isTenantName } from '../../src/protocol/tenant.ts';
+import { get } from '../../src/core/verify/live/caller.ts';
+import { EXPIRES_AT_MAX } from '../../src/core/protocol/system-events/credential.ts';
+import { SCOPES } from '../../src/core/protocol/system-events/log-view.ts';
+import { isTenantName } from '../../src/core/protocol/tenant.ts';
 import { print, type Command, type CommandNode } from '../cli/command.ts';
 import { splitList, usage, listOption } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';

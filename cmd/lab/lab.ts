@@ -1,5 +1,5 @@
 // qed lab: a cluster whose members run in the tabs of browsers, for learning.
-import { QedError } from '../../src/base/errors.ts';
+import { QedError } from '../../src/core/base/errors.ts';
 import { type Command } from '../cli/command.ts';
 import { offerHealthCheck } from '../cli/container-health.ts';
 import { createLogger, logOption, readListenAddress, waitForShutdown } from '../cli/daemon.ts';
@@ -22,7 +22,7 @@ export const labCommand: Command<typeof options> = {
   async run(flags, context) {
     const wanted = readListenAddress('--http-addr', flags['http-addr'], 8080);
     const { formatAddress, isLoopback, listen, ownHost, reachableHost } =
-      await import('../../src/http/listen.ts');
+      await import('../../src/server/http-toolkit/listen.ts');
     const { buildLab, readLab } = await import('./serve.ts');
     const pages = readLab();
     if (!pages)

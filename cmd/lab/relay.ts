@@ -10,7 +10,7 @@ import { type IncomingMessage, type Server } from 'node:http';
 import { type Duplex } from 'node:stream';
 import { WebSocket, WebSocketServer } from 'ws';
 import { z } from 'zod';
-import { rejectUnknownHost } from '../../src/http/cors.ts';
+import { rejectUnknownHost } from '../../src/server/http-toolkit/cors.ts';
 
 export const relayLimits = {
   rooms: 64,

@@ -1,13 +1,13 @@
 // The server of the lab: its pages, and the relay between them.
 import { type FastifyBaseLogger } from 'fastify';
-import { createApp, type App } from '../../src/http/create-server.ts';
+import { createApp, type App } from '../../src/server/http-toolkit/create-server.ts';
 import {
   consoleRoutes,
   POLICY,
   readConsole,
   type ConsolePages,
   type FileName,
-} from '../../src/server/console-routes.ts';
+} from '../../src/server/api/console-routes.ts';
 import { openRelay } from './relay.ts';
 
 const SCRIPT = 'text/javascript; charset=utf-8';

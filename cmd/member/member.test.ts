@@ -1,11 +1,11 @@
 // What the qed member commands send and print, and their exit codes. The server
 // of these tests records the requests.
 import Fastify, { type FastifyInstance } from 'fastify';
-import { encodeHex } from '../../src/crypto/encoding.ts';
-import { checkPolicy, parsePolicy, thresholdPolicy } from '../../src/crypto/policy.ts';
-import { createLogSigner } from '../../src/crypto/signer.ts';
-import { singleKey } from '../../src/http/auth.ts';
-import { startServer } from '../../src/server/server.ts';
+import { encodeHex } from '../../src/core/crypto/encoding.ts';
+import { checkPolicy, parsePolicy, thresholdPolicy } from '../../src/core/crypto/policy.ts';
+import { createLogSigner } from '../../src/core/crypto/signer.ts';
+import { singleKey } from '../../src/server/http-toolkit/auth.ts';
+import { startServer } from '../../src/server/api/server.ts';
 import { runCommand, type RunResult } from '../../testutils/fixtures/run-client.ts';
 import { keyOfSeed, witness } from '../../testutils/fixtures/signed-log.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';

@@ -1,8 +1,8 @@
 // qed member: reconfigures a running cluster. Any node forwards changes to the leader.
 import { z } from 'zod';
 import { type InferredOptionTypes } from 'yargs';
-import { decodeHex } from '../../src/crypto/encoding.ts';
-import { get, postJson } from '../../src/verify/live/caller.ts';
+import { decodeHex } from '../../src/core/crypto/encoding.ts';
+import { get, postJson } from '../../src/core/verify/live/caller.ts';
 import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
 import { UNVERIFIED, mgmtOptions, parseResponse, printUnverified, EXIT_CODES_HELP } from '../cli/admin.ts';
 import { print, type Command, type CommandNode } from '../cli/command.ts';
@@ -114,9 +114,9 @@ async function policyOf(
   { vkey }: z.output<typeof infoResponse>,
   maxFaulty: number | undefined,
 ): Promise<string> {
-  const { formatNodesPolicy } = await import('../../src/crypto/policy.ts');
-  const { parseVkey } = await import('../../src/crypto/vkey.ts');
-  const { verifierOf } = await import('../../src/node/publish/cosigning.ts');
+  const { formatNodesPolicy } = await import('../../src/core/crypto/policy.ts');
+  const { parseVkey } = await import('../../src/core/crypto/vkey.ts');
+  const { verifierOf } = await import('../../src/server/runtime/publish/cosigning.ts');
   const nodes = list
     .filter(({ isVoter }) => isVoter)
     .map(({ nodeId, nodeKey }) => verifierOf({ nodeId, nodeKey: decodeHex(nodeKey)! }));

@@ -21,7 +21,7 @@ export const notifierstoreCommand: Command<typeof options> = {
   epilogue: 'For production use qed store, which is persistent and always verifies signatures.',
   hasVerdict: false,
   async run(flags, context) {
-    const { openMemoryStore } = await import('../../src/storage/memory.ts');
+    const { openMemoryStore } = await import('../../src/server/storage/memory.ts');
     await runStore(flags, context, 'memory', {
       store: openMemoryStore(),
       trust: flags.trust === undefined ? undefined : { log: readTrust(flags.trust).log },

@@ -1,6 +1,6 @@
 import { mkdirSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { takeRebuildRequest } from '../../src/node/startup/rebuild.ts';
+import { takeRebuildRequest } from '../../src/server/runtime/startup/rebuild.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { joining, withTestCluster } from '../../testutils/fixtures/servers.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';

@@ -1,6 +1,6 @@
 // qed rebuild: asks the next start of a node to replace its data. The work is left to that start,
 // so that it has the user, flags and secrets that the supervisor provides.
-import { requestRebuild } from '../../src/node/startup/rebuild.ts';
+import { requestRebuild } from '../../src/server/runtime/startup/rebuild.ts';
 import { type Command } from '../cli/command.ts';
 import { SUMMARIES } from '../cli/summaries.ts';
 import { startOptions } from '../start/flags.ts';

@@ -9,8 +9,8 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { openStore } from '../../src/archive/store/open-store.ts';
-import { parseTrust } from '../../src/verify/trust.ts';
+import { openStore } from '../../src/server/archive/store/open-store.ts';
+import { parseTrust } from '../../src/core/verify/trust.ts';
 import { newKey } from '../../testutils/fixtures/recovery.ts';
 import { runQed } from '../../testutils/fixtures/run-client.ts';
 import { add, has, isReady, withTestCluster, type TestCluster } from '../../testutils/fixtures/servers.ts';

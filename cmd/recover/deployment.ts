@@ -6,17 +6,17 @@
 import { chmodSync, existsSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseEnv } from 'node:util';
-import { writeFileAtomicSync } from '../../src/base/atomic-file.ts';
-import { QedError } from '../../src/base/errors.ts';
-import { makeDirectorySync } from '../../src/base/make-directory.ts';
-import { publicKeyOf } from '../../src/crypto/ed25519-node.ts';
-import { equalBytes } from '../../src/crypto/encoding.ts';
-import { readPrivateKey } from '../../src/crypto/keys.ts';
-import { createLogSigner, type LogSigner } from '../../src/crypto/signer.ts';
-import { formatVkey, type Verifier } from '../../src/crypto/vkey.ts';
-import { readState } from '../../src/node/startup/directory-state.ts';
-import { hasIdentity, readLogKey } from '../../src/node/startup/identity.ts';
-import { parseTrust, type TrustRoot } from '../../src/verify/trust.ts';
+import { writeFileAtomicSync } from '../../src/core/base/atomic-file.ts';
+import { QedError } from '../../src/core/base/errors.ts';
+import { makeDirectorySync } from '../../src/core/base/make-directory.ts';
+import { publicKeyOf } from '../../src/core/crypto/ed25519-node.ts';
+import { equalBytes } from '../../src/core/crypto/encoding.ts';
+import { readPrivateKey } from '../../src/core/crypto/keys.ts';
+import { createLogSigner, type LogSigner } from '../../src/core/crypto/signer.ts';
+import { formatVkey, type Verifier } from '../../src/core/crypto/vkey.ts';
+import { readState } from '../../src/server/runtime/startup/directory-state.ts';
+import { hasIdentity, readLogKey } from '../../src/server/runtime/startup/identity.ts';
+import { parseTrust, type TrustRoot } from '../../src/core/verify/trust.ts';
 import { readText, usage } from '../cli/flags.ts';
 import { readPassphrase } from '../cli/passphrase.ts';
 import {

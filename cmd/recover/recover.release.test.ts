@@ -3,10 +3,10 @@
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { parseManifest } from '../../src/archive/manifest.ts';
-import { under } from '../../src/consensus/etcd/key-layout.ts';
-import { createKeyFiles } from '../../src/crypto/keys.ts';
-import { LOG_KEY } from '../../src/crypto/vkey.ts';
+import { parseManifest } from '../../src/server/archive/manifest.ts';
+import { under } from '../../src/server/consensus/etcd/key-layout.ts';
+import { createKeyFiles } from '../../src/core/crypto/keys.ts';
+import { LOG_KEY } from '../../src/core/crypto/vkey.ts';
 import { etcdMissing, openEtcd, type TestEtcd } from '../../testutils/e2e/harness/etcd.ts';
 import {
   waitForResponse,

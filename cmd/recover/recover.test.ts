@@ -1,5 +1,5 @@
 import { writeFileSync } from 'node:fs';
-import { openDirectory } from '../../src/archive/store/directory.ts';
+import { openDirectory } from '../../src/server/archive/store/directory.ts';
 import { newKey } from '../../testutils/fixtures/recovery.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';

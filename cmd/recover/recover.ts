@@ -1,9 +1,9 @@
 // qed recover: continues the log under a new key and origin, from a stopped node or an archive.
 import { join } from 'node:path';
 import { type InferredOptionTypes } from 'yargs';
-import type { LogSigner } from '../../src/crypto/signer.ts';
-import type { RecoverOptions, RecoveryReport } from '../../src/recovery/recover.ts';
-import type { SignedTree } from '../../src/replay/stored-head.ts';
+import type { LogSigner } from '../../src/core/crypto/signer.ts';
+import type { RecoverOptions, RecoveryReport } from '../../src/server/recovery/recover.ts';
+import type { SignedTree } from '../../src/server/replay/stored-head.ts';
 import { openFiles } from '../archive/locations.ts';
 import { type Command } from '../cli/command.ts';
 import { restrictNewFiles } from '../cli/daemon.ts';
@@ -12,7 +12,7 @@ import { readPassphrase } from '../cli/passphrase.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { headOptions, readTrust, readTrustText, trustOption } from '../cli/trust-flag.ts';
 import { startOptions, readNodeOptions } from '../start/flags.ts';
-import { describeGaps } from '../../src/storage/sealed/gaps.ts';
+import { describeGaps } from '../../src/server/storage/sealed/gaps.ts';
 import { describeCaveat } from '../../src/client/display/describe-caveat.ts';
 import { limitMemory, readMemory } from '../cli/memory-flag.ts';
 import { SUMMARIES } from '../cli/summaries.ts';
@@ -85,7 +85,7 @@ async function recoverNode(flags: Flags, context: ProcessContext): Promise<void>
   if (trust === undefined) throw usage('--trust is required', { hint: "Pass the log's current trust file." });
   if (keyPath === undefined)
     throw usage('--private-key is required', { hint: 'Create a new key with qed generate keypair.' });
-  const { readLogKey } = await import('../../src/node/startup/identity.ts');
+  const { readLogKey } = await import('../../src/server/runtime/startup/identity.ts');
   const identity = { origin: flags.origin, passphrase: readPassphrase() };
   const signer = readLogKey(keyPath, identity, readTrust(trust).next);
   const report = await runRecovery({ ...flags, trust }, signer, context, (recover) => recover());
@@ -123,7 +123,7 @@ async function runRecovery(
   context: ProcessContext,
   start: (recover: (more?: Partial<RecoverOptions>) => Promise<RecoveryReport>) => Promise<RecoveryReport>,
 ): Promise<RecoveryReport> {
-  const { recover } = await import('../../src/recovery/recover.ts');
+  const { recover } = await import('../../src/server/recovery/recover.ts');
   const { openStoredHeads } = await import('../archive/stored-heads.ts');
   const node = await readNodeOptions(flags);
   const head =

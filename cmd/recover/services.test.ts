@@ -1,11 +1,11 @@
 // The backup, the audit and the feed continue through recoveries from the archive to standby keys.
 import { cpSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { archiveFiles } from '../../src/archive/open-archive.ts';
-import { openDirectory } from '../../src/archive/store/directory.ts';
+import { archiveFiles } from '../../src/server/archive/open-archive.ts';
+import { openDirectory } from '../../src/server/archive/store/directory.ts';
 import { createClient } from '../../src/client/index-node.ts';
 import { fetchTransport, type Transport } from '../../src/client/transport/transport.ts';
-import { type Server } from '../../src/server/server.ts';
+import { type Server } from '../../src/server/api/server.ts';
 import { withFeed } from '../../testutils/fixtures/feed-daemon.ts';
 import { withReceiver } from '../../testutils/fixtures/feed-receiver.ts';
 import { newKey, recoverIn } from '../../testutils/fixtures/recovery.ts';

@@ -1,4 +1,4 @@
-import { SCHEMA } from '../../src/relay/schema.ts';
+import { SCHEMA } from '../../src/delivery/relay/schema.ts';
 import { runQed } from '../../testutils/fixtures/run-client.ts';
 
 it('prints the schema without a database or a log', async () => {

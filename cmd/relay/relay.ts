@@ -1,9 +1,9 @@
 // qed relay: delivers the events that PostgreSQL transactions have committed with qed.audit().
-import { isLoopbackUrl } from '../../src/base/address.ts';
+import { isLoopbackUrl } from '../../src/core/base/address.ts';
 import { readWholeCredential } from '../../src/client/tenants.ts';
-import { proxyAwareTransport } from '../../src/http/proxy-node.ts';
-import { formatAddress, listen } from '../../src/http/listen.ts';
-import { SCHEMA } from '../../src/relay/schema.ts';
+import { proxyAwareTransport } from '../../src/server/http-toolkit/proxy-node.ts';
+import { formatAddress, listen } from '../../src/server/http-toolkit/listen.ts';
+import { SCHEMA } from '../../src/delivery/relay/schema.ts';
 import { type Command } from '../cli/command.ts';
 import { offerHealthCheck } from '../cli/container-health.ts';
 import { createLogger, logOption, readListenAddress, waitForShutdown } from '../cli/daemon.ts';
@@ -61,9 +61,9 @@ export const relayCommand: Command<typeof options> = {
     });
     const logger = createLogger(flags.log, { hasBanner: true });
     // The help loads every command, and should not load the database driver.
-    const { openPostgresOutbox } = await import('../../src/relay/postgres.ts');
-    const { Relay } = await import('../../src/relay/relay.ts');
-    const { buildRelayApi } = await import('../../src/relay/api.ts');
+    const { openPostgresOutbox } = await import('../../src/delivery/relay/postgres.ts');
+    const { Relay } = await import('../../src/delivery/relay/relay.ts');
+    const { buildRelayApi } = await import('../../src/delivery/relay/api.ts');
 
     const { transport, close } = proxyAwareTransport({ ca: readCa(flags['tls-ca']) });
     context.defer(close);

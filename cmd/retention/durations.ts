@@ -1,5 +1,5 @@
 // Reads --lifetime and --minimum-age, for qed retention set and qed start.
-import { parseDuration } from '../../src/base/duration.ts';
+import { parseDuration } from '../../src/core/base/duration.ts';
 import { usage } from '../cli/flags.ts';
 
 export function readDurations(flags: Readonly<Record<'lifetime' | 'minimum-age', string | undefined>>) {

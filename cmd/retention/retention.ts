@@ -1,12 +1,12 @@
 // qed retention: manages the lifetime, minimum age and legal hold of payloads.
 import { z } from 'zod';
-import { QedError } from '../../src/base/errors.ts';
-import { VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
-import { postJson } from '../../src/verify/live/caller.ts';
+import { QedError } from '../../src/core/base/errors.ts';
+import { VERDICT_EXIT_CODES } from '../../src/core/base/verdict.ts';
+import { postJson } from '../../src/core/verify/live/caller.ts';
 import { type PolicySettings } from '../../src/client/admin/setting-changes.ts';
 import { describeEarlierEvents, describeEffect } from '../../src/client/admin/earlier-events.ts';
 import { print, type Command, type CommandNode } from '../cli/command.ts';
-import { UNIT_MS } from '../../src/base/duration.ts';
+import { UNIT_MS } from '../../src/core/base/duration.ts';
 import { usage } from '../cli/flags.ts';
 import { formatTable } from '../cli/table.ts';
 import {

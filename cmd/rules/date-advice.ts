@@ -1,7 +1,7 @@
 // The command that adds a date rule. It repeats the rules in force, so that they are kept.
-import { shellQuote } from '../../src/crypto/private-key.ts';
-import { type LabelRule } from '../../src/protocol/label-rules/rule.ts';
-import { DATE_RULE } from '../../src/search/event.ts';
+import { shellQuote } from '../../src/core/crypto/private-key.ts';
+import { type LabelRule } from '../../src/core/protocol/label-rules/rule.ts';
+import { DATE_RULE } from '../../src/core/search/event.ts';
 import { advisedCommand } from '../cli/advised-command.ts';
 import { connectionOptions, tenantOptions, type ConnectionFlags } from '../client/connect.ts';
 

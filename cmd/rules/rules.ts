@@ -1,12 +1,17 @@
 // qed rules set, show and test: manage the rules that derive labels from payloads.
 import { type InferredOptionTypes } from 'yargs';
-import { VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
+import { VERDICT_EXIT_CODES } from '../../src/core/base/verdict.ts';
 import { rulesChange } from '../../src/client/admin/setting-changes.ts';
-import { nativeHash } from '../../src/crypto/hash-node.ts';
-import { PRESET_NAMES, presetRules } from '../../src/features/label-rules/presets.ts';
-import { previewRules } from '../../src/features/label-rules/preview.ts';
-import { isPointer, isRuleName, RULES_MAX, type LabelRule } from '../../src/protocol/label-rules/rule.ts';
-import { readRecords } from '../../src/import/read-records.ts';
+import { nativeHash } from '../../src/core/crypto/hash-node.ts';
+import { PRESET_NAMES, presetRules } from '../../src/server/administration/label-rules/presets.ts';
+import { previewRules } from '../../src/server/administration/label-rules/preview.ts';
+import {
+  isPointer,
+  isRuleName,
+  RULES_MAX,
+  type LabelRule,
+} from '../../src/core/protocol/label-rules/rule.ts';
+import { readRecords } from '../../src/delivery/import/read-records.ts';
 import { readRuleHistory, settingVerdictLines } from '../client/setting-history.ts';
 import { print, type Command, type CommandNode } from '../cli/command.ts';
 import { usage, listOption } from '../cli/flags.ts';

@@ -1,11 +1,11 @@
 // Warns of a date rule that does not fit the events of the log. Later events like them would lose
 // their event time, because under a date rule no other member counts.
-import { QedError } from '../../src/base/errors.ts';
+import { QedError } from '../../src/core/base/errors.ts';
 import { tenantOrAll } from '../../src/client/read-scope.ts';
-import { type LabelRule } from '../../src/protocol/label-rules/rule.ts';
-import { decodePayload, parseDocument } from '../../src/search/document.ts';
-import { hasDateRule } from '../../src/search/event.ts';
-import { UndatedCounter } from '../../src/search/undated.ts';
+import { type LabelRule } from '../../src/core/protocol/label-rules/rule.ts';
+import { decodePayload, parseDocument } from '../../src/core/search/document.ts';
+import { hasDateRule } from '../../src/core/search/event.ts';
+import { UndatedCounter } from '../../src/core/search/undated.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { connect, type ConnectionFlags } from '../client/connect.ts';
 import { counted } from '../client/print-events.ts';

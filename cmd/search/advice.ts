@@ -1,8 +1,8 @@
 // What to run next: variants of the user's own search, as commands to paste.
 import { type NodeNote, type Note, type SearchStatus } from '../../src/client/search/api.ts';
-import { namedKinds } from '../../src/search/verify/scope.ts';
-import { shellQuote } from '../../src/crypto/private-key.ts';
-import { parseQuery } from '../../src/search/parse.ts';
+import { namedKinds } from '../../src/core/search/verify/scope.ts';
+import { shellQuote } from '../../src/core/crypto/private-key.ts';
+import { parseQuery } from '../../src/core/search/parse.ts';
 import { advisedCommand } from '../cli/advised-command.ts';
 import { wrap } from '../cli/text-width.ts';
 import { COMPLETE_EXPORT } from '../client/print.ts';

@@ -1,12 +1,12 @@
 // --follow and --cursor: prints the matches in log order, and then their status.
-import { type QedError } from '../../src/base/errors.ts';
+import { type QedError } from '../../src/core/base/errors.ts';
 import { type SearchStatus } from '../../src/client/search/api.ts';
-import { indexNotes } from '../../src/verify/index-reliance.ts';
+import { indexNotes } from '../../src/core/verify/index-reliance.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { type Connection } from '../client/connect.ts';
 import { exitWith } from '../client/print.ts';
-import { type Cursor } from '../../src/feed/cursor.ts';
-import { deliverMatches } from '../../src/feed/follow.ts';
+import { type Cursor } from '../../src/delivery/feed/cursor.ts';
+import { deliverMatches } from '../../src/delivery/feed/follow.ts';
 import { checkVersions, type Flags, type SearchRequest } from './flags.ts';
 import { matchFormat, printer, printStatus } from './output.ts';
 

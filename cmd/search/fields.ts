@@ -1,8 +1,8 @@
 // The values that --fields selects from a match.
-import { type Match } from '../../src/search/verify/match.ts';
-import { lacksLabels } from '../../src/protocol/proofs/payloads.ts';
-import { CSV_TIMES } from '../../src/search/csv.ts';
-import { SearchedEvent } from '../../src/search/event.ts';
+import { type Match } from '../../src/core/search/verify/match.ts';
+import { lacksLabels } from '../../src/core/protocol/proofs/payloads.ts';
+import { CSV_TIMES } from '../../src/core/search/csv.ts';
+import { SearchedEvent } from '../../src/core/search/event.ts';
 
 /** What the log states. A payload's member of the same name is written with a leading dot. */
 const ATTRIBUTES = new Map<string, (match: Match) => string | number | undefined>([

@@ -1,20 +1,20 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import pino from 'pino';
-import { openDirectory } from '../../src/archive/store/directory.ts';
+import { openDirectory } from '../../src/server/archive/store/directory.ts';
 import { createClient } from '../../src/client/client.ts';
-import { singleKey } from '../../src/http/auth.ts';
-import { parseTrust } from '../../src/verify/trust.ts';
+import { singleKey } from '../../src/server/http-toolkit/auth.ts';
+import { parseTrust } from '../../src/core/verify/trust.ts';
 import { flipBit } from '../../testutils/fixtures/damaged-log.ts';
 import { runQed } from '../../testutils/fixtures/run-client.ts';
 import { isReady, OPERATOR_KEY, withTestCluster } from '../../testutils/fixtures/servers.ts';
-import { parseManifest } from '../../src/archive/manifest.ts';
+import { parseManifest } from '../../src/server/archive/manifest.ts';
 import { testDisks } from '../../testutils/fixtures/test-node.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { startArchiveServer } from '../archive/archive-server.ts';
 import { openFiles } from '../archive/locations.ts';
 import { createProcessContext } from '../cli/process-context.ts';
-import { Cleanup } from '../../src/base/cleanup.ts';
+import { Cleanup } from '../../src/core/base/cleanup.ts';
 
 /** Several segments and a state snapshot, followed by an erasure. */
 function withArchive(work: (archive: string, trust: string) => Promise<void>, length = 600) {

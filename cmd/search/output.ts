@@ -1,19 +1,19 @@
 // Formats matches, counts and the verdict of a search.
-import { CSV_TIMES, formatCsvRow } from '../../src/search/csv.ts';
+import { CSV_TIMES, formatCsvRow } from '../../src/core/search/csv.ts';
 import { type FieldCounts, type SearchStatus } from '../../src/client/search/api.ts';
-import { type Match } from '../../src/search/verify/match.ts';
+import { type Match } from '../../src/core/search/verify/match.ts';
 import { hasControls } from '../cli/escape-controls.ts';
 import { splitList, usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { eventLine, visible } from '../client/print-events.ts';
 import { reportVerdict } from '../client/print.ts';
-import { type Receiver } from '../../src/feed/batches.ts';
+import { type Receiver } from '../../src/delivery/feed/batches.ts';
 import { queryOf, type Flags } from './flags.ts';
-import { ndjsonLine } from '../../src/feed/ndjson.ts';
-import { encodeBase64, encodeHex } from '../../src/crypto/encoding.ts';
-import { formatPayload } from '../../src/protocol/proofs/listed-entry.ts';
-import { highlight } from '../../src/search/display.ts';
-import { parseQuery } from '../../src/search/parse.ts';
+import { ndjsonLine } from '../../src/delivery/feed/ndjson.ts';
+import { encodeBase64, encodeHex } from '../../src/core/crypto/encoding.ts';
+import { formatPayload } from '../../src/core/protocol/proofs/listed-entry.ts';
+import { highlight } from '../../src/core/search/display.ts';
+import { parseQuery } from '../../src/core/search/parse.ts';
 import { hintLines, noteLines, type Advised } from './advice.ts';
 import { cellsOf } from './fields.ts';
 import { tableLines } from './table.ts';

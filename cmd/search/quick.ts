@@ -2,7 +2,7 @@
 // verdict is PARTIAL.
 import { isUndated } from '../../src/client/display/undated.ts';
 import { type QuickSearch, type TimeCounts } from '../../src/client/search/api.ts';
-import { TOP_MAX, type TopValues } from '../../src/search/wire.ts';
+import { TOP_MAX, type TopValues } from '../../src/core/search/wire.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { counted } from '../client/print-events.ts';
 import { type Flags } from './flags.ts';

@@ -2,14 +2,14 @@
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { QedError } from '../../src/base/errors.ts';
-import { errorBody } from '../../src/http/create-server.ts';
-import { STATS_PATH } from '../../src/search/wire.ts';
+import { QedError } from '../../src/core/base/errors.ts';
+import { errorBody } from '../../src/server/http-toolkit/create-server.ts';
+import { STATS_PATH } from '../../src/core/search/wire.ts';
 import { createClient, verifyFile } from '../../src/client/index-node.ts';
-import { type Match } from '../../src/search/verify/match.ts';
+import { type Match } from '../../src/core/search/verify/match.ts';
 import { fetchTransport, type Transport } from '../../src/client/transport/transport.ts';
-import { SHORTCUT } from '../../src/search/verify/chain-source.ts';
-import { type LoggedEvent } from '../../src/verify/logged-event.ts';
+import { SHORTCUT } from '../../src/core/search/verify/chain-source.ts';
+import { type LoggedEvent } from '../../src/core/verify/logged-event.ts';
 import { administrators, clientOf, withApi } from '../../testutils/fixtures/api-client.ts';
 import { createBoundKey } from '../../testutils/fixtures/bound-key.ts';
 import {

@@ -3,8 +3,8 @@
 import { defaultColumns, payloadFields, textOf, titleOf } from '../../src/client/display/columns.ts';
 import { excerpt, isProse, messageOf, type Highlighter } from '../../src/client/display/message.ts';
 import { revealControls } from '../../src/client/display/reveal-controls.ts';
-import { type Match } from '../../src/search/verify/match.ts';
-import { KIND, kindName } from '../../src/protocol/entry-kinds.ts';
+import { type Match } from '../../src/core/search/verify/match.ts';
+import { KIND, kindName } from '../../src/core/protocol/entry-kinds.ts';
 import { pad, truncate, widthOf } from '../cli/text-width.ts';
 import { contentOf, visible } from '../client/print-events.ts';
 import { cellsOf } from './fields.ts';

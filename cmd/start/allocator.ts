@@ -5,7 +5,7 @@
 // node that lacks them executes itself again, in the same process. Node 20 cannot do that, but it
 // needs less memory.
 import { readdirSync, readFileSync } from 'node:fs';
-import type { Logger } from '../../src/base/logger.ts';
+import type { Logger } from '../../src/core/base/logger.ts';
 
 export const ALLOCATOR_ENV = {
   MALLOC_ARENA_MAX: '2',

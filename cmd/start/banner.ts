@@ -1,7 +1,7 @@
 // The startup banner of a node.
 import { resolve } from 'node:path';
-import { withHint } from '../../src/base/logger.ts';
-import type { Server } from '../../src/server/server.ts';
+import { withHint } from '../../src/core/base/logger.ts';
+import type { Server } from '../../src/server/api/server.ts';
 import { software } from '../version/version.ts';
 import type { StartFlags } from './flags.ts';
 

@@ -2,8 +2,8 @@
 // and comes back, and a node leaves and is rebuilt. In the end, all nodes have the same log.
 import { join } from 'node:path';
 import { z } from 'zod';
-import { createKeyFiles } from '../../src/crypto/keys.ts';
-import { LOG_KEY } from '../../src/crypto/vkey.ts';
+import { createKeyFiles } from '../../src/core/crypto/keys.ts';
+import { LOG_KEY } from '../../src/core/crypto/vkey.ts';
 import { found, until } from '../../testutils/fixtures/wait-until.ts';
 import { withProcesses, type Processes, type RunningProcess } from '../../testutils/e2e/harness/processes.ts';
 import { runClient, runCommand, type RunResult } from '../../testutils/fixtures/run-client.ts';

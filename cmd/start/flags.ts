@@ -4,9 +4,9 @@ import { basename, dirname, join as joinPath, relative, resolve, sep } from 'nod
 import type { Logger } from 'pino';
 import { type InferredOptionTypes } from 'yargs';
 import { readPassphrase } from '../cli/passphrase.ts';
-import { isEmbedOrigin, isLoopbackUrl } from '../../src/base/address.ts';
+import { isEmbedOrigin, isLoopbackUrl } from '../../src/core/base/address.ts';
 import { memoryOption } from '../cli/memory-flag.ts';
-import { dialAddress } from '../../src/gossip/address.ts';
+import { dialAddress } from '../../src/server/gossip/address.ts';
 import {
   hasKeys,
   isGuessable,
@@ -14,10 +14,10 @@ import {
   readDeniedKeys,
   singleKey,
   type Access,
-} from '../../src/http/auth.ts';
-import { formatAddress, parseAddress, urlOf } from '../../src/http/listen.ts';
-import { checkProxyFor } from '../../src/http/proxy-settings.ts';
-import type { ServerOptions } from '../../src/server/server.ts';
+} from '../../src/server/http-toolkit/auth.ts';
+import { formatAddress, parseAddress, urlOf } from '../../src/server/http-toolkit/listen.ts';
+import { checkProxyFor } from '../../src/server/http-toolkit/proxy-settings.ts';
+import type { ServerOptions } from '../../src/server/api/server.ts';
 import { openStoreAt } from '../archive/locations.ts';
 import { logOption, readListenAddress } from '../cli/daemon.ts';
 import {
@@ -34,8 +34,8 @@ import {
 } from '../cli/flags.ts';
 import { tlsOptions } from '../cli/tls-flags.ts';
 import { readDurations } from '../retention/durations.ts';
-import { PRESET_NAMES, presetRules } from '../../src/features/label-rules/presets.ts';
-import { RULES_MAX } from '../../src/protocol/label-rules/rule.ts';
+import { PRESET_NAMES, presetRules } from '../../src/server/administration/label-rules/presets.ts';
+import { RULES_MAX } from '../../src/core/protocol/label-rules/rule.ts';
 import { openMirrors } from './mirrors.ts';
 import { oidcOptions } from './oidc-flags.ts';
 
@@ -314,7 +314,7 @@ async function readWitnesses(flags: StartFlags): Promise<ServerOptions['witnesse
   const policy = readPolicy(flags['witness-policy'], '--witness-policy');
   if (policy === undefined) return undefined;
   checkProxyFor(policy.witnesses.map(({ url }) => url));
-  const { createOutbound } = await import('../../src/http/outbound.ts');
+  const { createOutbound } = await import('../../src/server/http-toolkit/outbound.ts');
   const { transport } = createOutbound({ connections: 2 });
   const headers = { 'content-type': 'text/plain' };
   return {

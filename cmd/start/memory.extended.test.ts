@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { MEMORY_MIN, MIB } from '../../src/base/memory/budget.ts';
+import { MEMORY_MIN, MIB } from '../../src/core/base/memory/budget.ts';
 import { beside } from '../../testutils/bench/load.ts';
 import { itUnless } from '../../testutils/fixtures/prerequisites.ts';
 import { peakBytesOf } from '../../testutils/bench/machine.ts';

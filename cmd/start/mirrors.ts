@@ -1,13 +1,13 @@
 // Reads the checkpoints and alerts of the stores and mirrors that a node is told about.
-import { QedError } from '../../src/base/errors.ts';
-import { decodeUtf8 } from '../../src/crypto/encoding.ts';
-import { checkProxyFor } from '../../src/http/proxy-settings.ts';
-import type { ServerOptions } from '../../src/server/server.ts';
+import { QedError } from '../../src/core/base/errors.ts';
+import { decodeUtf8 } from '../../src/core/crypto/encoding.ts';
+import { checkProxyFor } from '../../src/server/http-toolkit/proxy-settings.ts';
+import type { ServerOptions } from '../../src/server/api/server.ts';
 
 export async function openMirrors(urls: readonly string[], ca?: string): Promise<ServerOptions['mirrors']> {
   if (urls.length === 0) return undefined;
   checkProxyFor(urls);
-  const { createOutbound, withPublicCas } = await import('../../src/http/outbound.ts');
+  const { createOutbound, withPublicCas } = await import('../../src/server/http-toolkit/outbound.ts');
   const { transport } = createOutbound({ connections: 2, ca: withPublicCas(ca) });
   async function read(url: string, signal: AbortSignal): Promise<string | undefined> {
     const { status, bytes } = await transport('GET', url, {}, undefined, signal);

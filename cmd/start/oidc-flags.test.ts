@@ -1,5 +1,5 @@
 import { silent } from '../../testutils/fixtures/silent-logger.ts';
-import { singleKey } from '../../src/http/auth.ts';
+import { singleKey } from '../../src/server/http-toolkit/auth.ts';
 import { readOidc, type OidcFlags } from './oidc-flags.ts';
 
 const ALL = { 'oidc-issuer': 'https://issuer.test', 'oidc-audience': 'qed', 'oidc-group': ['auditors'] };

@@ -1,8 +1,8 @@
 // The flags of qed start for single sign-on.
 import type { Logger } from 'pino';
 import { type InferredOptionTypes } from 'yargs';
-import { hasKeys, type Access } from '../../src/http/auth.ts';
-import { checkProxyFor } from '../../src/http/proxy-settings.ts';
+import { hasKeys, type Access } from '../../src/server/http-toolkit/auth.ts';
+import { checkProxyFor } from '../../src/server/http-toolkit/proxy-settings.ts';
 import { inGroup, listOption, usage } from '../cli/flags.ts';
 
 export const oidcOptions = inGroup('Single sign-on:', {
@@ -33,14 +33,15 @@ export async function readOidc(flags: OidcFlags, local: Access, logger: Logger):
     throw usage('--oidc-issuer needs an API key too, because its tokens can only read', {
       hint: 'Set QED_API_KEY, or pass --api-keys-file.',
     });
-  const { isSecureUrl } = await import('../../src/features/single-sign-on/issuer-keys.ts');
+  const { isSecureUrl } = await import('../../src/server/administration/single-sign-on/issuer-keys.ts');
   if (!isSecureUrl(issuer) || /[?#]|\/\/[^/]*@/.test(issuer))
     throw usage('--oidc-issuer: not an https:// URL without credentials, query or fragment', {
       hint: 'Use the "iss" claim of its tokens. Only loopback addresses may use http://.',
     });
   checkProxyFor([issuer]);
-  const { createOidcAuthenticator } = await import('../../src/features/single-sign-on/authenticate.ts');
-  const { createOutbound } = await import('../../src/http/outbound.ts');
+  const { createOidcAuthenticator } =
+    await import('../../src/server/administration/single-sign-on/authenticate.ts');
+  const { createOutbound } = await import('../../src/server/http-toolkit/outbound.ts');
   const { transport } = createOutbound({ connections: 1 });
   const groupsClaim = claim ?? 'groups';
   return createOidcAuthenticator({ issuer, audience, groups, groupsClaim, transport, now: Date.now, logger });

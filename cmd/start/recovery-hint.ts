@@ -1,8 +1,8 @@
 // The command that a node prints if its data directory is empty, but its archive is not.
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { shellQuote } from '../../src/crypto/shell-quote.ts';
-import type { ArchivedLog } from '../../src/node/startup/new-log.ts';
+import { shellQuote } from '../../src/core/crypto/shell-quote.ts';
+import type { ArchivedLog } from '../../src/server/runtime/startup/new-log.ts';
 import { type StartFlags } from './flags.ts';
 
 const ALTERNATIVES = 'Check that the disk is mounted. A new log needs another --archive.';

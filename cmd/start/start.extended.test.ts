@@ -5,8 +5,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { withForwardedSignal } from '../../testutils/fixtures/forwarded-signal.ts';
 import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
-import { verifyMembership } from '../../src/protocol/proofs/verify.ts';
-import { parseVkey } from '../../src/crypto/vkey.ts';
+import { verifyMembership } from '../../src/core/protocol/proofs/verify.ts';
+import { parseVkey } from '../../src/core/crypto/vkey.ts';
 import { launch, start } from './launch.suite.ts';
 import { directory, useStartFixture, runHere, post } from './start.suite.ts';
 

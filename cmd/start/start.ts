@@ -28,7 +28,7 @@ import { recoveryHint } from './recovery-hint.ts';
 import { reportAllocator } from './allocator.ts';
 import { formatBanner } from './banner.ts';
 import { software } from '../version/version.ts';
-import { reportOpenFiles } from '../../src/base/file-descriptors.ts';
+import { reportOpenFiles } from '../../src/core/base/file-descriptors.ts';
 import { type Command } from '../cli/command.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { SUMMARIES } from '../cli/summaries.ts';
@@ -107,10 +107,10 @@ async function runServer(flags: StartFlags, context: ProcessContext): Promise<vo
   enableEagerCompilation();
   reduceGcFrequency();
   // Imported lazily so that usage errors are reported quickly.
-  const { startServer } = await import('../../src/server/server.ts');
-  const { takeRebuildRequest } = await import('../../src/node/startup/rebuild.ts');
-  const { readConsole } = await import('../../src/server/console-routes.ts');
-  const { removeAbandonedDirectories } = await import('../../src/storage/temporary-directory.ts');
+  const { startServer } = await import('../../src/server/api/server.ts');
+  const { takeRebuildRequest } = await import('../../src/server/runtime/startup/rebuild.ts');
+  const { readConsole } = await import('../../src/server/api/console-routes.ts');
+  const { removeAbandonedDirectories } = await import('../../src/server/storage/temporary-directory.ts');
   // A killed recovery leaves payloads there, which this node's erasures would miss.
   await removeAbandonedDirectories();
   const pages = flags.console ? readConsole() : undefined;

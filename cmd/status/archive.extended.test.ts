@@ -1,7 +1,7 @@
 // What qed status and qed erase report when a node or the archive lacks something.
 import { join } from 'node:path';
 import { pino } from 'pino';
-import { type Server } from '../../src/server/server.ts';
+import { type Server } from '../../src/server/api/server.ts';
 import { memoryObjectStore } from '../../testutils/fakes/memory-object-store.ts';
 import { fill, flipBit, segmentFiles, SEGMENTS } from '../../testutils/fixtures/damaged-log.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
@@ -10,7 +10,7 @@ import { manifestIn } from '../../testutils/fixtures/store-contents.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { archiveCommand } from '../archive/archive.ts';
 import { eraseCommand } from '../erase/erase.ts';
-import { type Diagnosis } from '../../src/server/status/diagnose.ts';
+import { type Diagnosis } from '../../src/server/api/status/diagnose.ts';
 import { statusCommand } from './status.ts';
 
 const flagsOf = ({ addresses }: Server) => ['-k', OPERATOR_KEY, '--mgmt-endpoint', addresses.mgmtAddr!];

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
-import { QedError } from '../../src/base/errors.ts';
-import { type NodeStatus } from '../../src/server/node-status.ts';
-import { diagnose, type Diagnosis, type Fault, type Report } from '../../src/server/status/diagnose.ts';
+import { QedError } from '../../src/core/base/errors.ts';
+import { type NodeStatus } from '../../src/server/api/node-status.ts';
+import { diagnose, type Diagnosis, type Fault, type Report } from '../../src/server/api/status/diagnose.ts';
 import { logTransport } from '../../testutils/fakes/log-transport.ts';
 import { memoryObjectStore } from '../../testutils/fakes/memory-object-store.ts';
 import { runCommand, runQed } from '../../testutils/fixtures/run-client.ts';

@@ -1,16 +1,16 @@
 // qed status: asks every member for its own state, so it works without a leader.
 import { type InferredOptionTypes } from 'yargs';
 import { type z } from 'zod';
-import { get } from '../../src/verify/live/caller.ts';
-import { agentsReport } from '../../src/server/status/agents.ts';
-import { collectReports, faultOf } from '../../src/server/status/collect.ts';
+import { get } from '../../src/core/verify/live/caller.ts';
+import { agentsReport } from '../../src/server/api/status/agents.ts';
+import { collectReports, faultOf } from '../../src/server/api/status/collect.ts';
 import {
   diagnose,
   reportSchema,
   type Diagnosis,
   type NodeSummary,
-} from '../../src/server/status/diagnose.ts';
-import { formatDisk, formatHealth, formatKind, formatState } from '../../src/server/status/format.ts';
+} from '../../src/server/api/status/diagnose.ts';
+import { formatDisk, formatHealth, formatKind, formatState } from '../../src/server/api/status/format.ts';
 import { mgmtOptions, parseResponse } from '../cli/admin.ts';
 import { print, type Command } from '../cli/command.ts';
 import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';

@@ -2,7 +2,7 @@
 import { resolve } from 'node:path';
 import { type InferredOptionTypes } from 'yargs';
 import type { SnapshotDatabaseOptions } from '../../agents/store/database.ts';
-import { singleKey, type ApiKey } from '../../src/http/auth.ts';
+import { singleKey, type ApiKey } from '../../src/server/http-toolkit/auth.ts';
 import { offerHealthCheck } from '../cli/container-health.ts';
 import {
   createLogger,
@@ -50,7 +50,7 @@ export const storeCommand: Command<typeof options> = {
   hasVerdict: false,
   async run(flags, context) {
     restrictNewFiles();
-    const { openLevelStore } = await import('../../src/storage/level.ts');
+    const { openLevelStore } = await import('../../src/server/storage/level.ts');
     const { CHECKED_LATER } = await import('../../agents/store/database.ts');
     const store = await openLevelStore(flags.path, { checkedLater: CHECKED_LATER });
     const key = flags['store-key'];

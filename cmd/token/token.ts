@@ -1,9 +1,9 @@
 // qed token: creates viewer tokens and console links.
-import { isLoopbackUrl } from '../../src/base/address.ts';
-import { omitUndefined } from '../../src/base/options.ts';
-import { TOKEN_SECONDS_MAX } from '../../src/protocol/limits.ts';
+import { isLoopbackUrl } from '../../src/core/base/address.ts';
+import { omitUndefined } from '../../src/core/base/options.ts';
+import { TOKEN_SECONDS_MAX } from '../../src/core/protocol/limits.ts';
 import { formatJson, type Command, type CommandNode } from '../cli/command.ts';
-import { parseDuration } from '../../src/base/duration.ts';
+import { parseDuration } from '../../src/core/base/duration.ts';
 import { readUrls, usage } from '../cli/flags.ts';
 import { SUMMARIES } from '../cli/summaries.ts';
 import { checkGivenTrust, connect, connectionOptions, tenantOptions } from '../client/connect.ts';

@@ -2,9 +2,9 @@
 // type-checked.
 import { digestOf, jsonResponse, logTransport } from '../../testutils/fakes/log-transport.ts';
 import { refusalOf } from '../../testutils/fixtures/refusal.ts';
-import { BATCH_EVENTS_MAX } from '../protocol/limits.ts';
-import { BOUND_KEY_PREFIX } from '../protocol/tenant.ts';
-import { BUCKETS_MAX, BY_FIELDS_MAX, TOP_MAX, type StatsOptions } from '../search/wire.ts';
+import { BATCH_EVENTS_MAX } from '../core/protocol/limits.ts';
+import { BOUND_KEY_PREFIX } from '../core/protocol/tenant.ts';
+import { BUCKETS_MAX, BY_FIELDS_MAX, TOP_MAX, type StatsOptions } from '../core/search/wire.ts';
 import { createClient, type Client, type ClientOptions } from './client.ts';
 import { tenantSelector } from './tenants.ts';
 

@@ -1,9 +1,9 @@
 // The standard audit event, and the salt that keeps an erased payload from being guessed.
-import { QedError } from '../base/errors.ts';
-import { encodeHex } from '../crypto/encoding.ts';
-import { parseTimestamp } from '../protocol/label-rules/derive.ts';
-import { auditFields, isPlainData, PAYLOAD_SALT_BYTES, type Entity } from '../protocol/audit-event.ts';
-import { type TenantOption } from '../verify/live/session.ts';
+import { QedError } from '../core/base/errors.ts';
+import { encodeHex } from '../core/crypto/encoding.ts';
+import { parseTimestamp } from '../core/protocol/label-rules/derive.ts';
+import { auditFields, isPlainData, PAYLOAD_SALT_BYTES, type Entity } from '../core/protocol/audit-event.ts';
+import { type TenantOption } from '../core/verify/live/session.ts';
 
 /** Optional fields that are null or empty are omitted from the payload. */
 export interface AuditEvent {

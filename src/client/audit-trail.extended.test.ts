@@ -1,17 +1,17 @@
 // Tests add, find, list, follow and export with labelled events against an in-memory node.
-import { sleep } from '../base/sleep.ts';
+import { sleep } from '../core/base/sleep.ts';
 import { editPages } from '../../testutils/reference/compact.ts';
 import { administrators, postAs } from '../../testutils/fixtures/api-client.ts';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
 import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
 import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts';
-import { decodeUtf8, encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
+import { decodeUtf8, encodeHex, encodeUtf8 } from '../core/crypto/encoding.ts';
 import { createClient, type Client, type ClientOptions } from './client.ts';
-import { type LoggedEvent } from '../verify/logged-event.ts';
-import { eraseEvents } from '../features/erasure/service.ts';
-import { PRESETS } from '../features/label-rules/presets.ts';
-import { QedError } from '../base/errors.ts';
+import { type LoggedEvent } from '../core/verify/logged-event.ts';
+import { eraseEvents } from '../server/administration/erasure/service.ts';
+import { PRESETS } from '../server/administration/label-rules/presets.ts';
+import { QedError } from '../core/base/errors.ts';
 import { linesOf, verifySaved } from '../../testutils/fixtures/saved-proof.ts';
 import { verifyFile } from './verify-file.ts';
 

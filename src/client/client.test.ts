@@ -8,15 +8,15 @@ import {
   logTransport,
   type LogTransport,
 } from '../../testutils/fakes/log-transport.ts';
-import { parseSignedSnapshot, type SignedSnapshotJson } from '../protocol/proofs/proof.ts';
-import { parseCheckpoint } from '../crypto/checkpoint.ts';
-import { addSignatures, parseNote } from '../crypto/note.ts';
-import { thresholdPolicy } from '../crypto/policy.ts';
-import { encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
-import { type ErrorCode, QedError } from '../base/errors.ts';
-import { OldSnapshotError, QuietLogError } from '../verify/live/accept-snapshot.ts';
+import { parseSignedSnapshot, type SignedSnapshotJson } from '../core/protocol/proofs/proof.ts';
+import { parseCheckpoint } from '../core/crypto/checkpoint.ts';
+import { addSignatures, parseNote } from '../core/crypto/note.ts';
+import { thresholdPolicy } from '../core/crypto/policy.ts';
+import { encodeHex, encodeUtf8 } from '../core/crypto/encoding.ts';
+import { type ErrorCode, QedError } from '../core/base/errors.ts';
+import { OldSnapshotError, QuietLogError } from '../core/verify/live/accept-snapshot.ts';
 import { createClient, type Client, type ClientOptions } from './client.ts';
-import { type Evidence } from '../verify/evidence/evidence.ts';
+import { type Evidence } from '../core/verify/evidence/evidence.ts';
 import { type Transport, type TransportResponse } from './transport/transport.ts';
 
 const A = 'http://a.example:8800';

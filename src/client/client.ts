@@ -6,14 +6,14 @@
 //
 // Retried appends are logged once. A withheld payload, an inconclusive receipt or a denied tenant
 // check makes a result incomplete. It is returned only with `allowIncomplete`.
-import { trimTrailingSlashes } from '../base/address.ts';
-import { sleep as defaultSleep, startTimer } from '../base/sleep.ts';
-import { type SignedSnapshotJson } from '../protocol/proofs/proof.ts';
-import { PORTABLE } from '../protocol/proofs/verify.ts';
-import { toTrustRoot, type TrustInput, type TrustRoot } from '../verify/trust.ts';
-import { QedError } from '../base/errors.ts';
-import { isObject } from '../base/json.ts';
-import { copyArgument, rejectUnknownOptions, SCOPE, SWITCH, type OptionNames } from '../base/options.ts';
+import { trimTrailingSlashes } from '../core/base/address.ts';
+import { sleep as defaultSleep, startTimer } from '../core/base/sleep.ts';
+import { type SignedSnapshotJson } from '../core/protocol/proofs/proof.ts';
+import { PORTABLE } from '../core/protocol/proofs/verify.ts';
+import { toTrustRoot, type TrustInput, type TrustRoot } from '../core/verify/trust.ts';
+import { QedError } from '../core/base/errors.ts';
+import { isObject } from '../core/base/json.ts';
+import { copyArgument, rejectUnknownOptions, SCOPE, SWITCH, type OptionNames } from '../core/base/options.ts';
 import { administration, CHANGE_HINT } from './admin/administration.ts';
 import { type Administration } from './admin/api.ts';
 import { senderOf } from './admin/change.ts';
@@ -21,7 +21,7 @@ import { type AdminConnection } from './admin/submit.ts';
 import { add, addBulk, addDigests, type AddOptions, type BulkOptions } from './append/append.ts';
 import { record, RECORD_HINT, type RecordedEvent, type RecordOptions } from './append/record.ts';
 import { type AuditEvent } from './audit-event.ts';
-import { requireComplete, type Checked } from '../verify/checks.ts';
+import { requireComplete, type Checked } from '../core/verify/checks.ts';
 import { type Added, type AddedBulk } from './append/send.ts';
 import { createCoalescer } from './append/coalesce.ts';
 import { type Info } from './responses.ts';
@@ -35,32 +35,32 @@ import {
   type Memberships,
 } from './membership.ts';
 import { createCaller } from './transport/request-retry.ts';
-import { type Evidence } from '../verify/evidence/evidence.ts';
-import { readCredential } from '../verify/live/bound-credential.ts';
-import { type ProofFile } from '../verify/saved/format.ts';
+import { type Evidence } from '../core/verify/evidence/evidence.ts';
+import { readCredential } from '../core/verify/live/bound-credential.ts';
+import { type ProofFile } from '../core/verify/saved/format.ts';
 import { refresh, type FileRequest } from './verify-file.ts';
 import { type QuickSearch, type QuickSearchOptions, type Search, type SearchOptions } from './search/api.ts';
 import { quickSearch } from './search/quick/quick.ts';
 import { search } from './search/search.ts';
 import { findByLabel, type FindOptions, type LabelResult } from './find.ts';
-import { type HeadStore } from '../verify/live/verified-head.ts';
+import { type HeadStore } from '../core/verify/live/verified-head.ts';
 import { list, type ListOptions, event, type EventFound, type Selection } from './list.ts';
 import { type ReadFrom } from './transport/node-pool.ts';
 import { readingSession, type Payload, type Session } from './session.ts';
-import { type ReadScope } from '../verify/live/read-scope.ts';
-import { tenantName, type TenantOption } from '../verify/live/session.ts';
+import { type ReadScope } from '../core/verify/live/read-scope.ts';
+import { tenantName, type TenantOption } from '../core/verify/live/session.ts';
 import { suggestLabels, suggestTenants } from './suggestions.ts';
 import { createViewerToken, type ViewerToken, type ViewerTokenOptions } from './viewer-token.ts';
 import { fetchTransport, type Transport } from './transport/transport.ts';
-import { type LoggedEvent } from '../verify/logged-event.ts';
-import { type LabelQuery } from '../verify/queries/label-run.ts';
+import { type LoggedEvent } from '../core/verify/logged-event.ts';
+import { type LabelQuery } from '../core/verify/queries/label-run.ts';
 import { detectMissingSuffix } from './tenants.ts';
-import { type TenantKey } from '../protocol/tenant.ts';
+import { type TenantKey } from '../core/protocol/tenant.ts';
 import { type ErasurePreview, type ErasurePreviewOptions } from './erasure/api.ts';
 import { previewErasure } from './erasure/erasure.ts';
-import { type SearchPrimitives } from '../search/verify/source.ts';
-import { withRecord } from '../verify/live/recorded-session.ts';
-import { openVerifier } from '../verify/live/open-verifier.ts';
+import { type SearchPrimitives } from '../core/search/verify/source.ts';
+import { withRecord } from '../core/verify/live/recorded-session.ts';
+import { openVerifier } from '../core/verify/live/open-verifier.ts';
 
 export interface ClientOptions {
   /**

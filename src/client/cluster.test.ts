@@ -9,8 +9,8 @@ import {
 } from '../../testutils/fakes/log-transport.ts';
 import { seededRandom, type Random } from '../../testutils/fixtures/random.ts';
 import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
-import { encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
-import { QedError } from '../base/errors.ts';
+import { encodeHex, encodeUtf8 } from '../core/crypto/encoding.ts';
+import { QedError } from '../core/base/errors.ts';
 import { createClient, type Client, type ClientOptions } from './client.ts';
 import { type Transport, type TransportResponse } from './transport/transport.ts';
 import { seedList } from '../../testutils/fixtures/seeds.ts';

@@ -1,9 +1,9 @@
-// Compares exports with each other offline, with the verifier of src/verify/saved/exports.
-import { loadAlgorithms } from '../crypto/policy.ts';
-import { PORTABLE, type Primitives } from '../protocol/proofs/verify.ts';
-import { compareSources, type ExportComparison } from '../verify/saved/exports/compare.ts';
-import { type ExportSource } from '../verify/saved/exports/read-export.ts';
-import { type TrustRoot } from '../verify/trust.ts';
+// Compares exports with each other offline, with the verifier of src/core/verify/saved/exports.
+import { loadAlgorithms } from '../core/crypto/policy.ts';
+import { PORTABLE, type Primitives } from '../core/protocol/proofs/verify.ts';
+import { compareSources, type ExportComparison } from '../core/verify/saved/exports/compare.ts';
+import { type ExportSource } from '../core/verify/saved/exports/read-export.ts';
+import { type TrustRoot } from '../core/verify/trust.ts';
 import { readRequest, type FileRequest } from './verify-file.ts';
 
 export interface CompareOptions {

@@ -1,14 +1,14 @@
 // Verifies a file that someone has kept, and compares its checkpoints with the log.
-import { usage } from '../base/errors.ts';
-import { type Evidence } from '../verify/evidence/evidence.ts';
-import { Comparison, type ComparedLog } from '../verify/live/compare.ts';
-import { CheckpointReader, hasOnlyCheckpoints } from '../verify/saved/checkpoints.ts';
-import { concludeFile, openFile, type CheckedFile, type FileContext } from '../verify/saved/file.ts';
-import { splitLines, type ProofFile } from '../verify/saved/format.ts';
+import { usage } from '../core/base/errors.ts';
+import { type Evidence } from '../core/verify/evidence/evidence.ts';
+import { Comparison, type ComparedLog } from '../core/verify/live/compare.ts';
+import { CheckpointReader, hasOnlyCheckpoints } from '../core/verify/saved/checkpoints.ts';
+import { concludeFile, openFile, type CheckedFile, type FileContext } from '../core/verify/saved/file.ts';
+import { splitLines, type ProofFile } from '../core/verify/saved/format.ts';
 import { readRequest, type FileRequest } from './verify-file.ts';
-import { isRevoked } from '../verify/relate.ts';
-import { signatureCheck, type Check } from '../verify/checks.ts';
-import { withCaveats, type Caveat } from '../verify/caveats.ts';
+import { isRevoked } from '../core/verify/relate.ts';
+import { signatureCheck, type Check } from '../core/verify/checks.ts';
+import { withCaveats, type Caveat } from '../core/verify/caveats.ts';
 
 export interface ComparedFile extends CheckedFile {
   /** True if it is the stored head, and not the file, that the log is not shown to extend. */

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
-import { decodeUtf8, encodeHex } from '../crypto/encoding.ts';
-import { parseBoundCredential } from '../verify/live/bound-credential.ts';
+import { decodeUtf8, encodeHex } from '../core/crypto/encoding.ts';
+import { parseBoundCredential } from '../core/verify/live/bound-credential.ts';
 import { auditPayload, salted, type AuditEvent } from './audit-event.ts';
 import { bytesOf } from './session.ts';
 

@@ -1,30 +1,30 @@
 // The events that carry a label, with a proof that none in the log's index is missing.
 // Payloads are not searched.
-import { QedError } from '../base/errors.ts';
-import { countPayloads, countPayload } from '../protocol/proofs/payloads.ts';
-import { rulesAt } from '../search/rule-history.ts';
-import { ruleNameOf } from '../protocol/label-rules/derive.ts';
+import { QedError } from '../core/base/errors.ts';
+import { countPayloads, countPayload } from '../core/protocol/proofs/payloads.ts';
+import { rulesAt } from '../core/search/rule-history.ts';
+import { ruleNameOf } from '../core/protocol/label-rules/derive.ts';
 import {
   conclude,
   requireComplete,
   UNCONFIRMED_KEY,
   type Check,
   type ClientVerdict,
-} from '../verify/checks.ts';
-import { type Caveat } from '../verify/caveats.ts';
-import { asLogged, countsCheck, type LoggedEvent } from '../verify/logged-event.ts';
+} from '../core/verify/checks.ts';
+import { type Caveat } from '../core/verify/caveats.ts';
+import { asLogged, countsCheck, type LoggedEvent } from '../core/verify/logged-event.ts';
 import { queryPages, wantsPayloads, type QueryOptions } from './query-pages.ts';
-import { NoTenantsError, type QueryPage } from '../verify/live/label-pages.ts';
-import { clausesOf, hasTenant, type LabelQuery } from '../verify/queries/label-run.ts';
-import { type InclusiveRange } from '../verify/queries/range.ts';
+import { NoTenantsError, type QueryPage } from '../core/verify/live/label-pages.ts';
+import { clausesOf, hasTenant, type LabelQuery } from '../core/verify/queries/label-run.ts';
+import { type InclusiveRange } from '../core/verify/queries/range.ts';
 import { requireScopeAt } from './read-scope.ts';
 import { saveProof } from './save.ts';
-import { Heads, ruleChains } from '../search/verify/heads.ts';
-import { hasSuppliedKey } from '../search/verify/scope.ts';
+import { Heads, ruleChains } from '../core/search/verify/heads.ts';
+import { hasSuppliedKey } from '../core/search/verify/scope.ts';
 import { type Session } from './session.ts';
-import { selectTenant, tenantName, type RecordedSession } from '../verify/live/session.ts';
-import { type ReadScope } from '../verify/live/read-scope.ts';
-import { withRecord } from '../verify/live/recorded-session.ts';
+import { selectTenant, tenantName, type RecordedSession } from '../core/verify/live/session.ts';
+import { type ReadScope } from '../core/verify/live/read-scope.ts';
+import { withRecord } from '../core/verify/live/recorded-session.ts';
 
 export interface FindOptions extends QueryOptions {
   /** Retains the proofs in memory for `save`. Default: false. */

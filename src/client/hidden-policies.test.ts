@@ -1,7 +1,7 @@
 // A log with its signing key leaves a legal hold, or a change of rules, out of its index.
 import { jsonResponse } from '../../testutils/fakes/log-transport.ts';
 import { ReferenceLog, SEED, START } from '../../testutils/reference/log.ts';
-import { KIND } from '../protocol/entry-kinds.ts';
+import { KIND } from '../core/protocol/entry-kinds.ts';
 import { createClient, type Client, type SearchOptions } from './index.ts';
 import { type Transport } from './transport/transport.ts';
 

@@ -1,8 +1,8 @@
 // The client library on Node.js: the exports of index.ts, with OpenSSL and node:http as defaults.
-import { rejectUnknownOptions } from '../base/options.ts';
-import { rememberValid } from '../crypto/ed25519.ts';
-import { nativeVerify } from '../crypto/ed25519-node.ts';
-import { opensslHash } from '../crypto/hash-openssl.ts';
+import { rejectUnknownOptions } from '../core/base/options.ts';
+import { rememberValid } from '../core/crypto/ed25519.ts';
+import { nativeVerify } from '../core/crypto/ed25519-node.ts';
+import { opensslHash } from '../core/crypto/hash-openssl.ts';
 import {
   CLIENT_OPTIONS,
   createClient as createPortableClient,
@@ -10,7 +10,7 @@ import {
   type ClientOptions,
 } from './client.ts';
 import { scanOnNode } from './search/scan/scan-node.ts';
-import { type SearchPrimitives } from '../search/verify/source.ts';
+import { type SearchPrimitives } from '../core/search/verify/source.ts';
 import { httpTransport } from './transport/transport-node.ts';
 import {
   createGatewayClient as createPortableGatewayClient,

@@ -1,22 +1,28 @@
 // Lists events in log order, with a proof that none is omitted. The whole log is read as a range.
 // A tenant or label is read from its chain, because a range also has the events of other tenants.
 // Only the range is independent of the log's index, apart from the holds on expired payloads.
-import { omitUndefined } from '../base/options.ts';
-import { QedError } from '../base/errors.ts';
-import { latest } from '../verify/live/accept-snapshot.ts';
-import { requireComplete, rangeCheck, inclusionCheck, type Checked, conclude } from '../verify/checks.ts';
-import { withIndexNote } from '../verify/index-reliance.ts';
+import { omitUndefined } from '../core/base/options.ts';
+import { QedError } from '../core/base/errors.ts';
+import { latest } from '../core/verify/live/accept-snapshot.ts';
+import {
+  requireComplete,
+  rangeCheck,
+  inclusionCheck,
+  type Checked,
+  conclude,
+} from '../core/verify/checks.ts';
+import { withIndexNote } from '../core/verify/index-reliance.ts';
 import { checkScope, requireScope } from './read-scope.ts';
-import { type WideScope, type ReadScope } from '../verify/live/read-scope.ts';
-import { countPayloads } from '../protocol/proofs/payloads.ts';
-import { queryContext, runPages, runQuery } from '../verify/live/run-query.ts';
-import { asLogged, type LoggedEvent, countsCheck } from '../verify/logged-event.ts';
-import { pageQuery, rangeQuery } from '../verify/queries/range.ts';
-import { clausesOf, hasTenant, type LabelQuery } from '../verify/queries/label-run.ts';
-import { checkVersion } from '../protocol/arguments.ts';
+import { type WideScope, type ReadScope } from '../core/verify/live/read-scope.ts';
+import { countPayloads } from '../core/protocol/proofs/payloads.ts';
+import { queryContext, runPages, runQuery } from '../core/verify/live/run-query.ts';
+import { asLogged, type LoggedEvent, countsCheck } from '../core/verify/logged-event.ts';
+import { pageQuery, rangeQuery } from '../core/verify/queries/range.ts';
+import { clausesOf, hasTenant, type LabelQuery } from '../core/verify/queries/label-run.ts';
+import { checkVersion } from '../core/protocol/arguments.ts';
 import { checkInterval, queryPages } from './query-pages.ts';
-import { type RecordedSession } from '../verify/live/session.ts';
-import { authenticIn } from '../verify/proof-record.ts';
+import { type RecordedSession } from '../core/verify/live/session.ts';
+import { authenticIn } from '../core/verify/proof-record.ts';
 
 /**
  * Selects the events of a read. Without a tenant and a label, a read covers the whole log,

@@ -1,10 +1,10 @@
 // Looks up events in the log of a tenant.
-import { hasCode, QedError } from '../base/errors.ts';
-import { omitUndefined, rejectUnknownOptions, SWITCH } from '../base/options.ts';
-import { decideVerdict } from '../base/verdict.ts';
-import { equalBytes, encodeHex } from '../crypto/encoding.ts';
-import { checkDigest } from '../protocol/arguments.ts';
-import { blind, checkLookupPayload, type Tenant } from '../protocol/tenant.ts';
+import { hasCode, QedError } from '../core/base/errors.ts';
+import { omitUndefined, rejectUnknownOptions, SWITCH } from '../core/base/options.ts';
+import { decideVerdict } from '../core/base/verdict.ts';
+import { equalBytes, encodeHex } from '../core/crypto/encoding.ts';
+import { checkDigest } from '../core/protocol/arguments.ts';
+import { blind, checkLookupPayload, type Tenant } from '../core/protocol/tenant.ts';
 import {
   passed,
   type Checked,
@@ -13,24 +13,24 @@ import {
   membershipsCheck,
   UNCONFIRMED_KEY,
   unprovenTenant,
-} from '../verify/checks.ts';
+} from '../core/verify/checks.ts';
 import { checkTenantKey } from './find.ts';
-import { withRecord } from '../verify/live/recorded-session.ts';
+import { withRecord } from '../core/verify/live/recorded-session.ts';
 import { requireScopeOfAbsence } from './read-scope.ts';
 import { queryPages } from './query-pages.ts';
 import { bytesOf, type Payload } from './session.ts';
-import { type ReadScope } from '../verify/live/read-scope.ts';
+import { type ReadScope } from '../core/verify/live/read-scope.ts';
 import {
   membershipQuery,
   membershipsQuery,
   type ProvenMembership,
   type ProvenMemberships,
-} from '../verify/queries/membership.ts';
-import { tlogProofOf } from '../verify/saved/tlog-proof.ts';
-import { runQuery } from '../verify/live/run-query.ts';
+} from '../core/verify/queries/membership.ts';
+import { tlogProofOf } from '../core/verify/saved/tlog-proof.ts';
+import { runQuery } from '../core/verify/live/run-query.ts';
 import { anchorTlogProof, saveProof, treeOf, type Savable } from './save.ts';
-import { checkEventsQuery } from '../protocol/proofs/multiproof.ts';
-import { type RecordedSession } from '../verify/live/session.ts';
+import { checkEventsQuery } from '../core/protocol/proofs/multiproof.ts';
+import { type RecordedSession } from '../core/verify/live/session.ts';
 
 type EventQuery =
   | { readonly payload: Payload }

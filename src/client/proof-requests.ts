@@ -5,20 +5,20 @@ import {
   formatSignedSnapshot,
   type IncrementalProof,
   type SignedSnapshot,
-} from '../protocol/proofs/proof.ts';
-import { verifyIncremental } from '../protocol/proofs/verify.ts';
-import { QedError } from '../base/errors.ts';
+} from '../core/protocol/proofs/proof.ts';
+import { verifyIncremental } from '../core/protocol/proofs/verify.ts';
+import { QedError } from '../core/base/errors.ts';
 import { readInfo, type Info } from './responses.ts';
-import { conclude, consistencyCheck, type Check, type Checked } from '../verify/checks.ts';
-import { batchQuery } from '../verify/queries/range.ts';
-import { queryContext, runQuery } from '../verify/live/run-query.ts';
+import { conclude, consistencyCheck, type Check, type Checked } from '../core/verify/checks.ts';
+import { batchQuery } from '../core/verify/queries/range.ts';
+import { queryContext, runQuery } from '../core/verify/live/run-query.ts';
 import { saveProof, type Savable } from './save.ts';
 import { type Session } from './session.ts';
-import { fetchIncremental, fetchSnapshot } from '../verify/live/accept-snapshot.ts';
-import { deadline, type AcceptedSnapshot } from '../verify/live/session.ts';
-import { get } from '../verify/live/caller.ts';
-import { checkVersion } from '../protocol/arguments.ts';
-import { withRecord } from '../verify/live/recorded-session.ts';
+import { fetchIncremental, fetchSnapshot } from '../core/verify/live/accept-snapshot.ts';
+import { deadline, type AcceptedSnapshot } from '../core/verify/live/session.ts';
+import { get } from '../core/verify/live/caller.ts';
+import { checkVersion } from '../core/protocol/arguments.ts';
+import { withRecord } from '../core/verify/live/recorded-session.ts';
 
 /**
  * Proves that the log at `end` extends the log at `start`.

@@ -1,19 +1,19 @@
 // Resolves the options and the tenant of a label query, and runs it.
-import { QedError } from '../base/errors.ts';
-import { type Interval } from '../protocol/proofs/chain-query.ts';
-import { passed } from '../verify/checks.ts';
+import { QedError } from '../core/base/errors.ts';
+import { type Interval } from '../core/protocol/proofs/chain-query.ts';
+import { passed } from '../core/verify/checks.ts';
 import {
   clausesOf,
   hasTenant,
   QueryRun,
   type LabelQuery,
   type LabelRequest,
-} from '../verify/queries/label-run.ts';
-import { type ReadScope } from '../verify/live/read-scope.ts';
-import { isSize } from '../crypto/encoding.ts';
-import { parseTime } from '../search/time.ts';
-import { type QueryPage, NoTenantsError, labelPages } from '../verify/live/label-pages.ts';
-import { type RecordedSession } from '../verify/live/session.ts';
+} from '../core/verify/queries/label-run.ts';
+import { type ReadScope } from '../core/verify/live/read-scope.ts';
+import { isSize } from '../core/crypto/encoding.ts';
+import { parseTime } from '../core/search/time.ts';
+import { type QueryPage, NoTenantsError, labelPages } from '../core/verify/live/label-pages.ts';
+import { type RecordedSession } from '../core/verify/live/session.ts';
 
 export interface QueryOptions extends ReadScope {
   /** The first version. Default: the start of the log. */

@@ -1,12 +1,21 @@
 // Decides whose events a read covers. On a log with tenants, either guess would be a verified wrong
 // answer: all tenants disclose other customers' events, and the default tenant finds nothing.
-import { hasCode, QedError } from '../base/errors.ts';
-import { equalBytes } from '../crypto/encoding.ts';
+import { hasCode, QedError } from '../core/base/errors.ts';
+import { equalBytes } from '../core/crypto/encoding.ts';
 import { queryPages } from './query-pages.ts';
-import { type ReadScope, type WideScope, isUnscoped, tenantRequired } from '../verify/live/read-scope.ts';
-import { type AcceptedSnapshot, type TenantOption, type VerifierSession } from '../verify/live/session.ts';
-import { withRecord } from '../verify/live/recorded-session.ts';
-import { type LogCaller } from '../verify/live/caller.ts';
+import {
+  type ReadScope,
+  type WideScope,
+  isUnscoped,
+  tenantRequired,
+} from '../core/verify/live/read-scope.ts';
+import {
+  type AcceptedSnapshot,
+  type TenantOption,
+  type VerifierSession,
+} from '../core/verify/live/session.ts';
+import { withRecord } from '../core/verify/live/recorded-session.ts';
+import { type LogCaller } from '../core/verify/live/caller.ts';
 
 /**
  * Selects the tenant, or all tenants if none is given, for interfaces that show "all tenants" as

@@ -3,12 +3,12 @@ import { fakeClock } from '../../testutils/fakes/fake-clock.ts';
 import { digestOf, jsonResponse } from '../../testutils/fakes/log-transport.ts';
 import { refusalOf } from '../../testutils/fixtures/refusal.ts';
 import { NATIVE, signedLog, witness } from '../../testutils/fixtures/signed-log.ts';
-import { addSignatures } from '../crypto/note.ts';
-import { thresholdPolicy } from '../crypto/policy.ts';
-import { parseSignedSnapshot } from '../protocol/proofs/proof.ts';
+import { addSignatures } from '../core/crypto/note.ts';
+import { thresholdPolicy } from '../core/crypto/policy.ts';
+import { parseSignedSnapshot } from '../core/protocol/proofs/proof.ts';
 import { createClient, openSession, type ClientOptions } from './client.ts';
-import { latest, checkPinned } from '../verify/live/accept-snapshot.ts';
-import { PUBLISHED_MAX } from '../verify/live/witness-quorum.ts';
+import { latest, checkPinned } from '../core/verify/live/accept-snapshot.ts';
+import { PUBLISHED_MAX } from '../core/verify/live/witness-quorum.ts';
 
 const log = signedLog([[digestOf('a')], [digestOf('b')]]);
 const { time, historyDigest } = log.snapshots[1]!;

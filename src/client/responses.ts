@@ -1,7 +1,7 @@
 // Parses API responses, ignoring unknown fields for forward compatibility. Proofs and signed
 // snapshots have strict parsers in protocol/proofs/proof.ts.
-import { createJsonReader } from '../base/json.ts';
-import { QedError } from '../base/errors.ts';
+import { createJsonReader } from '../core/base/json.ts';
+import { QedError } from '../core/base/errors.ts';
 
 /** Self-reported node information. Not verified. */
 export interface Info {

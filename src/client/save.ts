@@ -1,16 +1,16 @@
 // Writes saved proofs, and fetches the consistency proofs that connect their snapshots.
-import { encodeHex } from '../crypto/encoding.ts';
-import { formatVkey } from '../crypto/vkey.ts';
-import { formatSignedSnapshot, type SignedSnapshot } from '../protocol/proofs/proof.ts';
-import { incrementalHashes } from '../protocol/proofs/verify.ts';
-import { extendInclusion } from '../trees/history/derive.ts';
-import { formatLine, PROOF_FORMAT } from '../verify/saved/format.ts';
-import { checkLinked } from '../verify/saved/history.ts';
-import { formatTlogProof, type TlogProof } from '../verify/saved/tlog-proof.ts';
-import { type TreeHead } from '../verify/trust.ts';
-import { type SavedPart } from '../verify/live/run-query.ts';
-import { fetchIncremental } from '../verify/live/accept-snapshot.ts';
-import { deadline, type AcceptedSnapshot, type VerifierSession } from '../verify/live/session.ts';
+import { encodeHex } from '../core/crypto/encoding.ts';
+import { formatVkey } from '../core/crypto/vkey.ts';
+import { formatSignedSnapshot, type SignedSnapshot } from '../core/protocol/proofs/proof.ts';
+import { incrementalHashes } from '../core/protocol/proofs/verify.ts';
+import { extendInclusion } from '../core/trees/history/derive.ts';
+import { formatLine, PROOF_FORMAT } from '../core/verify/saved/format.ts';
+import { checkLinked } from '../core/verify/saved/history.ts';
+import { formatTlogProof, type TlogProof } from '../core/verify/saved/tlog-proof.ts';
+import { type TreeHead } from '../core/verify/trust.ts';
+import { type SavedPart } from '../core/verify/live/run-query.ts';
+import { fetchIncremental } from '../core/verify/live/accept-snapshot.ts';
+import { deadline, type AcceptedSnapshot, type VerifierSession } from '../core/verify/live/session.ts';
 
 export interface Savable {
   /** The text of a saved proof, which `verifyFile` checks offline. */

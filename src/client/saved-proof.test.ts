@@ -1,16 +1,16 @@
 // Tests that saved proofs (JSON and C2SP tlog-proof) verify, and that modified ones do not.
 import { text as readText } from 'node:stream/consumers';
-import { splitView } from '../verify/evidence/evidence.ts';
-import { thresholdPolicy } from '../crypto/policy.ts';
+import { splitView } from '../core/verify/evidence/evidence.ts';
+import { thresholdPolicy } from '../core/crypto/policy.ts';
 import { codeOf } from '../../testutils/fixtures/error-code.ts';
 import { logTransport, digestOf } from '../../testutils/fakes/log-transport.ts';
 import { seededRandom } from '../../testutils/fixtures/random.ts';
 import { refusalOf } from '../../testutils/fixtures/refusal.ts';
 import { NATIVE, witness } from '../../testutils/fixtures/signed-log.ts';
 import { createClient } from './client.ts';
-import { formatTlogProof, parseTlogProof } from '../verify/saved/tlog-proof.ts';
+import { formatTlogProof, parseTlogProof } from '../core/verify/saved/tlog-proof.ts';
 import { linesOf, verifySaved } from '../../testutils/fixtures/saved-proof.ts';
-import { declaredVkey } from '../verify/saved/format.ts';
+import { declaredVkey } from '../core/verify/saved/format.ts';
 import { verifyFile } from './verify-file.ts';
 
 const log = logTransport();

@@ -4,9 +4,9 @@ import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
 import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts';
 import { editPages } from '../../testutils/reference/compact.ts';
-import { QedError } from '../base/errors.ts';
-import { decodeUtf8, encodeUtf8 } from '../crypto/encoding.ts';
-import { verifyList } from '../protocol/proofs/list-proof.ts';
+import { QedError } from '../core/base/errors.ts';
+import { decodeUtf8, encodeUtf8 } from '../core/crypto/encoding.ts';
+import { verifyList } from '../core/protocol/proofs/list-proof.ts';
 import { createClient } from './client.ts';
 import { type TransportResponse } from './transport/transport.ts';
 

@@ -1,16 +1,16 @@
 // Client state shared by all calls: the connection, the verified head and the clock.
-import { parseSignedSnapshot } from '../protocol/proofs/proof.ts';
-import { canonicalJson } from '../crypto/canonical.ts';
-import { originHeader } from '../protocol/origin-header.ts';
-import { encodeHex, encodeUtf8, isUnicode } from '../crypto/encoding.ts';
-import { hasCode, QedError } from '../base/errors.ts';
+import { parseSignedSnapshot } from '../core/protocol/proofs/proof.ts';
+import { canonicalJson } from '../core/crypto/canonical.ts';
+import { originHeader } from '../core/protocol/origin-header.ts';
+import { encodeHex, encodeUtf8, isUnicode } from '../core/crypto/encoding.ts';
+import { hasCode, QedError } from '../core/base/errors.ts';
 import { type ApiRequest, type Caller } from './transport/request-retry.ts';
-import { toJsonValue } from '../protocol/json-value.ts';
-import { type HeadSource, type VerifiedHead } from '../verify/live/verified-head.ts';
-import { type VerifierSession } from '../verify/live/session.ts';
-import { linearizableSession, headSource } from '../verify/live/accept-snapshot.ts';
-import { createTenantResolver } from '../verify/live/tenant-keys.ts';
-import { type SearchPrimitives } from '../search/verify/source.ts';
+import { toJsonValue } from '../core/protocol/json-value.ts';
+import { type HeadSource, type VerifiedHead } from '../core/verify/live/verified-head.ts';
+import { type VerifierSession } from '../core/verify/live/session.ts';
+import { linearizableSession, headSource } from '../core/verify/live/accept-snapshot.ts';
+import { createTenantResolver } from '../core/verify/live/tenant-keys.ts';
+import { type SearchPrimitives } from '../core/search/verify/source.ts';
 
 export interface Session extends VerifierSession {
   readonly caller: Caller;

@@ -1,11 +1,11 @@
 // Name suggestions for search boxes. Nothing proves them: the log can omit or invent names.
-import { QedError } from '../base/errors.ts';
-import { fieldOf } from '../base/json.ts';
-import { LABEL_BYTES_MAX } from '../protocol/labels.ts';
+import { QedError } from '../core/base/errors.ts';
+import { fieldOf } from '../core/base/json.ts';
+import { LABEL_BYTES_MAX } from '../core/protocol/labels.ts';
 import { type Session } from './session.ts';
-import { type ReadScope } from '../verify/live/read-scope.ts';
-import { deadline, selectTenant, tenantName } from '../verify/live/session.ts';
-import { postJson } from '../verify/live/caller.ts';
+import { type ReadScope } from '../core/verify/live/read-scope.ts';
+import { deadline, selectTenant, tenantName } from '../core/verify/live/session.ts';
+import { postJson } from '../core/verify/live/caller.ts';
 
 export const SUGGESTIONS_DEFAULT = 20;
 /** The highest `limit` that a node accepts. */

@@ -6,8 +6,8 @@ import { payloadRequest } from '../../testutils/fixtures/records.ts';
 import { refusalOf } from '../../testutils/fixtures/refusal.ts';
 import { retention, salt, secret, userRule } from '../../testutils/fixtures/replay-inputs.ts';
 import { signedLog, type SignedLog } from '../../testutils/fixtures/signed-log.ts';
-import { encodeUtf8 } from '../crypto/encoding.ts';
-import { tenantSecretEvent } from '../protocol/system-events/tenant-secret.ts';
+import { encodeUtf8 } from '../core/crypto/encoding.ts';
+import { tenantSecretEvent } from '../core/protocol/system-events/tenant-secret.ts';
 import { readPolicies } from './admin/retention-policies.ts';
 
 const malformed = (log: SignedLog) => forgedEvents(log, { 0: { systemPayload: encodeUtf8('{}') } });

@@ -4,14 +4,14 @@ import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { keyOfSeed, NATIVE } from '../../testutils/fixtures/signed-log.ts';
 import { openTestApi, testDisks, type TestApi } from '../../testutils/fixtures/test-node.ts';
-import { sleep } from '../base/sleep.ts';
-import { encodeUtf8 } from '../crypto/encoding.ts';
-import { singleKey } from '../http/auth.ts';
+import { sleep } from '../core/base/sleep.ts';
+import { encodeUtf8 } from '../core/crypto/encoding.ts';
+import { singleKey } from '../server/http-toolkit/auth.ts';
 import { createClient, formatBoundCredential, type FileRequest, type ClientOptions } from './index.ts';
-import { checkFromError } from '../base/verdict.ts';
-import { issueKey } from '../features/credentials/service.ts';
+import { checkFromError } from '../core/base/verdict.ts';
+import { issueKey } from '../server/administration/credentials/service.ts';
 import { verifyFile } from './verify-file.ts';
-import { parseBoundCredential } from '../verify/live/bound-credential.ts';
+import { parseBoundCredential } from '../core/verify/live/bound-credential.ts';
 
 const settings = {
   storePayloads: true,

@@ -1,8 +1,8 @@
 // Catches mistakes with the credential of a tenant before an event is sent.
-import { QedError } from '../base/errors.ts';
-import { UNBOUND_HEADER } from '../protocol/tenant.ts';
-import { isIssued, readCredential, isBound } from '../verify/live/bound-credential.ts';
-import { tenantName, type TenantOption } from '../verify/live/session.ts';
+import { QedError } from '../core/base/errors.ts';
+import { UNBOUND_HEADER } from '../core/protocol/tenant.ts';
+import { isIssued, readCredential, isBound } from '../core/verify/live/bound-credential.ts';
+import { tenantName, type TenantOption } from '../core/verify/live/session.ts';
 import { type Transport } from './transport/transport.ts';
 
 function missingSuffix(code: 'bad-request' | 'forbidden'): QedError {

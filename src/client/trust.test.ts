@@ -2,14 +2,14 @@ import { logTransport, jsonResponse, type LogTransport } from '../../testutils/f
 import { codeOf } from '../../testutils/fixtures/error-code.ts';
 import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
 import { readVectorFile } from '../../testutils/vectors/files.ts';
-import { type QedError } from '../base/errors.ts';
-import { formatVkey } from '../crypto/vkey.ts';
-import { parseSignedSnapshot } from '../protocol/proofs/proof.ts';
-import { openSnapshot } from '../verify/snapshot-head.ts';
-import { continueTrust, keysOf, parseTrust } from '../verify/trust.ts';
+import { type QedError } from '../core/base/errors.ts';
+import { formatVkey } from '../core/crypto/vkey.ts';
+import { parseSignedSnapshot } from '../core/protocol/proofs/proof.ts';
+import { openSnapshot } from '../core/verify/snapshot-head.ts';
+import { continueTrust, keysOf, parseTrust } from '../core/verify/trust.ts';
 import { createClient } from './client.ts';
 import { type Transport } from './transport/transport.ts';
-import { checkUnchanged, type HeadStore } from '../verify/live/verified-head.ts';
+import { checkUnchanged, type HeadStore } from '../core/verify/live/verified-head.ts';
 
 function memoryStore(head?: unknown) {
   const store = {

@@ -1,18 +1,18 @@
-// Streams a file through the verifier of src/verify/saved.
-import { QedError } from '../base/errors.ts';
-import { rejectUnknownOptions, SWITCH, type OptionNames } from '../base/options.ts';
-import { loadAlgorithms } from '../crypto/policy.ts';
-import { notExtended, PORTABLE } from '../protocol/proofs/verify.ts';
-import { requireComplete } from '../verify/checks.ts';
-import { concludeFile, openFile, type CheckedFile } from '../verify/saved/file.ts';
-import { splitLines, startsProof, type ProofFile } from '../verify/saved/format.ts';
-import { type Expected } from '../verify/saved/kind.ts';
-import { toTrustRoot, type TrustInput } from '../verify/trust.ts';
-import { latest } from '../verify/live/accept-snapshot.ts';
+// Streams a file through the verifier of src/core/verify/saved.
+import { QedError } from '../core/base/errors.ts';
+import { rejectUnknownOptions, SWITCH, type OptionNames } from '../core/base/options.ts';
+import { loadAlgorithms } from '../core/crypto/policy.ts';
+import { notExtended, PORTABLE } from '../core/protocol/proofs/verify.ts';
+import { requireComplete } from '../core/verify/checks.ts';
+import { concludeFile, openFile, type CheckedFile } from '../core/verify/saved/file.ts';
+import { splitLines, startsProof, type ProofFile } from '../core/verify/saved/format.ts';
+import { type Expected } from '../core/verify/saved/kind.ts';
+import { toTrustRoot, type TrustInput } from '../core/verify/trust.ts';
+import { latest } from '../core/verify/live/accept-snapshot.ts';
 import { anchorLine, anchorTlogProof } from './save.ts';
 import { type Session } from './session.ts';
-import { tenantName } from '../verify/live/session.ts';
-import { checkPeriod, withLabelQuery } from '../search/verify/saved-search.ts';
+import { tenantName } from '../core/verify/live/session.ts';
+import { checkPeriod, withLabelQuery } from '../core/search/verify/saved-search.ts';
 
 export interface FileRequest extends Omit<Expected, 'rules'> {
   /** Unix time in milliseconds. Default: the system clock. */

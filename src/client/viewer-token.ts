@@ -1,15 +1,15 @@
 // Viewer tokens and console links. The tenant key and the vkey come from this client, never from
 // the server, and are in the URL fragment, which reaches no access log.
-import { QedError } from '../base/errors.ts';
-import { fieldsOf } from '../base/json.ts';
-import { encodeHex } from '../crypto/encoding.ts';
-import { formatVkey } from '../crypto/vkey.ts';
-import { formatViewerLink } from '../protocol/credential-text.ts';
-import { TOKEN_PREFIX } from '../protocol/tenant.ts';
-import { formatBoundCredential, tokenClaims } from '../verify/live/bound-credential.ts';
+import { QedError } from '../core/base/errors.ts';
+import { fieldsOf } from '../core/base/json.ts';
+import { encodeHex } from '../core/crypto/encoding.ts';
+import { formatVkey } from '../core/crypto/vkey.ts';
+import { formatViewerLink } from '../core/protocol/credential-text.ts';
+import { TOKEN_PREFIX } from '../core/protocol/tenant.ts';
+import { formatBoundCredential, tokenClaims } from '../core/verify/live/bound-credential.ts';
 import { withOrigin, type Session } from './session.ts';
-import { deadline, tenantName, type TenantOption } from '../verify/live/session.ts';
-import { postJson } from '../verify/live/caller.ts';
+import { deadline, tenantName, type TenantOption } from '../core/verify/live/session.ts';
+import { postJson } from '../core/verify/live/caller.ts';
 
 export interface ViewerTokenOptions {
   /** The tenant whose events the token reads. Default: the client's tenant. */

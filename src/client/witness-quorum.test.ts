@@ -2,14 +2,14 @@
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { keyOfSeed, NATIVE, signedLog, witness } from '../../testutils/fixtures/signed-log.ts';
 import { logOf } from '../../testutils/fakes/stub-log.ts';
-import { parseSignedSnapshot, type SignedSnapshot } from '../protocol/proofs/proof.ts';
-import { addSignatures } from '../crypto/note.ts';
-import { thresholdPolicy } from '../crypto/policy.ts';
-import { createLogSigner } from '../crypto/signer.ts';
+import { parseSignedSnapshot, type SignedSnapshot } from '../core/protocol/proofs/proof.ts';
+import { addSignatures } from '../core/crypto/note.ts';
+import { thresholdPolicy } from '../core/crypto/policy.ts';
+import { createLogSigner } from '../core/crypto/signer.ts';
 import { createClient } from './client.ts';
-import { QedError } from '../base/errors.ts';
-import { trustKey } from '../verify/trust.ts';
-import { createQuorumTracker, PUBLISHED_MAX, type QuorumSource } from '../verify/live/witness-quorum.ts';
+import { QedError } from '../core/base/errors.ts';
+import { trustKey } from '../core/verify/trust.ts';
+import { createQuorumTracker, PUBLISHED_MAX, type QuorumSource } from '../core/verify/live/witness-quorum.ts';
 
 const log = logOf(10);
 const one = witness(51);

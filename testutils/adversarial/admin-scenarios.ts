@@ -1,9 +1,9 @@
 // Scenarios for the client's methods for API keys and retention.
 import { basename } from 'node:path';
-import { fieldsOf } from '../../src/base/json.ts';
+import { fieldsOf } from '../../src/core/base/json.ts';
 import { type IssuedApiKey } from '../../src/client/index.ts';
-import { decodeJson, encodeHex } from '../../src/crypto/encoding.ts';
-import { parseBoundCredential } from '../../src/verify/live/bound-credential.ts';
+import { decodeJson, encodeHex } from '../../src/core/crypto/encoding.ts';
+import { parseBoundCredential } from '../../src/core/verify/live/bound-credential.ts';
 import { HOUR_MS, TENANTS_API_KEY, type State, type TrueEvent } from './logs.ts';
 import { digestOf, type Context, type Scenario } from './scenario.ts';
 import { clientOf } from './sdk-scenarios.ts';

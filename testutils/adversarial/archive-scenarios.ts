@@ -3,16 +3,16 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { decodeJson } from '../../src/crypto/encoding.ts';
-import { type Entry } from '../../src/trees/history/entry.ts';
-import { openLevelStore } from '../../src/storage/level.ts';
-import { openStateMachine } from '../../src/state/open-state-machine.ts';
+import { decodeJson } from '../../src/core/crypto/encoding.ts';
+import { type Entry } from '../../src/core/trees/history/entry.ts';
+import { openLevelStore } from '../../src/server/storage/level.ts';
+import { openStateMachine } from '../../src/server/state/open-state-machine.ts';
 import { qed } from './command-scenarios.ts';
 import { eventsOf, type Context, type Scenario } from './scenario.ts';
 import { eventClaim, primitives } from './sdk-scenarios.ts';
-import { TABLES } from '../../src/features/tables.ts';
-import { diskFiles } from '../../src/storage/segments/disk-files.ts';
-import { nodeDisk } from '../../src/storage/disk.ts';
+import { TABLES } from '../../src/server/administration/tables.ts';
+import { diskFiles } from '../../src/server/storage/segments/disk-files.ts';
+import { nodeDisk } from '../../src/server/storage/disk.ts';
 
 const { hash } = primitives;
 const urlOf = ({ log }: Context): string => log.url;

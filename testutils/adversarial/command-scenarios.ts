@@ -2,15 +2,15 @@
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { decodeHex, decodeJson, encodeUtf8 } from '../../src/crypto/encoding.ts';
-import { QedError } from '../../src/base/errors.ts';
+import { decodeHex, decodeJson, encodeUtf8 } from '../../src/core/crypto/encoding.ts';
+import { QedError } from '../../src/core/base/errors.ts';
 import { rangesOf } from '../../src/client/erasure/ranges.ts';
-import { EMPTY_LOG } from '../../src/search/verify/empty-log.ts';
-import { fieldOf } from '../../src/base/json.ts';
+import { EMPTY_LOG } from '../../src/core/search/verify/empty-log.ts';
+import { fieldOf } from '../../src/core/base/json.ts';
 import { withReceiver } from '../fixtures/feed-receiver.ts';
 import { runQed } from '../fixtures/run-client.ts';
 import { eventJson, exportedEvents, sentEventJson } from './exported.ts';
-import { createLogSigner } from '../../src/crypto/signer.ts';
+import { createLogSigner } from '../../src/core/crypto/signer.ts';
 import { LABEL, logKeyOf, TENANTS_API_KEY } from './logs.ts';
 import {
   appended,

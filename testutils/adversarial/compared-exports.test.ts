@@ -1,8 +1,8 @@
 // Either party to a dispute can lie. A customer who chooses and edits exports must not accuse an
 // honest log, and an operator who has removed an event must not pass, whatever it hands out.
-import { hasPassed } from '../../src/base/verdict.ts';
-import { decodeUtf8, encodeUtf8 } from '../../src/crypto/encoding.ts';
-import { type ExportComparison } from '../../src/verify/saved/exports/compare.ts';
+import { hasPassed } from '../../src/core/base/verdict.ts';
+import { decodeUtf8, encodeUtf8 } from '../../src/core/crypto/encoding.ts';
+import { type ExportComparison } from '../../src/core/verify/saved/exports/compare.ts';
 import { describeComparison } from '../../src/web/verifier/comparison/describe.ts';
 import { seededRandom, testSeed, type Random } from '../fixtures/random.ts';
 import {

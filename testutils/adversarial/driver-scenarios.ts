@@ -1,5 +1,5 @@
 // Scenarios for the Go and Python SDKs.
-import { fieldOf } from '../../src/base/json.ts';
+import { fieldOf } from '../../src/core/base/json.ts';
 import { type Call } from './drivers.ts';
 import { HOUR_MS, LABEL, NOW } from './logs.ts';
 import { appended, eventsOf, headOf, labelledOf, membershipOf, type Scenario } from './scenario.ts';

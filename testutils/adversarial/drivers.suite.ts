@@ -1,8 +1,8 @@
 // The invariant of adversarial.suite.ts, for the Go and Python SDKs.
-import { fieldOf } from '../../src/base/json.ts';
+import { fieldOf } from '../../src/core/base/json.ts';
 import { verifySaved } from '../fixtures/saved-proof.ts';
-import { decodeUtf8, encodeUtf8 } from '../../src/crypto/encoding.ts';
-import { parseVkey } from '../../src/crypto/vkey.ts';
+import { decodeUtf8, encodeUtf8 } from '../../src/core/crypto/encoding.ts';
+import { parseVkey } from '../../src/core/crypto/vkey.ts';
 import { sdks } from '../e2e/harness/sdks.ts';
 import { driverScenarios } from './driver-scenarios.ts';
 import { startDriver, type Driver } from './drivers.ts';

@@ -15,7 +15,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 import { z } from 'zod';
-import { QedError } from '../../src/base/errors.ts';
+import { QedError } from '../../src/core/base/errors.ts';
 import { sdkEnvironment, type Sdk } from '../e2e/harness/sdks.ts';
 import { POLICY } from './logs.ts';
 import { type Network } from './proxy.ts';

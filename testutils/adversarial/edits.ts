@@ -1,6 +1,6 @@
 // Enumerates single edits of a document. Compact pages are decoded, edited and encoded again.
-import { decodeJson, decodeUtf8, encodeUtf8 } from '../../src/crypto/encoding.ts';
-import { startsProof } from '../../src/verify/saved/format.ts';
+import { decodeJson, decodeUtf8, encodeUtf8 } from '../../src/core/crypto/encoding.ts';
+import { startsProof } from '../../src/core/verify/saved/format.ts';
 import { compact, readable } from '../reference/compact.ts';
 
 /**

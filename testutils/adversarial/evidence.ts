@@ -1,8 +1,8 @@
 // Builds evidence from genuine responses and edits each field. None of it may convict the log.
 import { writeFileSync } from 'node:fs';
-import { inconsistent, splitView } from '../../src/verify/evidence/evidence.ts';
-import { decodeJson, encodeUtf8 } from '../../src/crypto/encoding.ts';
-import { createLogSigner } from '../../src/crypto/signer.ts';
+import { inconsistent, splitView } from '../../src/core/verify/evidence/evidence.ts';
+import { decodeJson, encodeUtf8 } from '../../src/core/crypto/encoding.ts';
+import { createLogSigner } from '../../src/core/crypto/signer.ts';
 import { qed } from './command-scenarios.ts';
 import { documentEdits } from './edits.ts';
 import { logKeyOf, NOW } from './logs.ts';

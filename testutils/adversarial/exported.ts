@@ -2,8 +2,8 @@
 import { z } from 'zod';
 import { readable } from '../reference/compact.ts';
 import { parseCsvRow } from '../reference/csv.ts';
-import { decodeJson } from '../../src/crypto/encoding.ts';
-import { fieldOf, fieldsOf, itemsOf } from '../../src/base/json.ts';
+import { decodeJson } from '../../src/core/crypto/encoding.ts';
+import { fieldOf, fieldsOf, itemsOf } from '../../src/core/base/json.ts';
 
 /** An event in the output of --json, or in CSV. */
 export const eventJson = z

@@ -2,7 +2,7 @@
 // a file into a proof of another statement, so the truth is computed for the reported statement.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { parseVkey, type FileRequest, type Trust } from '../../src/client/index.ts';
-import { decodeUtf8 } from '../../src/crypto/encoding.ts';
+import { decodeUtf8 } from '../../src/core/crypto/encoding.ts';
 import { qed, qedClient } from './command-scenarios.ts';
 import { documentEdits } from './edits.ts';
 import { exportedEvents } from './exported.ts';

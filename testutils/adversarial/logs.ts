@@ -1,30 +1,30 @@
 // The honest logs behind the proxy, and their true state, read from the nodes without a client.
 // Keys, seeds and clocks are deterministic, so a second set of logs that stops early responds
 // exactly as the first did in the past.
-import { formatLine } from '../../src/gossip/snapshots.ts';
-import { labelDigest } from '../../src/protocol/labels.ts';
+import { formatLine } from '../../src/server/gossip/snapshots.ts';
+import { labelDigest } from '../../src/core/protocol/labels.ts';
 import {
   formatSignedSnapshot,
   type SignedSnapshot,
   type SignedSnapshotJson,
-} from '../../src/protocol/proofs/proof.ts';
-import { decodeUtf8, encodeHex, encodeUtf8, equalBytes } from '../../src/crypto/encoding.ts';
-import { nativeHash } from '../../src/crypto/hash-node.ts';
-import { createCosigner, createLogSigner } from '../../src/crypto/signer.ts';
-import { singleKey } from '../../src/http/auth.ts';
+} from '../../src/core/protocol/proofs/proof.ts';
+import { decodeUtf8, encodeHex, encodeUtf8, equalBytes } from '../../src/core/crypto/encoding.ts';
+import { nativeHash } from '../../src/core/crypto/hash-node.ts';
+import { createCosigner, createLogSigner } from '../../src/core/crypto/signer.ts';
+import { singleKey } from '../../src/server/http-toolkit/auth.ts';
 import { createClient } from '../../src/client/client.ts';
 import { type Transport } from '../../src/client/transport/transport.ts';
-import { readAll } from '../../src/ingest/http/append-bodies.ts';
+import { readAll } from '../../src/server/ingest/http/append-bodies.ts';
 import { injectTransport } from '../fakes/inject-transport.ts';
 import { keyOfSeed } from '../fixtures/signed-log.ts';
 import { openTestApi, testDisks } from '../fixtures/test-node.ts';
 import { type Sources } from './mutations.ts';
 import { keyOf, type Response, type Upstream } from './proxy.ts';
 import { withShortPages } from './short-pages.ts';
-import { decodeHeader } from '../../src/protocol/header.ts';
-import { eraseEvents } from '../../src/features/erasure/service.ts';
-import { rulesEvent } from '../../src/protocol/system-events/label-rules.ts';
-import { randomSeed } from '../../src/state/request.ts';
+import { decodeHeader } from '../../src/core/protocol/header.ts';
+import { eraseEvents } from '../../src/server/administration/erasure/service.ts';
+import { rulesEvent } from '../../src/core/protocol/system-events/label-rules.ts';
+import { randomSeed } from '../../src/server/state/request.ts';
 import { useConstantSeeds } from '../fixtures/constant-seeds.ts';
 
 export const HOUR_MS = 3_600_000;

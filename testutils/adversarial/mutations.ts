@@ -1,5 +1,5 @@
 // What an attacker without any key can do to one exchange.
-import { encodeUtf8, equalBytes } from '../../src/crypto/encoding.ts';
+import { encodeUtf8, equalBytes } from '../../src/core/crypto/encoding.ts';
 import { documentEdits, spliceEdits, urlEdits, type Edit } from './edits.ts';
 import { routeOf, type Exchange, type Mutation, type Response, type Upstream } from './proxy.ts';
 

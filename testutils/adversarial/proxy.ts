@@ -2,7 +2,7 @@
 // backoff and timeouts take no time.
 import { setImmediate } from 'node:timers/promises';
 import { type Transport, type TransportResponse } from '../../src/client/transport/transport.ts';
-import { QedError } from '../../src/base/errors.ts';
+import { QedError } from '../../src/core/base/errors.ts';
 
 export interface Request {
   readonly method: string;

@@ -2,12 +2,12 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { openDirectory } from '../../src/archive/store/directory.ts';
-import { buildMirror } from '../../src/archive/mirror-server.ts';
-import { nativeHash as hash } from '../../src/crypto/hash-node.ts';
-import { recoveryEvent } from '../../src/protocol/system-events/recovery.ts';
-import { systemRequest } from '../../src/state/request.ts';
-import { continueTrust } from '../../src/verify/trust.ts';
+import { openDirectory } from '../../src/server/archive/store/directory.ts';
+import { buildMirror } from '../../src/server/archive/mirror-server.ts';
+import { nativeHash as hash } from '../../src/core/crypto/hash-node.ts';
+import { recoveryEvent } from '../../src/core/protocol/system-events/recovery.ts';
+import { systemRequest } from '../../src/server/state/request.ts';
+import { continueTrust } from '../../src/core/verify/trust.ts';
 import { filesOfLog } from '../fakes/memory-files.ts';
 import { salt } from '../fixtures/replay-inputs.ts';
 import { silent } from '../fixtures/silent-logger.ts';

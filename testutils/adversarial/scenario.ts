@@ -1,7 +1,7 @@
 // A scenario runs one operation and reduces its result to a claim about the log: plain data that
 // can be compared with the truth.
-import { encodeHex, encodeUtf8 } from '../../src/crypto/encoding.ts';
-import { nativeHash } from '../../src/crypto/hash-node.ts';
+import { encodeHex, encodeUtf8 } from '../../src/core/crypto/encoding.ts';
+import { nativeHash } from '../../src/core/crypto/hash-node.ts';
 import { type Log, type LogName, type State, type TrueEvent } from './logs.ts';
 import { type Network } from './proxy.ts';
 import { isSame } from './is-same.ts';

@@ -1,6 +1,6 @@
 // Scenarios for the methods of Client.
 import { type Search } from '../../src/client/search/api.ts';
-import { EMPTY_LOG } from '../../src/search/verify/empty-log.ts';
+import { EMPTY_LOG } from '../../src/core/search/verify/empty-log.ts';
 import {
   createClient,
   parsePolicy,
@@ -12,9 +12,9 @@ import {
   type Primitives,
   QedError,
 } from '../../src/client/index.ts';
-import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
-import { decodeUtf8, encodeHex } from '../../src/crypto/encoding.ts';
-import { nativeHash } from '../../src/crypto/hash-node.ts';
+import { nativeVerify } from '../../src/core/crypto/ed25519-node.ts';
+import { decodeUtf8, encodeHex } from '../../src/core/crypto/encoding.ts';
+import { nativeHash } from '../../src/core/crypto/hash-node.ts';
 import { exportedEvents } from './exported.ts';
 import { HOUR_MS, LABEL, NOW, POLICY, TENANTS_API_KEY, type TrueEvent } from './logs.ts';
 import {

@@ -2,11 +2,11 @@
 import { request } from 'node:http';
 import { startArchiveServer } from '../../cmd/archive/archive-server.ts';
 import { createProcessContext } from '../../cmd/cli/process-context.ts';
-import { type MirrorOptions } from '../../src/archive/mirror-server.ts';
-import { archiveFiles } from '../../src/archive/open-archive.ts';
-import { Cleanup } from '../../src/base/cleanup.ts';
-import { singleKey } from '../../src/http/auth.ts';
-import { trustKey } from '../../src/verify/trust.ts';
+import { type MirrorOptions } from '../../src/server/archive/mirror-server.ts';
+import { archiveFiles } from '../../src/server/archive/open-archive.ts';
+import { Cleanup } from '../../src/core/base/cleanup.ts';
+import { singleKey } from '../../src/server/http-toolkit/auth.ts';
+import { trustKey } from '../../src/core/verify/trust.ts';
 import { memoryObjectStore } from '../fakes/memory-object-store.ts';
 import { publishLog } from '../fixtures/publish-log.ts';
 import { payloadRequest } from '../fixtures/records.ts';

@@ -1,6 +1,6 @@
 // An honest node may shorten any page, so that small results span several.
-import { isObject } from '../../src/base/json.ts';
-import { decodeJson, encodeUtf8 } from '../../src/crypto/encoding.ts';
+import { isObject } from '../../src/core/base/json.ts';
+import { decodeJson, encodeUtf8 } from '../../src/core/crypto/encoding.ts';
 import { type Request } from './proxy.ts';
 
 /** Lowers the limit of a request for a list or for a chain. */

@@ -1,17 +1,17 @@
 // Someone with the log key removes one row from the archive's state snapshot, so that the
 // revocation of an admin key seems to have changed nothing.
 import { join } from 'node:path';
-import { encodeManifest } from '../../src/archive/manifest.ts';
-import { archiveFiles } from '../../src/archive/open-archive.ts';
-import { nativeHash as hash } from '../../src/crypto/hash-node.ts';
-import { createKeyFiles } from '../../src/crypto/keys.ts';
-import { formatVkey, LOG_KEY } from '../../src/crypto/vkey.ts';
-import { TABLES } from '../../src/features/tables.ts';
-import { grow, joinWith } from '../../src/node/snapshot/join.suite.ts';
-import { readLogKey } from '../../src/node/startup/identity.ts';
-import { recover } from '../../src/recovery/recover.ts';
-import { restore } from '../../src/recovery/restore.ts';
-import { type Server } from '../../src/server/server.ts';
+import { encodeManifest } from '../../src/server/archive/manifest.ts';
+import { archiveFiles } from '../../src/server/archive/open-archive.ts';
+import { nativeHash as hash } from '../../src/core/crypto/hash-node.ts';
+import { createKeyFiles } from '../../src/core/crypto/keys.ts';
+import { formatVkey, LOG_KEY } from '../../src/core/crypto/vkey.ts';
+import { TABLES } from '../../src/server/administration/tables.ts';
+import { grow, joinWith } from '../../src/server/runtime/snapshot/join.suite.ts';
+import { readLogKey } from '../../src/server/runtime/startup/identity.ts';
+import { recover } from '../../src/server/recovery/recover.ts';
+import { restore } from '../../src/server/recovery/restore.ts';
+import { type Server } from '../../src/server/api/server.ts';
 import { memoryObjectStore } from '../fakes/memory-object-store.ts';
 import { auditArchive } from '../fixtures/audit-archive.ts';
 import { joining, OPERATOR_KEY, withTestCluster, type TestCluster } from '../fixtures/servers.ts';

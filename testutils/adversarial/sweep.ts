@@ -2,9 +2,9 @@
 // result is true of the real log or it is not a success, and no evidence convicts the honest log.
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { verifyEvidence } from '../../src/verify/evidence/verify.ts';
-import { parseVkey } from '../../src/crypto/vkey.ts';
-import { QedError } from '../../src/base/errors.ts';
+import { verifyEvidence } from '../../src/core/verify/evidence/verify.ts';
+import { parseVkey } from '../../src/core/crypto/vkey.ts';
+import { QedError } from '../../src/core/base/errors.ts';
 import { NOW, type Log, type Logs } from './logs.ts';
 import { mutationsOf } from './mutations.ts';
 import { createProxy, keyOf, routeOf, type Attack, type Exchange, type Mutation } from './proxy.ts';

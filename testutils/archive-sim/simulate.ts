@@ -1,14 +1,20 @@
 // Deterministic simulation of the publishing protocol. Two writers both believe that they lead.
 // At every effect, a writer may stall or crash, the effect may time out and happen later, and the
 // manifest may be rolled back.
-import { objectsOf, refOf, type Contents, type ObjectRef, type Part } from '../../src/archive/manifest.ts';
-import { parseObjectName } from '../../src/archive/object-names.ts';
-import { perform, type Effect, type Steps } from '../../src/archive/publish/effects.ts';
-import { ManifestWriter } from '../../src/archive/publish/manifest-writer.ts';
-import { QedError } from '../../src/base/errors.ts';
-import { decodeJson, encodeUtf8 } from '../../src/crypto/encoding.ts';
-import { createLogSigner } from '../../src/crypto/signer.ts';
-import { versionsFrom } from '../../src/state/payloads.ts';
+import {
+  objectsOf,
+  refOf,
+  type Contents,
+  type ObjectRef,
+  type Part,
+} from '../../src/server/archive/manifest.ts';
+import { parseObjectName } from '../../src/server/archive/object-names.ts';
+import { perform, type Effect, type Steps } from '../../src/server/archive/publish/effects.ts';
+import { ManifestWriter } from '../../src/server/archive/publish/manifest-writer.ts';
+import { QedError } from '../../src/core/base/errors.ts';
+import { decodeJson, encodeUtf8 } from '../../src/core/crypto/encoding.ts';
+import { createLogSigner } from '../../src/core/crypto/signer.ts';
+import { versionsFrom } from '../../src/server/state/payloads.ts';
 import { seededRandom, type Random } from '../fixtures/random.ts';
 import { keyOfSeed } from '../fixtures/signed-log.ts';
 import { check, Violation, World } from './world.ts';

@@ -1,7 +1,7 @@
-import { objectName, type ObjectClass } from '../../src/archive/object-names.ts';
-import { type Steps } from '../../src/archive/publish/effects.ts';
-import { ManifestWriter } from '../../src/archive/publish/manifest-writer.ts';
-import { nativeDigest } from '../../src/crypto/hash-node.ts';
+import { objectName, type ObjectClass } from '../../src/server/archive/object-names.ts';
+import { type Steps } from '../../src/server/archive/publish/effects.ts';
+import { ManifestWriter } from '../../src/server/archive/publish/manifest-writer.ts';
+import { nativeDigest } from '../../src/core/crypto/hash-node.ts';
 import { simulate, type Mutation } from './simulate.ts';
 import { seedList } from '../fixtures/seeds.ts';
 

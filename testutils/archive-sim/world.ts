@@ -1,10 +1,15 @@
 // A model of a log and its bucket, and the invariants that publishing must keep. An object is the
 // JSON list of the versions whose payloads it contains.
-import { decodeCatalogPage, parseManifest, type Manifest, type Part } from '../../src/archive/manifest.ts';
-import { MANIFEST } from '../../src/archive/object-names.ts';
-import { type Effect } from '../../src/archive/publish/effects.ts';
-import { decodeJson } from '../../src/crypto/encoding.ts';
-import { versionsFrom } from '../../src/state/payloads.ts';
+import {
+  decodeCatalogPage,
+  parseManifest,
+  type Manifest,
+  type Part,
+} from '../../src/server/archive/manifest.ts';
+import { MANIFEST } from '../../src/server/archive/object-names.ts';
+import { type Effect } from '../../src/server/archive/publish/effects.ts';
+import { decodeJson } from '../../src/core/crypto/encoding.ts';
+import { versionsFrom } from '../../src/server/state/payloads.ts';
 
 export class Violation extends Error {}
 

@@ -5,7 +5,7 @@ import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { z } from 'zod';
-import { DIGEST_BYTES } from '../../src/crypto/hash.ts';
+import { DIGEST_BYTES } from '../../src/core/crypto/hash.ts';
 import { withProcesses } from '../e2e/harness/processes.ts';
 import { sendAll } from './load.ts';
 import { cpuSecondsOf, describeMachine, megabytes, peakBytesOf } from './machine.ts';

@@ -12,8 +12,8 @@ import { cpSync, existsSync, linkSync, mkdirSync, readdirSync, renameSync, rmSyn
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { z } from 'zod';
-import { readImage } from '../../src/state/hyper-disk/image.ts';
-import { INDEX_DIRECTORY, isTreeFile } from '../../src/state/hyper-disk/tree-files.ts';
+import { readImage } from '../../src/server/state/hyper-disk/image.ts';
+import { INDEX_DIRECTORY, isTreeFile } from '../../src/server/state/hyper-disk/tree-files.ts';
 import { withProcesses } from '../e2e/harness/processes.ts';
 import { sendAll } from './load.ts';
 import { cpuSecondsOf, describeMachine, elapsed, spread } from './machine.ts';

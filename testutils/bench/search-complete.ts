@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { median } from '../../cmd/cluster/print-status.ts';
-import { PRESETS } from '../../src/features/label-rules/presets.ts';
+import { PRESETS } from '../../src/server/administration/label-rules/presets.ts';
 import { type Processes } from '../e2e/harness/processes.ts';
 import { appendJsonOf, eventAt, leaverEmail } from './growth/events.ts';
 import { sendAll } from './load.ts';

@@ -1,6 +1,6 @@
 // The parts of the search benchmark in which the node does nothing else.
 import assert from 'node:assert/strict';
-import { PRESETS } from '../../src/features/label-rules/presets.ts';
+import { PRESETS } from '../../src/server/administration/label-rules/presets.ts';
 import { type Processes } from '../e2e/harness/processes.ts';
 import { sendAll } from './load.ts';
 import { report } from './machine.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { median } from '../../cmd/cluster/print-status.ts';
-import { type PageJson, type SearchStats } from '../../src/search/wire.ts';
+import { type PageJson, type SearchStats } from '../../src/core/search/wire.ts';
 import { type Processes } from '../e2e/harness/processes.ts';
 import { until } from '../fixtures/wait-until.ts';
 import { sendAll } from './load.ts';

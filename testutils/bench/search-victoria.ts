@@ -4,7 +4,7 @@
 import { mkdirSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { type TopValues } from '../../src/search/wire.ts';
+import { type TopValues } from '../../src/core/search/wire.ts';
 import { type Processes } from '../e2e/harness/processes.ts';
 import { elapsed, geometricMean, report, untilIdle } from './machine.ts';
 import { take, trailLines, trailQuestions, type Question } from './search-events.ts';

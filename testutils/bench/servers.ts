@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { readdirSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { readableText } from '../reference/compact.ts';
-import { createKeyFiles } from '../../src/crypto/keys.ts';
-import { LOG_KEY } from '../../src/crypto/vkey.ts';
+import { createKeyFiles } from '../../src/core/crypto/keys.ts';
+import { LOG_KEY } from '../../src/core/crypto/vkey.ts';
 import {
   waitForResponse,
   type Processes,

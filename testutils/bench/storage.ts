@@ -9,11 +9,11 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { z } from 'zod';
-import { objectsOf, parseManifest } from '../../src/archive/manifest.ts';
-import { openArchive } from '../../src/archive/open-archive.ts';
-import { openStore } from '../../src/archive/store/open-store.ts';
-import { boundPort } from '../../src/base/address.ts';
-import { parseVkey } from '../../src/crypto/vkey.ts';
+import { objectsOf, parseManifest } from '../../src/server/archive/manifest.ts';
+import { openArchive } from '../../src/server/archive/open-archive.ts';
+import { openStore } from '../../src/server/archive/store/open-store.ts';
+import { boundPort } from '../../src/core/base/address.ts';
+import { parseVkey } from '../../src/core/crypto/vkey.ts';
 import { startObjectStore } from '../e2e/harness/object-store.ts';
 import { withProcesses } from '../e2e/harness/processes.ts';
 import {

@@ -8,7 +8,7 @@
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { nodeTransport, type NodeTransport } from '../../src/client/transport/transport-node.ts';
-import { formatTilePath } from '../../src/trees/history/tlog-tiles.ts';
+import { formatTilePath } from '../../src/core/trees/history/tlog-tiles.ts';
 import { describeMachine, megabytes, ownBytesOf, slope } from '../bench/machine.ts';
 import { withProcesses } from '../e2e/harness/processes.ts';
 import { ALLOCATOR_ENV } from '../../cmd/start/allocator.ts';

@@ -1,7 +1,7 @@
 // Runs commands on an unpacked fixture. Shared by the generator and the test.
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { singleKey } from '../../src/http/auth.ts';
+import { singleKey } from '../../src/server/http-toolkit/auth.ts';
 import { runQed } from '../fixtures/run-client.ts';
 
 export const API_KEY = 'test-only-api-key-of-the-fixture';

@@ -3,8 +3,8 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { software } from '../../cmd/version/version.ts';
-import { openDirectory } from '../../src/archive/store/directory.ts';
-import { startServer } from '../../src/server/server.ts';
+import { openDirectory } from '../../src/server/archive/store/directory.ts';
+import { startServer } from '../../src/server/api/server.ts';
 import { serverOptions } from '../fixtures/servers.ts';
 import { withTempDir } from '../fixtures/temp.ts';
 import { access, PERIOD, qedIn, tar } from './commands.ts';

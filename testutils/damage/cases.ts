@@ -1,7 +1,7 @@
 // The table of the damage matrix: every place, every kind of file that it holds, and every damage.
 import { chmodSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { assert } from '../../src/base/errors.ts';
+import { assert } from '../../src/core/base/errors.ts';
 import { LAYOUTS, NODE, SEGMENT_LENGTH, type Layout, type Place } from './places.ts';
 
 interface Offsets {

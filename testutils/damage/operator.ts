@@ -1,12 +1,12 @@
 // An operator who knows only what qed prints: runs the next command, and follows its hints.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { archiveFiles } from '../../src/archive/open-archive.ts';
-import { openDirectory } from '../../src/archive/store/directory.ts';
-import { hasCode, QedError } from '../../src/base/errors.ts';
-import { requestRebuild, takeRebuildRequest } from '../../src/node/startup/rebuild.ts';
-import { recover } from '../../src/recovery/recover.ts';
-import { type Server } from '../../src/server/server.ts';
+import { archiveFiles } from '../../src/server/archive/open-archive.ts';
+import { openDirectory } from '../../src/server/archive/store/directory.ts';
+import { hasCode, QedError } from '../../src/core/base/errors.ts';
+import { requestRebuild, takeRebuildRequest } from '../../src/server/runtime/startup/rebuild.ts';
+import { recover } from '../../src/server/recovery/recover.ts';
+import { type Server } from '../../src/server/api/server.ts';
 import { runQed, type RunResult } from '../fixtures/run-client.ts';
 import { isReady, joining, OPERATOR_KEY } from '../fixtures/servers.ts';
 import { until } from '../fixtures/wait-until.ts';

@@ -2,17 +2,17 @@
 // the log key, the data directories of stopped nodes, and perhaps an archive and its backup.
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { parseManifest, type Manifest } from '../../src/archive/manifest.ts';
-import { openDirectory } from '../../src/archive/store/directory.ts';
-import { assert } from '../../src/base/errors.ts';
-import { encodeUtf8 } from '../../src/crypto/encoding.ts';
-import { formatPrivateKey } from '../../src/crypto/keys.ts';
-import { createLogSigner } from '../../src/crypto/signer.ts';
-import { eraseEvents } from '../../src/features/erasure/service.ts';
-import { signToken } from '../../src/features/viewer-tokens/token.ts';
-import { singleKey } from '../../src/http/auth.ts';
-import { startServer, type Server, type ServerOptions } from '../../src/server/server.ts';
-import { versionsFrom } from '../../src/state/payloads.ts';
+import { parseManifest, type Manifest } from '../../src/server/archive/manifest.ts';
+import { openDirectory } from '../../src/server/archive/store/directory.ts';
+import { assert } from '../../src/core/base/errors.ts';
+import { encodeUtf8 } from '../../src/core/crypto/encoding.ts';
+import { formatPrivateKey } from '../../src/core/crypto/keys.ts';
+import { createLogSigner } from '../../src/core/crypto/signer.ts';
+import { eraseEvents } from '../../src/server/administration/erasure/service.ts';
+import { signToken } from '../../src/server/administration/viewer-tokens/token.ts';
+import { singleKey } from '../../src/server/http-toolkit/auth.ts';
+import { startServer, type Server, type ServerOptions } from '../../src/server/api/server.ts';
+import { versionsFrom } from '../../src/server/state/payloads.ts';
 import { segmentFiles } from '../fixtures/damaged-log.ts';
 import { filesContaining } from '../fixtures/files-containing.ts';
 import { payloadRequest } from '../fixtures/records.ts';

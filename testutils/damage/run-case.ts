@@ -3,10 +3,10 @@
 // and every command reports that same loss.
 import { cpSync } from 'node:fs';
 import { join } from 'node:path';
-import { hasCode } from '../../src/base/errors.ts';
-import { decodeUtf8 } from '../../src/crypto/encoding.ts';
-import { type Server } from '../../src/server/server.ts';
-import { groupBy, bundleOf } from '../../src/storage/segments/layout.ts';
+import { hasCode } from '../../src/core/base/errors.ts';
+import { decodeUtf8 } from '../../src/core/crypto/encoding.ts';
+import { type Server } from '../../src/server/api/server.ts';
+import { groupBy, bundleOf } from '../../src/server/storage/segments/layout.ts';
 import { type RunResult } from '../fixtures/run-client.ts';
 import { OPERATOR_KEY } from '../fixtures/servers.ts';
 import { withTempDir } from '../fixtures/temp.ts';

@@ -9,8 +9,8 @@ import { applyChange, type AdminConnection } from '../../src/client/admin/submit
 import { createClient, openSession, type Client } from '../../src/client/client.ts';
 import { verifyFile } from '../../src/client/index.ts';
 import { LONG_SCAN_EVENTS } from '../../src/client/search/status.ts';
-import { singleKey } from '../../src/http/auth.ts';
-import { type Scope } from '../../src/protocol/system-events/log-view.ts';
+import { singleKey } from '../../src/server/http-toolkit/auth.ts';
+import { type Scope } from '../../src/core/protocol/system-events/log-view.ts';
 import { fakeIssuer } from '../fakes/fake-issuer.ts';
 import { API_KEY, withTestServer, type TestServer } from '../fixtures/test-server.ts';
 import { editEvents, startBrowser } from './browser.ts';

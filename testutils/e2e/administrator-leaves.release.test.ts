@@ -2,9 +2,9 @@
 // and a relay, none of which is restarted or gets a new trust file.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Cleanup } from '../../src/base/cleanup.ts';
-import { hasCode } from '../../src/base/errors.ts';
-import { repeat } from '../../src/base/sleep.ts';
+import { Cleanup } from '../../src/core/base/cleanup.ts';
+import { hasCode } from '../../src/core/base/errors.ts';
+import { repeat } from '../../src/core/base/sleep.ts';
 import { createClient } from '../../src/client/client.ts';
 import { nodeTransport } from '../../src/client/transport/transport-node.ts';
 import { parseViewerLink } from '../../src/client/viewer-token.ts';

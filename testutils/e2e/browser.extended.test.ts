@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { gzipSync } from 'node:zlib';
 import { build, type BuildOptions } from 'esbuild';
-import { encodeHex } from '../../src/crypto/encoding.ts';
+import { encodeHex } from '../../src/core/crypto/encoding.ts';
 import { digestOf } from '../reference/balloon.ts';
 import { findBrowser, withPage } from './browser.ts';
 import { withTestServer } from '../fixtures/test-server.ts';
@@ -110,7 +110,7 @@ describe('the client library, bundled for a browser', () => {
   it('contains no Node or server code', () => {
     expect(made.imports).toEqual([{ path: './ml-dsa.js', kind: 'dynamic-import', external: true }]);
     expect(made.code).not.toMatch(/["']node:|\bBuffer\b|\bprocess\./);
-    const server = /-node\.ts$|^src\/(server|storage|state|consensus|gossip)\//;
+    const server = /-node\.ts$|^src\/server\//;
     expect(made.inputs.filter((path) => server.test(path))).toEqual([]);
     expect(gzipSync(made.code).length).toBeLessThan(141 * 1024);
   });

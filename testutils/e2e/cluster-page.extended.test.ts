@@ -3,7 +3,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Page } from 'playwright-core';
-import { formatPrivateKey } from '../../src/crypto/keys.ts';
+import { formatPrivateKey } from '../../src/core/crypto/keys.ts';
 import { runAttack } from '../chaos/tamper/detection.ts';
 import { keyOfSeed } from '../fixtures/signed-log.ts';
 import { freePort } from '../fixtures/temp.ts';

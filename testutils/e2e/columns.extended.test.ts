@@ -1,7 +1,7 @@
 // Columns in a real process, where threads build, search and filter them.
 import { readdirSync, readFileSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
-import { encodeUtf8 } from '../../src/crypto/encoding.ts';
+import { encodeUtf8 } from '../../src/core/crypto/encoding.ts';
 import { decodeColumnFile } from '../fixtures/column-files.ts';
 import { filesContaining } from '../fixtures/files-containing.ts';
 import { freePort } from '../fixtures/temp.ts';

@@ -7,8 +7,8 @@ import { readCompose, runWorkloads, type RunningWorkload } from './harness/deplo
 import { namedMetrics } from './harness/monitoring.ts';
 import { withProcesses } from './harness/processes.ts';
 import { findPostgres, startPostgres } from './harness/postgres-server.ts';
-import { Cleanup } from '../../src/base/cleanup.ts';
-import { SCHEMA } from '../../src/relay/schema.ts';
+import { Cleanup } from '../../src/core/base/cleanup.ts';
+import { SCHEMA } from '../../src/delivery/relay/schema.ts';
 import { itUnless } from '../fixtures/prerequisites.ts';
 import { until } from '../fixtures/wait-until.ts';
 

@@ -3,11 +3,11 @@ import { exec } from 'node:child_process';
 import { promisify } from 'node:util';
 import { type Browser, type Page, type Route } from 'playwright-core';
 import { createClient, type Client } from '../../src/client/client.ts';
-import { openCheckpoint } from '../../src/crypto/checkpoint.ts';
-import { addSignatures } from '../../src/crypto/note.ts';
-import { createCosigner } from '../../src/crypto/signer.ts';
-import { singleKey } from '../../src/http/auth.ts';
-import { formatBoundCredential } from '../../src/verify/live/bound-credential.ts';
+import { openCheckpoint } from '../../src/core/crypto/checkpoint.ts';
+import { addSignatures } from '../../src/core/crypto/note.ts';
+import { createCosigner } from '../../src/core/crypto/signer.ts';
+import { singleKey } from '../../src/server/http-toolkit/auth.ts';
+import { formatBoundCredential } from '../../src/core/verify/live/bound-credential.ts';
 import { startBrowser, editEvents, withhold } from './browser.ts';
 import {
   describeInBrowser,

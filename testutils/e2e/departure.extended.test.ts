@@ -3,7 +3,7 @@
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseViewerLink } from '../../src/client/viewer-token.ts';
-import { readCredential } from '../../src/verify/live/bound-credential.ts';
+import { readCredential } from '../../src/core/verify/live/bound-credential.ts';
 import { withReceiver } from '../fixtures/feed-receiver.ts';
 import { withTempDir } from '../fixtures/temp.ts';
 import { tracesOf } from '../fixtures/tenant-traces.ts';

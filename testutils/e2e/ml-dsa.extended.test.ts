@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { type Page } from 'playwright-core';
 import { createClient } from '../../src/client/client.ts';
-import { singleKey } from '../../src/http/auth.ts';
+import { singleKey } from '../../src/server/http-toolkit/auth.ts';
 import { mlDsaWitness, requiring, witnessedBy } from '../fixtures/ml-dsa-witness.ts';
 import { API_KEY, withTestServer } from '../fixtures/test-server.ts';
 import { ROOT } from '../project/sources.ts';

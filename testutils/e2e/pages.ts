@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { gzipSync } from 'node:zlib';
 import { type Frame, type Page } from 'playwright-core';
-import { readConsole, type ConsolePages } from '../../src/server/console-routes.ts';
+import { readConsole, type ConsolePages } from '../../src/server/api/console-routes.ts';
 import { findBrowser } from './browser.ts';
 
 const AXE = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');

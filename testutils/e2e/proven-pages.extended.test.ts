@@ -1,11 +1,11 @@
 // The viewer of a trail that is too large to check whole, against an honest and a lying node.
 import { type Browser, type Page } from 'playwright-core';
-import { sleep } from '../../src/base/sleep.ts';
+import { sleep } from '../../src/core/base/sleep.ts';
 import { createClient } from '../../src/client/client.ts';
-import { PRESETS } from '../../src/features/label-rules/presets.ts';
-import { singleKey } from '../../src/http/auth.ts';
-import { type ChainRequest } from '../../src/protocol/proofs/chain-query.ts';
-import { STATS_PATH } from '../../src/search/wire.ts';
+import { PRESETS } from '../../src/server/administration/label-rules/presets.ts';
+import { singleKey } from '../../src/server/http-toolkit/auth.ts';
+import { type ChainRequest } from '../../src/core/protocol/proofs/chain-query.ts';
+import { STATS_PATH } from '../../src/core/search/wire.ts';
 import { API_KEY, withTestServer, type TestServer } from '../fixtures/test-server.ts';
 import { editEvents, startBrowser, withhold } from './browser.ts';
 import { builtConsole, describeInBrowser, findA11yViolations, waitForText, waitForVerdict } from './pages.ts';

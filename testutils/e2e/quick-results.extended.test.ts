@@ -1,11 +1,11 @@
 // Quick results and the complete search after them, in the explorer and the viewer.
 import { type Browser, type Page, type Route } from 'playwright-core';
-import { errorTable, QedError, type ErrorCode } from '../../src/base/errors.ts';
-import { sleep } from '../../src/base/sleep.ts';
+import { errorTable, QedError, type ErrorCode } from '../../src/core/base/errors.ts';
+import { sleep } from '../../src/core/base/sleep.ts';
 import { createClient, type Client } from '../../src/client/client.ts';
-import { singleKey } from '../../src/http/auth.ts';
-import { errorBody } from '../../src/http/create-server.ts';
-import { SEARCH_PATH, STATS_PATH } from '../../src/search/wire.ts';
+import { singleKey } from '../../src/server/http-toolkit/auth.ts';
+import { errorBody } from '../../src/server/http-toolkit/create-server.ts';
+import { SEARCH_PATH, STATS_PATH } from '../../src/core/search/wire.ts';
 import { API_KEY, withTestServer, type TestServer } from '../fixtures/test-server.ts';
 import { startBrowser } from './browser.ts';
 import {

@@ -1,6 +1,6 @@
 // One deployment goes through a planned key change, a theft, quorum loss and total loss.
 import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { parseManifest } from '../../src/archive/manifest.ts';
+import { parseManifest } from '../../src/server/archive/manifest.ts';
 import { itUnless } from '../fixtures/prerequisites.ts';
 import { runQed, type RunResult } from '../fixtures/run-client.ts';
 import { until } from '../fixtures/wait-until.ts';

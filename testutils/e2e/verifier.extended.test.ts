@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { editPages, readableText } from '../reference/compact.ts';
 import { createClient } from '../../src/client/client.ts';
-import { encodeHex } from '../../src/crypto/encoding.ts';
+import { encodeHex } from '../../src/core/crypto/encoding.ts';
 import { ROOT } from '../project/sources.ts';
 import { signedLog } from '../fixtures/signed-log.ts';
 import { API_KEY, withTestServer } from '../fixtures/test-server.ts';

@@ -2,7 +2,7 @@
 // in dispute.extended.test.ts.
 import { type Browser } from 'playwright-core';
 import { createClient } from '../../src/client/client.ts';
-import { type Server } from '../../src/server/server.ts';
+import { type Server } from '../../src/server/api/server.ts';
 import { newKey, recoverIn } from '../fixtures/recovery.ts';
 import { anyPort, OPERATOR_KEY, withTestCluster } from '../fixtures/servers.ts';
 import { freePort } from '../fixtures/temp.ts';

@@ -11,8 +11,8 @@
 //
 // After a failed sync the data stays visible but never becomes durable, as on Linux. Only writing
 // it again helps.
-import { type Disk, type DiskFile } from '../../src/storage/disk.ts';
-import { QedError } from '../../src/base/errors.ts';
+import { type Disk, type DiskFile } from '../../src/server/storage/disk.ts';
+import { QedError } from '../../src/core/base/errors.ts';
 import { type Random } from '../fixtures/random.ts';
 
 export type Survival = 'synced' | 'written' | 'any';

@@ -1,7 +1,10 @@
 // An OpenID Connect issuer in memory, with a clock that tests advance.
 import { generateKeyPairSync, randomUUID } from 'node:crypto';
 import { SignJWT } from 'jose/jwt/sign';
-import { createOidcAuthenticator, type OidcOptions } from '../../src/features/single-sign-on/authenticate.ts';
+import {
+  createOidcAuthenticator,
+  type OidcOptions,
+} from '../../src/server/administration/single-sign-on/authenticate.ts';
 
 export const ISSUER = 'https://issuer.test/realm';
 export const SUBJECT = '3f2b8c1e-7d45-4a9b-9c06-5e8f1a2b3c4d';

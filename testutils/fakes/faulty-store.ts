@@ -1,7 +1,7 @@
 // A store that fails one write: `lost` writes nothing and `done` writes everything, and both throw.
 // As the Store contract requires, later writes are rejected until it is reopened.
-import { QedError } from '../../src/base/errors.ts';
-import { type Store, type Write } from '../../src/storage/store.ts';
+import { QedError } from '../../src/core/base/errors.ts';
+import { type Store, type Write } from '../../src/server/storage/store.ts';
 
 export type Break = 'lost' | 'done';
 

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { createServer, request as send, type IncomingMessage } from 'node:http';
 import { connect } from 'node:net';
 import { type Duplex } from 'node:stream';
-import { boundPort } from '../../src/base/address.ts';
+import { boundPort } from '../../src/core/base/address.ts';
 
 export interface ForwardProxy {
   readonly url: string;

@@ -1,6 +1,6 @@
 // A client transport that calls an in-process API without a network.
 import { type Transport } from '../../src/client/transport/transport.ts';
-import { type App } from '../../src/http/create-server.ts';
+import { type App } from '../../src/server/http-toolkit/create-server.ts';
 
 export function injectTransport(app: Pick<App, 'inject'>): Transport {
   return async (method, url, headers, body) => {

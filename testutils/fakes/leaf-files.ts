@@ -1,7 +1,7 @@
-import { type LeafFiles } from '../../src/trees/hyper/buckets.ts';
-import { type Eviction } from '../../src/trees/hyper/evict.ts';
-import { LEAF_WORDS } from '../../src/trees/hyper/leaf.ts';
-import { mergeLeaves } from '../../src/trees/hyper/merge-leaves.ts';
+import { type LeafFiles } from '../../src/core/trees/hyper/buckets.ts';
+import { type Eviction } from '../../src/core/trees/hyper/evict.ts';
+import { LEAF_WORDS } from '../../src/core/trees/hyper/leaf.ts';
+import { mergeLeaves } from '../../src/core/trees/hyper/merge-leaves.ts';
 
 /** Leaf files in memory. */
 export class MemoryLeafFiles implements LeafFiles {

@@ -1,26 +1,26 @@
 // An in-memory Transport backed by a real balloon and key. It behaves like an honest node; tests
 // wrap it to forge, drop or delay responses.
-import { LIST_DETAILS } from '../../src/protocol/proofs/list-proof.ts';
+import { LIST_DETAILS } from '../../src/core/protocol/proofs/list-proof.ts';
 import {
   formatIncremental,
   formatMembership,
   formatSignedSnapshot,
-} from '../../src/protocol/proofs/proof.ts';
-import { checkOriginHeader, ORIGIN_HEADER } from '../../src/protocol/origin-header.ts';
-import { signSnapshot } from '../../src/protocol/proofs/sign-snapshot.ts';
-import { type Trust } from '../../src/protocol/proofs/verify.ts';
+} from '../../src/core/protocol/proofs/proof.ts';
+import { checkOriginHeader, ORIGIN_HEADER } from '../../src/core/protocol/origin-header.ts';
+import { signSnapshot } from '../../src/core/protocol/proofs/sign-snapshot.ts';
+import { type Trust } from '../../src/core/protocol/proofs/verify.ts';
 import { type Transport, type TransportResponse } from '../../src/client/transport/transport.ts';
-import { concat, decodeHex, encodeHex, encodeUtf8 } from '../../src/crypto/encoding.ts';
-import { nativeHash } from '../../src/crypto/hash-node.ts';
-import { createLogSigner } from '../../src/crypto/signer.ts';
-import { errorTable, QedError } from '../../src/base/errors.ts';
-import { type HyperTree } from '../../src/trees/hyper/tree.ts';
+import { concat, decodeHex, encodeHex, encodeUtf8 } from '../../src/core/crypto/encoding.ts';
+import { nativeHash } from '../../src/core/crypto/hash-node.ts';
+import { createLogSigner } from '../../src/core/crypto/signer.ts';
+import { errorTable, QedError } from '../../src/core/base/errors.ts';
+import { type HyperTree } from '../../src/core/trees/hyper/tree.ts';
 import { memoryBalloon, provePage } from './memory-balloon.ts';
 import { batchOf, keyOfSeed } from '../fixtures/signed-log.ts';
-import { formatReceipt } from '../../src/protocol/proofs/receipt.ts';
-import { idempotencyKeyFromText } from '../../src/protocol/salt.ts';
-import { readBulk } from '../../src/ingest/http/append-bodies.ts';
-import { draftList, proveReceipt, type AppendedRange } from '../../src/state/prover.ts';
+import { formatReceipt } from '../../src/core/protocol/proofs/receipt.ts';
+import { idempotencyKeyFromText } from '../../src/core/protocol/salt.ts';
+import { readBulk } from '../../src/server/ingest/http/append-bodies.ts';
+import { draftList, proveReceipt, type AppendedRange } from '../../src/server/state/prover.ts';
 import { payloadRequest, requestOf, type TestRequest } from '../fixtures/records.ts';
 import { formatList } from '../fixtures/responses.ts';
 

@@ -1,8 +1,8 @@
 // In-memory engines that share one record order. They provide only the guarantees in
-// src/consensus/engine.ts: records are lost, delayed, duplicated, reordered and compacted, leaders
-// change, and commit notifications lag.
-import { type CommittedRecord, type Engine } from '../../src/consensus/engine.ts';
-import { QedError } from '../../src/base/errors.ts';
+// src/server/consensus/engine.ts: records are lost, delayed, duplicated, reordered and compacted,
+// leaders change, and commit notifications lag.
+import { type CommittedRecord, type Engine } from '../../src/server/consensus/engine.ts';
+import { QedError } from '../../src/core/base/errors.ts';
 import { type Random } from '../fixtures/random.ts';
 import { type VirtualClock } from './virtual-clock.ts';
 

@@ -1,9 +1,9 @@
 // The files that a node would serve for an in-memory log.
-import { encodeUtf8 } from '../../src/crypto/encoding.ts';
-import { parseTilePath, tileBytes } from '../../src/trees/history/tlog-tiles.ts';
-import { type Files } from '../../src/storage/archive-files.ts';
+import { encodeUtf8 } from '../../src/core/crypto/encoding.ts';
+import { parseTilePath, tileBytes } from '../../src/core/trees/history/tlog-tiles.ts';
+import { type Files } from '../../src/server/storage/archive-files.ts';
 import { type SignedLog } from '../fixtures/signed-log.ts';
-import { serveChunk } from '../../src/archive/private-reader.ts';
+import { serveChunk } from '../../src/server/archive/private-reader.ts';
 import { readersOf } from '../fixtures/replay-inputs.ts';
 
 /** The files of a log that has published its first `batches` batches. */

@@ -1,9 +1,9 @@
 // Gossip inside one process, for tests. Members pass messages on as libp2p does, and their links
 // can be cut.
 import { randomUUID } from 'node:crypto';
-import { QedError } from '../../src/base/errors.ts';
-import { type Gossip, type Message } from '../../src/gossip/gossip.ts';
-import { openInbox, type InboxLimits } from '../../src/gossip/inbox.ts';
+import { QedError } from '../../src/core/base/errors.ts';
+import { type Gossip, type Message } from '../../src/server/gossip/gossip.ts';
+import { openInbox, type InboxLimits } from '../../src/server/gossip/inbox.ts';
 
 export interface MemoryNetwork {
   readonly open: (options?: {

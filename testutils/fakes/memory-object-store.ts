@@ -1,8 +1,8 @@
 // An in-memory object store with fault injection and a record of its calls.
-import { checkName, type ObjectStore, type OldVersion } from '../../src/archive/store/object-store.ts';
-import { QedError } from '../../src/base/errors.ts';
-import { encodeHex } from '../../src/crypto/encoding.ts';
-import { nativeDigest } from '../../src/crypto/hash-node.ts';
+import { checkName, type ObjectStore, type OldVersion } from '../../src/server/archive/store/object-store.ts';
+import { QedError } from '../../src/core/base/errors.ts';
+import { encodeHex } from '../../src/core/crypto/encoding.ts';
+import { nativeDigest } from '../../src/core/crypto/hash-node.ts';
 
 export interface StoreCall {
   readonly method: Exclude<keyof ObjectStore, 'name' | 'locksCheckpoints' | 'close'>;

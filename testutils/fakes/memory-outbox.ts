@@ -1,6 +1,6 @@
 // The relay's outbox in memory. Its clock advances only with `makeDue`.
 import { randomBytes } from 'node:crypto';
-import { REJECTED, type Outbox, type OutboxRow } from '../../src/relay/outbox.ts';
+import { REJECTED, type Outbox, type OutboxRow } from '../../src/delivery/relay/outbox.ts';
 
 /** An outbox, and what the application and the administrator do to its database. */
 export interface TestOutbox extends Outbox {

@@ -1,13 +1,18 @@
 // A minimal in-memory state machine for proposer and applier tests: a list of events and each
 // record's result.
 import { createHash } from 'node:crypto';
-import { decodeRecord, encodeRecord, type LogRecord, type AppendRequest } from '../../src/state/record.ts';
-import { type Outcome } from '../../src/state/idempotency.ts';
-import { encodeHex } from '../../src/crypto/encoding.ts';
-import { DIGEST_BYTES } from '../../src/crypto/hash.ts';
-import { type CommittedRecord } from '../../src/consensus/engine.ts';
-import { type ProposedRecord } from '../../src/node/write/proposer.ts';
-import { type ApplierState } from '../../src/node/write/applier.ts';
+import {
+  decodeRecord,
+  encodeRecord,
+  type LogRecord,
+  type AppendRequest,
+} from '../../src/server/state/record.ts';
+import { type Outcome } from '../../src/server/state/idempotency.ts';
+import { encodeHex } from '../../src/core/crypto/encoding.ts';
+import { DIGEST_BYTES } from '../../src/core/crypto/hash.ts';
+import { type CommittedRecord } from '../../src/server/consensus/engine.ts';
+import { type ProposedRecord } from '../../src/server/runtime/write/proposer.ts';
+import { type ApplierState } from '../../src/server/runtime/write/applier.ts';
 
 interface Applied {
   readonly outcomes: readonly Outcome[];

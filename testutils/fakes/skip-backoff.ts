@@ -1,5 +1,5 @@
 // A client clock that skips the waits between retries, so that a deadline expires without delay.
-import { sleep } from '../../src/base/sleep.ts';
+import { sleep } from '../../src/core/base/sleep.ts';
 
 export function skipBackoff(now: () => number = Date.now) {
   let skippedMs = 0;

@@ -1,8 +1,8 @@
 // Lets whole servers, with real sockets and files, live through hours in seconds. Time passes as
 // usual, and a test can skip more. Packages and worker threads keep their own timers and dates.
 import timers from 'node:timers/promises';
-import { Cleanup } from '../../src/base/cleanup.ts';
-import { sleep } from '../../src/base/sleep.ts';
+import { Cleanup } from '../../src/core/base/cleanup.ts';
+import { sleep } from '../../src/core/base/sleep.ts';
 import { replaceMethod } from './replace-method.ts';
 
 export interface SkippingClock {

@@ -2,10 +2,10 @@
 // many snapshots quickly. A real server publishes at most ten per second.
 import { createServer, type ServerResponse } from 'node:http';
 import { json } from 'node:stream/consumers';
-import { fieldsOf } from '../../src/base/json.ts';
+import { fieldsOf } from '../../src/core/base/json.ts';
 import { signedLog, type SignedLog } from '../fixtures/signed-log.ts';
 import { seededRandom } from '../fixtures/random.ts';
-import { formatVkey } from '../../src/crypto/vkey.ts';
+import { formatVkey } from '../../src/core/crypto/vkey.ts';
 
 export interface StubLog {
   readonly url: string;

@@ -1,5 +1,5 @@
 // A deterministic virtual clock. All pending microtasks run before each step.
-import { type Clock } from '../../src/base/clock.ts';
+import { type Clock } from '../../src/core/base/clock.ts';
 
 export interface VirtualClock extends Clock {
   /** Advances time until the condition holds or no timers remain. */

@@ -1,5 +1,5 @@
 // A transport to a node that withholds every payload with the text `event-2`.
-import { fieldsOf } from '../../src/base/json.ts';
+import { fieldsOf } from '../../src/core/base/json.ts';
 import { fetchTransport, type Transport } from '../../src/client/transport/transport.ts';
 import { readableText } from '../reference/compact.ts';
 

@@ -1,5 +1,5 @@
-import { QedError } from '../../src/base/errors.ts';
-import { describeFeed } from '../../src/feed/status.ts';
+import { QedError } from '../../src/core/base/errors.ts';
+import { describeFeed } from '../../src/delivery/feed/status.ts';
 import { seededRandom, testSeed } from '../fixtures/random.ts';
 import { seedList } from '../fixtures/seeds.ts';
 import { TIMEOUT_MS, World, type Stream } from './world.ts';

@@ -1,8 +1,8 @@
 // Runs the schedule and the list parser of `qed feed` in simulated time, against a log, a disk and
 // destinations that fail. Every request is checked as it arrives.
 import assert from 'node:assert/strict';
-import { QedError } from '../../src/base/errors.ts';
-import { parseList, type ListedFeed } from '../../src/feed/list.ts';
+import { QedError } from '../../src/core/base/errors.ts';
+import { parseList, type ListedFeed } from '../../src/delivery/feed/list.ts';
 import {
   Schedule,
   type Action,
@@ -10,9 +10,9 @@ import {
   type Read,
   type Send,
   type Thinning,
-} from '../../src/feed/schedule.ts';
-import { type Item } from '../../src/feed/schedule/batch.ts';
-import { EXPIRED, type Outcome, type Refusal } from '../../src/feed/schedule/feed.ts';
+} from '../../src/delivery/feed/schedule.ts';
+import { type Item } from '../../src/delivery/feed/schedule/batch.ts';
+import { EXPIRED, type Outcome, type Refusal } from '../../src/delivery/feed/schedule/feed.ts';
 import { type Random } from '../fixtures/random.ts';
 
 export const LIMITS = {

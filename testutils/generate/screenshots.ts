@@ -3,8 +3,8 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Page } from 'playwright-core';
-import { parseTrace } from '../../src/consensus/trace/format.ts';
-import { readConsole } from '../../src/server/console-routes.ts';
+import { parseTrace } from '../../src/server/consensus/trace/format.ts';
+import { readConsole } from '../../src/server/api/console-routes.ts';
 import { findBrowser, startBrowser } from '../e2e/browser.ts';
 import { withProcesses, type Processes } from '../e2e/harness/processes.ts';
 import { searchCompletely } from '../e2e/pages.ts';

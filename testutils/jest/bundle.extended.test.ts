@@ -12,7 +12,7 @@ const TEARDOWN = `module.exports = () => {
 };`;
 
 const WITHOUT_PROGRAMS = [
-  'src/base/sleep',
+  'src/core/base/sleep',
   'cmd/mistakes',
   'cmd/start/start',
   'testutils/chaos/tamper/threats',
@@ -21,7 +21,11 @@ const WITHOUT_PROGRAMS = [
 
 it.each([
   ['nothing for files that start no program', WITHOUT_PROGRAMS, 0],
-  ['once for two workers that start programs', ['src/storage/lock.process', 'testutils/e2e/cluster'], 1],
+  [
+    'once for two workers that start programs',
+    ['src/server/storage/lock.process', 'testutils/e2e/cluster'],
+    1,
+  ],
 ])('bundles %s', (_name, files, count) =>
   withTempDir(async (directory) => {
     const teardown = join(directory, 'teardown.cjs');

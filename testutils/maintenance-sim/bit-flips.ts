@@ -1,9 +1,9 @@
 // Flips bits in payloads files and objects, but never in the last dependable copy of a required
 // payload. So every loss that follows is the work of a maintenance loop.
-import { objectCopies } from '../../src/archive/repair/copies.ts';
-import { keyText } from '../../src/storage/store.ts';
-import { EMPTY, fileName, keyOf, bundleOf, readerOf, ROW } from '../../src/storage/segments/layout.ts';
-import { readVersions } from '../../src/protocol/blocks/version-list.ts';
+import { objectCopies } from '../../src/server/archive/repair/copies.ts';
+import { keyText } from '../../src/server/storage/store.ts';
+import { EMPTY, fileName, keyOf, bundleOf, readerOf, ROW } from '../../src/server/storage/segments/layout.ts';
+import { readVersions } from '../../src/core/protocol/blocks/version-list.ts';
 import { type Random } from '../fixtures/random.ts';
 import { SEGMENTS } from '../fixtures/segments.ts';
 import { isRequired, type Event, type World } from './invariants.ts';

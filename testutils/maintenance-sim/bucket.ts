@@ -1,11 +1,11 @@
 // The archive's object store, with outages, slow requests, and uploads that arrive after their
 // writer has given up or crashed.
-import { decodeCatalogPage, objectsOf, parseManifest } from '../../src/archive/manifest.ts';
-import { MANIFEST } from '../../src/archive/object-names.ts';
-import { type ObjectStore } from '../../src/archive/store/object-store.ts';
-import { QedError } from '../../src/base/errors.ts';
-import { Lru } from '../../src/base/lru.ts';
-import { sleep } from '../../src/base/sleep.ts';
+import { decodeCatalogPage, objectsOf, parseManifest } from '../../src/server/archive/manifest.ts';
+import { MANIFEST } from '../../src/server/archive/object-names.ts';
+import { type ObjectStore } from '../../src/server/archive/store/object-store.ts';
+import { QedError } from '../../src/core/base/errors.ts';
+import { Lru } from '../../src/core/base/lru.ts';
+import { sleep } from '../../src/core/base/sleep.ts';
 import { memoryObjectStore, type StoreCall } from '../fakes/memory-object-store.ts';
 import { type Random } from '../fixtures/random.ts';
 import { Place } from './place.ts';

@@ -1,6 +1,6 @@
 // What must hold after every step. The expectations come only from what clients were told, never
 // from the retention rule under test.
-import { parseObjectName } from '../../src/archive/object-names.ts';
+import { parseObjectName } from '../../src/server/archive/object-names.ts';
 import { type Bucket } from './bucket.ts';
 import { type Member } from './member.ts';
 import { type Place } from './place.ts';

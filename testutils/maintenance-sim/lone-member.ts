@@ -1,6 +1,6 @@
 // One node of the simulation, without faults, for tests that count its work in virtual time.
-import { sleep } from '../../src/base/sleep.ts';
-import { readAll } from '../../src/ingest/http/append-bodies.ts';
+import { sleep } from '../../src/core/base/sleep.ts';
+import { readAll } from '../../src/server/ingest/http/append-bodies.ts';
 import { seededRandom } from '../fixtures/random.ts';
 import { Bucket } from './bucket.ts';
 import { Member, type Running } from './member.ts';

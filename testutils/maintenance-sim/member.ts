@@ -1,25 +1,25 @@
 // A real node with all its maintenance loops, on a fake disk. Every write takes virtual time, so
 // the loops interleave, and a crash can fall between any two writes.
 import { createPrivateKey, type KeyObject } from 'node:crypto';
-import { remoteSegments } from '../../src/archive/remote-segments.ts';
-import { Mutex } from '../../src/base/mutex.ts';
-import { sleep } from '../../src/base/sleep.ts';
-import { nativeHash } from '../../src/crypto/hash-node.ts';
-import { TABLES } from '../../src/features/tables.ts';
-import { createMetrics, type Metrics } from '../../src/http/metrics.ts';
-import { type NodeArchive } from '../../src/node/archive/node-archive.ts';
-import { composeNode } from '../../src/node/compose-node.ts';
-import { type BackgroundTask, type Node } from '../../src/node/node.ts';
-import { type RepairService } from '../../src/node/maintenance/repair/service.ts';
-import { readState } from '../../src/state/balloon-rows.ts';
-import { inlineJobs, type ColumnJobs, type JobName } from '../../src/storage/column-cache/jobs.ts';
-import { openStateMachine } from '../../src/state/open-state-machine.ts';
-import { type StateMachine } from '../../src/state/state-machine.ts';
-import { crashDisk, memoryDisk, openMemoryStore, type MemoryDisk } from '../../src/storage/memory.ts';
-import { uncompressedCodec } from '../../src/storage/sealed/codec.ts';
-import { diskFiles } from '../../src/storage/segments/disk-files.ts';
-import { type SegmentFiles } from '../../src/storage/segments/types.ts';
-import { type Store } from '../../src/storage/store.ts';
+import { remoteSegments } from '../../src/server/archive/remote-segments.ts';
+import { Mutex } from '../../src/core/base/mutex.ts';
+import { sleep } from '../../src/core/base/sleep.ts';
+import { nativeHash } from '../../src/core/crypto/hash-node.ts';
+import { TABLES } from '../../src/server/administration/tables.ts';
+import { createMetrics, type Metrics } from '../../src/server/http-toolkit/metrics.ts';
+import { type NodeArchive } from '../../src/server/runtime/archive/node-archive.ts';
+import { composeNode } from '../../src/server/runtime/compose-node.ts';
+import { type BackgroundTask, type Node } from '../../src/server/runtime/node.ts';
+import { type RepairService } from '../../src/server/runtime/maintenance/repair/service.ts';
+import { readState } from '../../src/server/state/balloon-rows.ts';
+import { inlineJobs, type ColumnJobs, type JobName } from '../../src/server/storage/column-cache/jobs.ts';
+import { openStateMachine } from '../../src/server/state/open-state-machine.ts';
+import { type StateMachine } from '../../src/server/state/state-machine.ts';
+import { crashDisk, memoryDisk, openMemoryStore, type MemoryDisk } from '../../src/server/storage/memory.ts';
+import { uncompressedCodec } from '../../src/server/storage/sealed/codec.ts';
+import { diskFiles } from '../../src/server/storage/segments/disk-files.ts';
+import { type SegmentFiles } from '../../src/server/storage/segments/types.ts';
+import { type Store } from '../../src/server/storage/store.ts';
 import { createFakeDisk, type FakeDisk } from '../fakes/fake-disk.ts';
 import { type Random } from '../fixtures/random.ts';
 import { SEGMENTS } from '../fixtures/segments.ts';
@@ -29,7 +29,7 @@ import { type Bucket } from './bucket.ts';
 import { Place } from './place.ts';
 import { nodeIdOf, type ReplicatedLog } from './replicated-log.ts';
 import { treesWithImage, type ImagePart } from './tree-images.ts';
-import { createMaintenance } from '../../src/node/maintenance/maintenance.ts';
+import { createMaintenance } from '../../src/server/runtime/maintenance/maintenance.ts';
 
 export interface MemberOptions {
   readonly id: number;

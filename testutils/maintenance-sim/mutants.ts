@@ -1,8 +1,8 @@
 // Bugs that lose or resurrect payloads. The simulation must detect each of them.
-import { ManifestWriter } from '../../src/archive/publish/manifest-writer.ts';
-import { ExpiryJudge } from '../../src/state/retention.ts';
-import { ColumnFiles } from '../../src/storage/column-cache/column-files.ts';
-import { Payloads } from '../../src/storage/segments/payloads.ts';
+import { ManifestWriter } from '../../src/server/archive/publish/manifest-writer.ts';
+import { ExpiryJudge } from '../../src/server/state/retention.ts';
+import { ColumnFiles } from '../../src/server/storage/column-cache/column-files.ts';
+import { Payloads } from '../../src/server/storage/segments/payloads.ts';
 import { replaceMethod } from '../fakes/replace-method.ts';
 import { type SimulationOptions } from './simulate.ts';
 

@@ -1,4 +1,4 @@
-import { encodeUtf8 } from '../../src/crypto/encoding.ts';
+import { encodeUtf8 } from '../../src/core/crypto/encoding.ts';
 import { payloadOf, Place } from './place.ts';
 
 it('counts a corrupt block as present but unreadable, until it is cut off', () => {

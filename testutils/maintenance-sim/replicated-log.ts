@@ -1,12 +1,16 @@
 // Consensus as the maintenance loops see it: one order of records, a leader that changes, peers
 // that answer late or not at all, and compaction that forces a node to catch up. Raft itself is
 // simulated in testutils/sim.
-import { QedError } from '../../src/base/errors.ts';
-import { createNotifier } from '../../src/base/notifier.ts';
-import { sleep } from '../../src/base/sleep.ts';
-import { type ClusterEngine, type MemberStatus, type NodeHooks } from '../../src/consensus/cluster-engine.ts';
-import { type CommittedRecord } from '../../src/consensus/engine.ts';
-import { type Peer } from '../../src/consensus/peers/peer.ts';
+import { QedError } from '../../src/core/base/errors.ts';
+import { createNotifier } from '../../src/core/base/notifier.ts';
+import { sleep } from '../../src/core/base/sleep.ts';
+import {
+  type ClusterEngine,
+  type MemberStatus,
+  type NodeHooks,
+} from '../../src/server/consensus/cluster-engine.ts';
+import { type CommittedRecord } from '../../src/server/consensus/engine.ts';
+import { type Peer } from '../../src/server/consensus/peers/peer.ts';
 import { type Random } from '../fixtures/random.ts';
 
 interface Replica {

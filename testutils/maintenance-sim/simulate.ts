@@ -5,13 +5,13 @@
 //
 // The invariants (invariants.ts) are checked after every step that changes a disk or the bucket.
 // At the end the faults stop, and every node and the archive must have exactly the right payloads.
-import { hasCode, QedError } from '../../src/base/errors.ts';
-import { sleep } from '../../src/base/sleep.ts';
-import { decodeUtf8 } from '../../src/crypto/encoding.ts';
-import { eraseEvents } from '../../src/features/erasure/service.ts';
-import { setRetention, type RetentionChange } from '../../src/features/retention/service.ts';
-import { readAll } from '../../src/ingest/http/append-bodies.ts';
-import { decodeHeader } from '../../src/protocol/header.ts';
+import { hasCode, QedError } from '../../src/core/base/errors.ts';
+import { sleep } from '../../src/core/base/sleep.ts';
+import { decodeUtf8 } from '../../src/core/crypto/encoding.ts';
+import { eraseEvents } from '../../src/server/administration/erasure/service.ts';
+import { setRetention, type RetentionChange } from '../../src/server/administration/retention/service.ts';
+import { readAll } from '../../src/server/ingest/http/append-bodies.ts';
+import { decodeHeader } from '../../src/core/protocol/header.ts';
 import { countOf } from '../fixtures/column-files.ts';
 import { seededRandom, type Random } from '../fixtures/random.ts';
 import { flipBit } from './bit-flips.ts';

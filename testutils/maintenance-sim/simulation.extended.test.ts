@@ -1,4 +1,4 @@
-import { randomSeed } from '../../src/state/request.ts';
+import { randomSeed } from '../../src/server/state/request.ts';
 import { SCENARIOS, simulate } from './simulate.ts';
 
 it('loses and resurrects no payload, with more seeds', async () => {

@@ -1,11 +1,11 @@
 // Trees in memory with an image, so that a node can evict segments and still restart. The real
 // images need a file system. This one is the entries and headers from which the trees were built.
-import { digestsOf } from '../../src/state/balloon.ts';
-import { LabelIndex, type HeaderRun } from '../../src/state/chains/label-index.ts';
-import { type OpenHyper } from '../../src/state/hyper-disk/open-hyper.ts';
-import { hyperReplay, indexReplay } from '../../src/state/hyper-disk/rebuild-hyper.ts';
-import { type Entries } from '../../src/storage/segments/entries.ts';
-import { HyperTree } from '../../src/trees/hyper/tree.ts';
+import { digestsOf } from '../../src/server/state/balloon.ts';
+import { LabelIndex, type HeaderRun } from '../../src/server/state/chains/label-index.ts';
+import { type OpenHyper } from '../../src/server/state/hyper-disk/open-hyper.ts';
+import { hyperReplay, indexReplay } from '../../src/server/state/hyper-disk/rebuild-hyper.ts';
+import { type Entries } from '../../src/server/storage/segments/entries.ts';
+import { HyperTree } from '../../src/core/trees/hyper/tree.ts';
 
 export interface ImagePart {
   readonly first: number;

@@ -2,8 +2,8 @@
 // then audits the log.
 import assert from 'node:assert/strict';
 import { auditCommand } from '../../cmd/audit/audit.ts';
-import { reasonOf } from '../../src/base/errors.ts';
-import { fieldOf } from '../../src/base/json.ts';
+import { reasonOf } from '../../src/core/base/errors.ts';
+import { fieldOf } from '../../src/core/base/json.ts';
 import { openEtcd } from '../e2e/harness/etcd.ts';
 import { seededRandom } from '../fixtures/random.ts';
 import { runCommand } from '../fixtures/run-client.ts';

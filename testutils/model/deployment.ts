@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { parseManifest } from '../../src/archive/manifest.ts';
-import { MANIFEST } from '../../src/archive/object-names.ts';
-import { archiveFiles } from '../../src/archive/open-archive.ts';
-import { openDirectory } from '../../src/archive/store/directory.ts';
+import { parseManifest } from '../../src/server/archive/manifest.ts';
+import { MANIFEST } from '../../src/server/archive/object-names.ts';
+import { archiveFiles } from '../../src/server/archive/open-archive.ts';
+import { openDirectory } from '../../src/server/archive/store/directory.ts';
 import { createClient, type Client } from '../../src/client/client.ts';
-import { type Server } from '../../src/server/server.ts';
+import { type Server } from '../../src/server/api/server.ts';
 import { isReady, joining, OPERATOR_KEY, type TestCluster } from '../fixtures/servers.ts';
 import { newKey, recoverIn } from '../fixtures/recovery.ts';
 import { NATIVE } from '../fixtures/signed-log.ts';

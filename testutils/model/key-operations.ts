@@ -1,7 +1,7 @@
 // Operations on logged keys and viewer tokens, and the check of their status.
 import assert from 'node:assert/strict';
-import { fieldOf } from '../../src/base/json.ts';
-import { formatBoundCredential } from '../../src/verify/live/bound-credential.ts';
+import { fieldOf } from '../../src/core/base/json.ts';
+import { formatBoundCredential } from '../../src/core/verify/live/bound-credential.ts';
 import { anyNode, TENANTS, WRITER, type Context } from './context.ts';
 import { post, send, type NodeName } from './deployment.ts';
 import { httpStatusOf, type Key, type Scope } from './keys.ts';

@@ -2,7 +2,7 @@
 //
 // Time is in days. The clock advances by even numbers and all durations are odd, so the real time
 // that a run takes never decides an outcome.
-import { type KIND } from '../../src/protocol/entry-kinds.ts';
+import { type KIND } from '../../src/core/protocol/entry-kinds.ts';
 import { Keys } from './keys.ts';
 
 export const DAY_MS = 86_400_000;

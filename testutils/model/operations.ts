@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { eraseCommand } from '../../cmd/erase/erase.ts';
 import { retentionCommand } from '../../cmd/retention/retention.ts';
-import { fieldOf } from '../../src/base/json.ts';
-import { createGateway } from '../../src/gateway/gateway.ts';
+import { fieldOf } from '../../src/core/base/json.ts';
+import { createGateway } from '../../src/delivery/gateway/gateway.ts';
 import { OPERATOR_KEY } from '../fixtures/servers.ts';
 import { runCommand } from '../fixtures/run-client.ts';
 import { until } from '../fixtures/wait-until.ts';

@@ -1,8 +1,8 @@
 // Each query reads through the verifying SDK, with random parameters, and compares with the model.
 import assert from 'node:assert/strict';
 import { type Client } from '../../src/client/client.ts';
-import { type LoggedEvent } from '../../src/verify/logged-event.ts';
-import { isTenantKind, KIND, kindName } from '../../src/protocol/entry-kinds.ts';
+import { type LoggedEvent } from '../../src/core/verify/logged-event.ts';
+import { isTenantKind, KIND, kindName } from '../../src/core/protocol/entry-kinds.ts';
 import { readPolicies } from '../../src/client/admin/retention-policies.ts';
 import { nodeSearch } from '../fixtures/node-search.ts';
 import { OPERATOR_KEY } from '../fixtures/servers.ts';

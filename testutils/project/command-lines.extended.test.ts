@@ -7,7 +7,7 @@ import { flatten } from '../../cmd/cli/command-tree.ts';
 import { createParser } from '../../cmd/cli/parser.ts';
 import { createProcessContext } from '../../cmd/cli/process-context.ts';
 import { describeCommands, loadCommands } from '../../cmd/main.ts';
-import { reasonOf } from '../../src/base/errors.ts';
+import { reasonOf } from '../../src/core/base/errors.ts';
 import { ROOT } from './sources.ts';
 import { addCommand } from '../../cmd/cli/command.ts';
 

@@ -1,6 +1,7 @@
 // Where folders meet, an interface states what callers may rely on. A type that is inferred from
 // its factory states nothing, and exposes whatever the factory happens to return.
 import { dirname, join } from 'node:path/posix';
+import { folderOf } from './layers.ts';
 import { readSources } from './sources.ts';
 
 const INFERRED_MAX = 20;
@@ -12,9 +13,6 @@ const INFERRED = /^export type (\w+)\b[^;]*?\bReturnType<\s*typeof\b/gm;
 const IMPORT = /^(?:import|export) (?:type )?\{([^}]*)\} from '(\.[^']+)'/gm;
 
 type Sources = ReadonlyMap<string, string>;
-
-/** `state` for src/state/balloon.ts, `cmd` for cmd/main.ts. */
-const folderOf = (file: string): string => file.replace(/^src\//, '').split('/')[0]!;
 
 /** The inferred types, each as `file#Name`. */
 function inferredTypes(sources: Sources): string[] {
@@ -66,6 +64,6 @@ it(`has at most ${FOLDER_FILES_MAX} product files in a folder`, () => {
 
 it(`names the whole state machine in at most ${STATE_MACHINE_FILES_MAX} product files`, () => {
   const files = productFiles.filter((file) => /\bStateMachine\b/.test(sources.get(file)!));
-  expect(files).toContain('src/node/write/pipeline.ts');
+  expect(files).toContain('src/server/runtime/write/pipeline.ts');
   expect(files.length > STATE_MACHINE_FILES_MAX ? files : []).toEqual([]);
 });

@@ -1,9 +1,9 @@
-// docs/reference/errors.md must end with the codes in src/base/errors.ts. UPDATE_DOCS=1 regenerates
-// them.
+// docs/reference/errors.md must end with the codes in src/core/base/errors.ts. UPDATE_DOCS=1
+// regenerates them.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { errorDescriptions } from '../../src/base/error-descriptions.ts';
-import { errorTable, isErrorCode } from '../../src/base/errors.ts';
+import { errorDescriptions } from '../../src/core/base/error-descriptions.ts';
+import { errorTable, isErrorCode } from '../../src/core/base/errors.ts';
 
 const PAGE = join(import.meta.dirname, '..', '..', 'docs', 'reference', 'errors.md');
 const HEAD = '| code | kind | HTTP | meaning |\n| --- | --- | --- | --- |\n';
@@ -18,7 +18,7 @@ function tableOfTheCode(): string {
   return HEAD + rows.join('');
 }
 
-it('docs/reference/errors.md holds the codes of src/base/errors.ts, in its order', () => {
+it('docs/reference/errors.md holds the codes of src/core/base/errors.ts, in its order', () => {
   const page = readFileSync(PAGE, 'utf8');
   const [text = '', table = ''] = page.split(HEAD);
   if (process.env['UPDATE_DOCS'] === '1') writeFileSync(PAGE, text + tableOfTheCode());

@@ -1,7 +1,7 @@
 // Compares `KIND` with its copies that the compiler cannot see: the specification, Go and Python.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { isTenantKind, KIND, SYSTEM_EVENT_NAMES } from '../../src/protocol/entry-kinds.ts';
+import { isTenantKind, KIND, SYSTEM_EVENT_NAMES } from '../../src/core/protocol/entry-kinds.ts';
 import { ROOT } from './sources.ts';
 
 const TENANT_NAMES = SYSTEM_EVENT_NAMES.filter((name) => isTenantKind(KIND[name]));

@@ -5,25 +5,26 @@
  * folder and from lower layers. Folders in the same layer must not import each other.
  */
 const LAYERS: readonly (readonly string[])[] = [
-  ['base'],
-  ['crypto'],
-  ['trees'],
-  ['protocol'],
-  ['verify'],
-  ['search'],
+  ['core/base'],
+  ['core/crypto'],
+  ['core/trees'],
+  ['core/protocol'],
+  ['core/verify'],
+  ['core/search'],
   ['client'],
-  ['storage'],
-  ['state'],
-  ['replay'],
-  ['http'],
-  ['consensus'],
-  ['gossip'],
-  ['archive'],
-  ['ingest'],
-  ['node'],
-  ['features'],
-  ['server'],
-  ['gateway', 'relay', 'import', 'feed', 'embed', 'recovery'],
+  ['server/storage'],
+  ['server/state'],
+  ['server/replay'],
+  ['server/http-toolkit'],
+  ['server/consensus'],
+  ['server/gossip'],
+  ['server/archive'],
+  ['server/ingest'],
+  ['server/runtime'],
+  ['server/administration'],
+  ['server/api'],
+  ['server/embed', 'server/recovery'],
+  ['delivery/gateway', 'delivery/relay', 'delivery/import', 'delivery/feed'],
   ['web', 'index'],
   ['agents'],
   ['cmd'],
@@ -36,16 +37,16 @@ const NOTIFIER_STORE = { path: /^testutils\/notifierstore/, importer: 'cmd' };
 const DEMO = /^cmd\/demo\//;
 
 /** The client's transport for commands, which shares the proxy settings of a node's requests. */
-const PROXY_TRANSPORT = 'src/http/proxy-node.ts';
+const PROXY_TRANSPORT = 'src/server/http-toolkit/proxy-node.ts';
 
 /** Pure code receives time, randomness and I/O as arguments. */
 const PURE =
-  /^src\/(trees\/|protocol\/|verify\/|search\/|ingest\/(?!http\/)|consensus\/raft\/|state\/(balloon|record|applied-records|idempotency)[\w-]*\.ts|features\/[^/]+\/table\.ts)/;
+  /^src\/(core\/(trees|protocol|verify|search)\/|server\/(ingest\/(?!http\/)|consensus\/raft\/|state\/(balloon|record|applied-records|idempotency)[\w-]*\.ts|administration\/[^/]+\/table\.ts))/;
 const SIDE_EFFECT =
   /\b(Date\.now|new Date\(\)|Math\.random|performance\.now|setTimeout|setInterval|fetch\(|getRandomValues)/;
 
 /** The deterministic simulator runs these files with an injected clock and random source. */
-const SIMULATED = /^src\/(consensus\/(wal\/|embedded\/(?!cluster\.ts))|node\/write\/)/;
+const SIMULATED = /^src\/server\/(consensus\/(wal\/|embedded\/(?!cluster\.ts))|runtime\/write\/)/;
 const NONDETERMINISM =
   /\b(set(Timeout|Interval|Immediate)|(performance|Date)\.now|new Date\(\)|AbortSignal\.timeout|timers\/promises|sleep\((?!.*clock)|Math\.random|random(Bytes|Int|UUID))/;
 
@@ -54,8 +55,8 @@ const BROWSER = /^src\/(client\/(?!.*-node\.ts$)|web\/[^/]+\/main\.tsx$)/;
 const NODE_GLOBAL = /\b(Buffer\b|setImmediate\b|process\.|__dirname\b)/;
 const BROWSER_PACKAGE = /^(?:@noble|preact|zod)(?:\/|$)/;
 
-const OPEN_HEAD = 'src/verify/head.ts';
-const TRACKER = 'src/verify/tracker.ts';
+const OPEN_HEAD = 'src/core/verify/head.ts';
+const TRACKER = 'src/core/verify/tracker.ts';
 
 /** Code that only its owners may contain, so that each trust rule has one implementation. */
 const EXCLUSIVE = [
@@ -72,7 +73,7 @@ const EXCLUSIVE = [
   {
     rule: 'must let relate.ts build the evidence of a fork',
     pattern: /\b(splitView|inconsistent)\(/,
-    owners: ['src/verify/relate.ts', 'src/verify/evidence/evidence.ts'],
+    owners: ['src/core/verify/relate.ts', 'src/core/verify/evidence/evidence.ts'],
   },
   {
     rule: 'must let the tracker advance heads',
@@ -82,23 +83,23 @@ const EXCLUSIVE = [
   {
     rule: 'must read chains with chainPage, which records the reliance on the index',
     pattern: /\baccountChain\(/,
-    owners: ['src/protocol/proofs/chain-verify.ts', 'src/verify/queries/chain.ts'],
+    owners: ['src/core/protocol/proofs/chain-verify.ts', 'src/core/verify/queries/chain.ts'],
   },
   {
     rule: 'must not lift the reliance on the index',
     pattern: /\brecord\.(scan|excludeByTime)\(/,
-    owners: ['src/search/verify/range-source.ts'],
+    owners: ['src/core/search/verify/range-source.ts'],
   },
   {
     rule: 'must use an existing driver of the tracker',
     pattern: /\b(step|initialState)\b[^;]*\/tracker\.ts'/,
-    owners: ['src/verify/live/verified-head.ts', 'agents/runtime/snapshots/head-tracker.ts'],
+    owners: ['src/core/verify/live/verified-head.ts', 'agents/runtime/snapshots/head-tracker.ts'],
   },
 ];
 
 /** Clients accept several keys. Nodes and agents have one, and may check signatures directly. */
 const CLIENTS =
-  /^(src\/(client|verify\/live|search\/verify|gateway|relay|import|feed|web\/(?!lab\/))|cmd\/(client|erase)\/)/;
+  /^(src\/(client|core\/verify\/live|core\/search\/verify|delivery|web\/(?!lab\/))|cmd\/(client|erase)\/)/;
 const SINGLE_KEY = /\b(open(Checkpoint|Note)|(check|verify)SignedSnapshot|verify(Memberships?|List|Chain))\(/;
 
 const IMPORT =
@@ -184,7 +185,8 @@ function importError(file: string, target: string, sources: ReadonlyMap<string, 
   if (!isProduct(file)) return undefined;
   if (!isProduct(target)) return 'test code';
   if (DEMO.test(target) && !DEMO.test(file) && file !== 'cmd/main.ts') return 'only for qed demo';
-  if (from === 'gateway' && to === 'server') return 'shared request handling belongs in src/ingest';
+  if (from === 'delivery/gateway' && to === 'server/api')
+    return 'shared request handling belongs in src/server/ingest';
   if (to === 'client' && isNodeCode(file)) return 'a node must not depend on the client';
   return from === to || layerOf(target) < layerOf(file) ? undefined : 'not a lower layer';
 }
@@ -193,7 +195,7 @@ function importError(file: string, target: string, sources: ReadonlyMap<string, 
 function isNodeCode(file: string): boolean {
   const layer = layerOf(file);
   return (
-    layer > layerOf('src/client/a.ts') && layer <= layerOf('src/server/a.ts') && file !== PROXY_TRANSPORT
+    layer > layerOf('src/client/a.ts') && layer <= layerOf('src/server/api/a.ts') && file !== PROXY_TRANSPORT
   );
 }
 
@@ -241,9 +243,9 @@ function isProduct(file: string): boolean {
   return /^(src|agents|cmd)\//.test(file) && !/\.(test|suite)\.ts$/.test(file);
 }
 
-/** `crypto` for src/crypto/hash.ts, `cmd` for cmd/qed.ts, undefined for a package. */
-function folderOf(file: string): string | undefined {
-  return /^(?:src\/)?([\w-]+)(?:\/.*)?\.tsx?$/.exec(file)?.[1];
+/** `core/crypto` for src/core/crypto/hash.ts, `cmd` for cmd/qed.ts, undefined for a package. */
+export function folderOf(file: string): string | undefined {
+  return /^(?:src\/)?((?:(?:core|server|delivery)\/)?[\w-]+)(?:\/.*)?\.tsx?$/.exec(file)?.[1];
 }
 
 function layerOf(file: string): number {

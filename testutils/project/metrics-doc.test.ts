@@ -9,18 +9,20 @@ const HEAD = '| name | type | labels | meaning |\n| --- | --- | --- | --- |\n';
 
 /** The sources of each table, in the order of the page. */
 const TABLES = [
-  /^src\/(http|node|server|features)\//,
-  /^src\/gossip\//,
+  /^src\/server\/(http-toolkit|runtime|api|administration)\//,
+  /^src\/server\/gossip\//,
   /^agents\/(?!store\/)/,
-  /^src\/gateway\//,
-  /^src\/relay\//,
-  /^src\/feed\//,
+  /^src\/delivery\/gateway\//,
+  /^src\/delivery\/relay\//,
+  /^src\/delivery\/feed\//,
   /^agents\/store\//,
   /^cmd\/cli\/every\//,
 ];
 
 const NAME = /'(qed_\w+)'/g;
-/** `new Gauge({ name, help, labelNames })`, or a helper such as those of src/base/metrics.ts. */
+/**
+ * `new Gauge({ name, help, labelNames })`, or a helper such as those of src/core/base/metrics.ts.
+ */
 const REGISTRATION = new RegExp(
   String.raw`\b(?<type>counter|gauge|histogram)s?\((?:\{\s*name:|\s*[\w.]*registry,)?\s*'(?<name>qed_\w+)',` +
     String.raw`\s*(?:help: )?(?<quote>['"])(?<help>.+?)\k<quote>` +

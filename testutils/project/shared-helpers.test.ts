@@ -1,23 +1,23 @@
-// Fails when product code reimplements a helper from src/base.
+// Fails when product code reimplements a helper from src/core/base.
 import { readSources } from './sources.ts';
 
 const RULES = [
   {
-    helper: 'src/base/atomic-file.ts',
+    helper: 'src/core/base/atomic-file.ts',
     pattern: /\brename(Sync)?\(/,
     sample: 'renameSync(temporary, path)',
     exceptions: [
       // Writes through the injectable Disk.
-      'src/storage/disk.ts',
+      'src/server/storage/disk.ts',
       // These files move existing files or directories.
-      'src/consensus/trace/trace-file.ts',
-      'src/node/startup/rebuild.ts',
-      'src/node/startup/data-directory.ts',
-      'src/state/hyper-disk/tree-store.ts',
+      'src/server/consensus/trace/trace-file.ts',
+      'src/server/runtime/startup/rebuild.ts',
+      'src/server/runtime/startup/data-directory.ts',
+      'src/server/state/hyper-disk/tree-store.ts',
     ],
   },
   {
-    helper: 'src/base/http/http-client.ts',
+    helper: 'src/core/base/http/http-client.ts',
     pattern:
       /(?<![.\w]|async )fetch\(|globalThis\.fetch|'undici'|\bhttps?\.(request|get)\(|\b(request|get)\b[^;]*from 'node:https?'/m,
     sample: 'await fetch(url)',
@@ -27,27 +27,27 @@ const RULES = [
       'cmd/cli/container-health.ts',
       'cmd/demo/proxy.ts',
       'cmd/demo/toolbar.ts',
-      'src/http/outbound.ts',
-      'src/consensus/etcd/client.ts',
-      'src/consensus/peers/',
+      'src/server/http-toolkit/outbound.ts',
+      'src/server/consensus/etcd/client.ts',
+      'src/server/consensus/peers/',
     ],
   },
   {
-    helper: 'src/base/retry.ts',
+    helper: 'src/core/base/retry.ts',
     pattern: /(_MS|Ms) \* 2 \*\* /,
     sample: 'DELAY_MS * 2 ** attempt',
     // Scales a timeout, not a retry delay.
-    exceptions: ['src/consensus/etcd/client.ts'],
+    exceptions: ['src/server/consensus/etcd/client.ts'],
   },
   {
-    helper: 'src/base/mutex.ts',
+    helper: 'src/core/base/mutex.ts',
     pattern: /= ([\w.#]+)\.then\(.*\n\s*\1 = |\s([\w.#]+) = \2\s*\.then\(/,
     sample: 'const result = last.then(work);\nlast = result.catch(ignore);',
     // A failed flush must fail all later ones, which Mutex does not do.
-    exceptions: ['src/storage/write-buffer.ts', 'src/feed/batches.ts'],
+    exceptions: ['src/server/storage/write-buffer.ts', 'src/delivery/feed/batches.ts'],
   },
   {
-    helper: 'src/base/sleep.ts',
+    helper: 'src/core/base/sleep.ts',
     pattern: /, undefined, \{ signal[^}]*\}\)\.catch\(|=> setTimeout\(resolve, /,
     sample: 'new Promise((resolve) => setTimeout(resolve, ms))',
     exceptions: [],

@@ -81,13 +81,13 @@ const filesWith = (pattern: RegExp, files: readonly string[]) =>
 it('loads no clock, timer or network access, and makes verdicts in one place', () => {
   const ambient = /Date\.now|new Date\(\)|performance\.now|set(Timeout|Interval)\(|[^.\w]fetch\(/;
   expect(filesWith(ambient, loaded)).toEqual([]);
-  expect(filesWith(/decideVerdict\(/, loaded)).toEqual(['src/verify/checks.ts']);
+  expect(filesWith(/decideVerdict\(/, loaded)).toEqual(['src/core/verify/checks.ts']);
 });
 
 it('names each file of the client that drives the verifier, and the primitives of the command line', () => {
   const client = [...sources.keys()].filter((file) => /^src\/client\/.*(?<!\.test)\.ts$/.test(file));
   const drivers = filesWith(/\b(SearchRun|acceptReceipt|openFile|openVerifier)\b/, client);
-  const primitives = filesWith(/@chainsafe\/hashtree'/, ['src/crypto/hash-node.ts']);
+  const primitives = filesWith(/@chainsafe\/hashtree'/, ['src/core/crypto/hash-node.ts']);
   const named = quotedIn(readSection());
   expect([...drivers, ...primitives].filter((file) => !named.includes(file))).toEqual([]);
 });

@@ -1,8 +1,8 @@
 // Interprets etcd's cluster scripts. Nodes are numbered from 1, and messages are queued until a
 // command delivers or drops them. A command outputs its actions, or `ok`.
-import { decodeChange } from '../../src/consensus/raft/conf-change-codec.ts';
+import { decodeChange } from '../../src/server/consensus/raft/conf-change-codec.ts';
 import { MemoryStorage } from './memory-storage.ts';
-import { noMembers, type ConfChange, type Transition } from '../../src/consensus/raft/membership.ts';
+import { noMembers, type ConfChange, type Transition } from '../../src/server/consensus/raft/membership.ts';
 import {
   isLocalTarget,
   message,
@@ -11,11 +11,11 @@ import {
   type HardState,
   type Message,
   type RaftSnapshot,
-} from '../../src/consensus/raft/message.ts';
-import { RaftNode, type NodeOptions } from '../../src/consensus/raft/node.ts';
-import { voterIds } from '../../src/consensus/raft/quorum.ts';
-import { hardStateToSave } from '../../src/consensus/raft/ready.ts';
-import type { StepError } from '../../src/consensus/raft/raft.ts';
+} from '../../src/server/consensus/raft/message.ts';
+import { RaftNode, type NodeOptions } from '../../src/server/consensus/raft/node.ts';
+import { voterIds } from '../../src/server/consensus/raft/quorum.ts';
+import { hardStateToSave } from '../../src/server/consensus/raft/ready.ts';
+import type { StepError } from '../../src/server/consensus/raft/raft.ts';
 import { parseLine, valuesOf, type Arg, type Command, type Interpreter } from './script-command.ts';
 import {
   describeEntries,

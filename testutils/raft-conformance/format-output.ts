@@ -1,7 +1,7 @@
 // Formats states, entries, messages and Ready values as etcd's test scripts expect.
-import { decodeChange } from '../../src/consensus/raft/conf-change-codec.ts';
-import { type Role } from '../../src/consensus/raft/events.ts';
-import { type Change, type Membership } from '../../src/consensus/raft/membership.ts';
+import { decodeChange } from '../../src/server/consensus/raft/conf-change-codec.ts';
+import { type Role } from '../../src/server/consensus/raft/events.ts';
+import { type Change, type Membership } from '../../src/server/consensus/raft/membership.ts';
 import {
   appendThread,
   applyThread,
@@ -10,9 +10,9 @@ import {
   type HardState,
   type Message,
   type RaftSnapshot,
-} from '../../src/consensus/raft/message.ts';
-import { type Progress, type ProgressState } from '../../src/consensus/raft/progress.ts';
-import { type Ready, type SoftState } from '../../src/consensus/raft/ready.ts';
+} from '../../src/server/consensus/raft/message.ts';
+import { type Progress, type ProgressState } from '../../src/server/consensus/raft/progress.ts';
+import { type Ready, type SoftState } from '../../src/server/consensus/raft/ready.ts';
 
 const roles: Readonly<Record<Role, string>> = {
   follower: 'StateFollower',

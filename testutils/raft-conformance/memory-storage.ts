@@ -1,15 +1,15 @@
 // The Raft log in memory, which tests and the simulator use as a disk. It is also the simplest
 // implementation of LogStorage.
-import { assert } from '../../src/base/errors.ts';
-import { noMembers, type Membership } from '../../src/consensus/raft/membership.ts';
+import { assert } from '../../src/core/base/errors.ts';
+import { noMembers, type Membership } from '../../src/server/consensus/raft/membership.ts';
 import {
   limitSize,
   noBytes,
   type Entry,
   type HardState,
   type RaftSnapshot,
-} from '../../src/consensus/raft/message.ts';
-import type { LogStorage } from '../../src/consensus/raft/storage.ts';
+} from '../../src/server/consensus/raft/message.ts';
+import type { LogStorage } from '../../src/server/consensus/raft/storage.ts';
 
 export class MemoryStorage implements LogStorage {
   hardState: HardState = { term: 0, vote: 0, commit: 0 };

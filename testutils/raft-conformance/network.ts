@@ -1,11 +1,11 @@
 // A minimal Raft network for unit tests, with immediate in-order delivery and partitions. See sim/
 // for whole-cluster fault simulation.
-import { decodeChange } from '../../src/consensus/raft/conf-change-codec.ts';
+import { decodeChange } from '../../src/server/consensus/raft/conf-change-codec.ts';
 import { MemoryStorage } from './memory-storage.ts';
-import { noMembers, type Membership } from '../../src/consensus/raft/membership.ts';
-import { noBytes, type Entry, type Message } from '../../src/consensus/raft/message.ts';
-import { RaftNode, type NodeOptions } from '../../src/consensus/raft/node.ts';
-import type { ReadState } from '../../src/consensus/raft/read-index.ts';
+import { noMembers, type Membership } from '../../src/server/consensus/raft/membership.ts';
+import { noBytes, type Entry, type Message } from '../../src/server/consensus/raft/message.ts';
+import { RaftNode, type NodeOptions } from '../../src/server/consensus/raft/node.ts';
+import type { ReadState } from '../../src/server/consensus/raft/read-index.ts';
 
 export interface Peer {
   readonly id: number;

@@ -7,10 +7,15 @@ import {
   simpleChange,
   type Change,
   type ChangeResult,
-} from '../../src/consensus/raft/membership.ts';
-import { Progress } from '../../src/consensus/raft/progress.ts';
-import { ascending, committedIndex, voteResult, type Voters } from '../../src/consensus/raft/quorum.ts';
-import { trackMembers } from '../../src/consensus/raft/conf-change.ts';
+} from '../../src/server/consensus/raft/membership.ts';
+import { Progress } from '../../src/server/consensus/raft/progress.ts';
+import {
+  ascending,
+  committedIndex,
+  voteResult,
+  type Voters,
+} from '../../src/server/consensus/raft/quorum.ts';
+import { trackMembers } from '../../src/server/consensus/raft/conf-change.ts';
 import { valuesOf, type Arg, type Command, type Interpreter } from './script-command.ts';
 
 // --- quorums

@@ -5,7 +5,7 @@ import {
   type IncrementalJson,
   type MembershipProofJson,
   type SnapshotJson,
-} from '../../src/protocol/proofs/proof.ts';
+} from '../../src/core/protocol/proofs/proof.ts';
 import { referenceHistory, type ReferenceHistory } from './history.ts';
 import { ReferenceHyper } from './hyper.ts';
 import { H, hex, indexKey, uint } from './log.ts';

@@ -1,7 +1,7 @@
 // The compact encoding of pages, written from docs/reference/spec.md without code from src/. It
 // validates nothing, so tests can edit the readable form and send the result as a compact page.
 import { isUtf8 } from 'node:buffer';
-import type { ListedEntryJson } from '../../src/protocol/proofs/listed-entry.ts';
+import type { ListedEntryJson } from '../../src/core/protocol/proofs/listed-entry.ts';
 
 const uint = (value: number, bytes: number): string => value.toString(16).padStart(2 * bytes, '0');
 

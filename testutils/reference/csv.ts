@@ -1,4 +1,4 @@
-// Parses the rows of src/search/csv.ts, as the specification describes.
+// Parses the rows of src/core/search/csv.ts, as the specification describes.
 const FORMULA_ESCAPE = /(?<=^|[;\t\r\n])'/g;
 
 /** Returns undefined if the row is malformed. Empty unquoted cells are undefined. */

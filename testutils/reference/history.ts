@@ -1,5 +1,5 @@
 // Reference implementation of RFC 9162 trees, proofs and verification, using bigints. It shares no
-// code with src/trees/history, for differential testing.
+// code with src/core/trees/history, for differential testing.
 //
 // Also has entries to fill trees with, and logs of any size up to 2^53 - 1, which consist of a few
 // distinct entries between blank ones.

@@ -1,5 +1,5 @@
 // Label rules by their definition: parse the whole payload into a tree, then walk it once per rule.
-import type { LabelRule } from '../../src/protocol/label-rules/rule.ts';
+import type { LabelRule } from '../../src/core/protocol/label-rules/rule.ts';
 
 export type Value =
   | string

@@ -1,14 +1,14 @@
 // A log written straight from docs/reference/spec.md: hex strings, linear scans, and no code from
 // src/ except the checkpoint signer. It enforces no rules, so tests can make it sign anything.
 import { createHmac, hash } from 'node:crypto';
-import { privateKeyFromSeed } from '../../src/crypto/ed25519-node.ts';
-import { createLogSigner, type LogSigner } from '../../src/crypto/signer.ts';
-import type { ChainBounds } from '../../src/protocol/proofs/chain-proof.ts';
-import type { ChainRequest, ChainSelector } from '../../src/protocol/proofs/chain-query.ts';
-import type { ListDetail } from '../../src/protocol/proofs/list-proof.ts';
-import type { ListedEntryJson } from '../../src/protocol/proofs/listed-entry.ts';
-import type { ErasuresJson } from '../../src/protocol/proofs/payloads.ts';
-import type { SignedSnapshotJson } from '../../src/protocol/proofs/proof.ts';
+import { privateKeyFromSeed } from '../../src/core/crypto/ed25519-node.ts';
+import { createLogSigner, type LogSigner } from '../../src/core/crypto/signer.ts';
+import type { ChainBounds } from '../../src/core/protocol/proofs/chain-proof.ts';
+import type { ChainRequest, ChainSelector } from '../../src/core/protocol/proofs/chain-query.ts';
+import type { ListDetail } from '../../src/core/protocol/proofs/list-proof.ts';
+import type { ListedEntryJson } from '../../src/core/protocol/proofs/listed-entry.ts';
+import type { ErasuresJson } from '../../src/core/protocol/proofs/payloads.ts';
+import type { SignedSnapshotJson } from '../../src/core/protocol/proofs/proof.ts';
 import { referenceHistory } from './history.ts';
 import { bitsOf, ReferenceHyper } from './hyper.ts';
 import { type ChainJson, type ListJson } from '../fixtures/responses.ts';

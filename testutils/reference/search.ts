@@ -1,7 +1,7 @@
 // Search by its definition, on label names and a parsed tree, without shortcuts.
 import { BlockList, isIP } from 'node:net';
-import type { LabelRule } from '../../src/protocol/label-rules/rule.ts';
-import type { Query, Term } from '../../src/search/parse.ts';
+import type { LabelRule } from '../../src/core/protocol/label-rules/rule.ts';
+import type { Query, Term } from '../../src/core/search/parse.ts';
 import { monthAndDay, parse, select, type Value } from './label-rules.ts';
 
 export interface ReferenceEvent {

@@ -3,13 +3,13 @@
 // the segment reader with the writer.
 import { hash } from 'node:crypto';
 import { ReferenceHyper } from './hyper.ts';
-import { nativeHash } from '../../src/crypto/hash-node.ts';
-import { tenantSecretEvent } from '../../src/protocol/system-events/tenant-secret.ts';
-import { createTenantCache } from '../../src/protocol/tenant-cache.ts';
-import { type RemoteSegments } from '../../src/storage/cold/fetch-blocks.ts';
-import { openSegments, type Segments } from '../../src/storage/segments/open.ts';
-import { type SegmentFiles } from '../../src/storage/segments/types.ts';
-import { type Store } from '../../src/storage/store.ts';
+import { nativeHash } from '../../src/core/crypto/hash-node.ts';
+import { tenantSecretEvent } from '../../src/core/protocol/system-events/tenant-secret.ts';
+import { createTenantCache } from '../../src/core/protocol/tenant-cache.ts';
+import { type RemoteSegments } from '../../src/server/storage/cold/fetch-blocks.ts';
+import { openSegments, type Segments } from '../../src/server/storage/segments/open.ts';
+import { type SegmentFiles } from '../../src/server/storage/segments/types.ts';
+import { type Store } from '../../src/server/storage/store.ts';
 
 export interface StoreReport {
   readonly size: number;

@@ -1,9 +1,9 @@
 // Reference model of the WAL, and seeded random operations. The model is immutable, so a test can
 // keep every state and determine which one a crash left behind.
-import { type Wal, type WalRecord } from '../../src/consensus/wal/wal.ts';
-import { type Position } from '../../src/consensus/wal/segment.ts';
+import { type Wal, type WalRecord } from '../../src/server/consensus/wal/wal.ts';
+import { type Position } from '../../src/server/consensus/wal/segment.ts';
 import { type Random } from '../fixtures/random.ts';
-import { type HardState } from '../../src/consensus/raft/message.ts';
+import { type HardState } from '../../src/server/consensus/raft/message.ts';
 
 export type WalChange =
   | {

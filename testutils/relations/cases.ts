@@ -1,7 +1,7 @@
 // The situations in which a kept checkpoint meets a log, for every kept size from 1 to 33.
-import { nativeHash } from '../../src/crypto/hash-node.ts';
-import { emptyRoot } from '../../src/trees/history/merkle.ts';
-import { trustKey, type TrustRoot } from '../../src/verify/trust.ts';
+import { nativeHash } from '../../src/core/crypto/hash-node.ts';
+import { emptyRoot } from '../../src/core/trees/history/merkle.ts';
+import { trustKey, type TrustRoot } from '../../src/core/verify/trust.ts';
 import { payloadRequest } from '../fixtures/records.ts';
 import { signedLog, type SignedLog } from '../fixtures/signed-log.ts';
 

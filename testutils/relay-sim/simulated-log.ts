@@ -5,7 +5,7 @@
 import { createClient, type Client } from '../../src/client/client.ts';
 import { httpTransport } from '../../src/client/transport/transport-node.ts';
 import { type Transport } from '../../src/client/transport/transport.ts';
-import { type Server } from '../../src/server/server.ts';
+import { type Server } from '../../src/server/api/server.ts';
 import { administrators } from '../fixtures/api-client.ts';
 import { newKey, recoverIn } from '../fixtures/recovery.ts';
 import { isReady, joining, OPERATOR_KEY, type TestCluster } from '../fixtures/servers.ts';

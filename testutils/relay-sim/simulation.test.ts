@@ -1,6 +1,6 @@
 // The relay is exactly once across delays, changed API keys, lost leases, database failovers,
 // leader changes and a recovery.
-import { actionsIn } from '../../src/relay/delivery.suite.ts';
+import { actionsIn } from '../../src/delivery/relay/delivery.suite.ts';
 import { seededRandom, testSeed } from '../fixtures/random.ts';
 import { seedList } from '../fixtures/seeds.ts';
 import { withTestCluster } from '../fixtures/servers.ts';

@@ -1,9 +1,9 @@
 // Relays with different API keys deliver one outbox, while their requests and their own steps are
 // delayed without bound. The seed chooses the faults and their order; the nodes run in real time.
 import { type Transport } from '../../src/client/transport/transport.ts';
-import { deliverBatch } from '../../src/relay/delivery.ts';
-import { createLogClient, type LogClient } from '../../src/relay/log-client.ts';
-import { type Outbox } from '../../src/relay/outbox.ts';
+import { deliverBatch } from '../../src/delivery/relay/delivery.ts';
+import { createLogClient, type LogClient } from '../../src/delivery/relay/log-client.ts';
+import { type Outbox } from '../../src/delivery/relay/outbox.ts';
 import { memoryOutbox } from '../fakes/memory-outbox.ts';
 import { type Random } from '../fixtures/random.ts';
 import { until } from '../fixtures/wait-until.ts';

@@ -1,10 +1,10 @@
 // Peer admission of a simulated member. The rules are the real ones. Connections, certificates and
 // rollback handshakes are direct calls, which succeed if the peer is running and admits the caller.
-import { type Clock } from '../../src/base/clock.ts';
-import { type ReplicatedLog } from '../../src/consensus/embedded/replicated-log.ts';
-import { PeerDirectory } from '../../src/consensus/peers/peer-directory.ts';
-import { mayParticipate } from '../../src/node/safety/disk-rollback-detector.ts';
-import { type MemberRecord } from '../../src/consensus/peers/members.ts';
+import { type Clock } from '../../src/core/base/clock.ts';
+import { type ReplicatedLog } from '../../src/server/consensus/embedded/replicated-log.ts';
+import { PeerDirectory } from '../../src/server/consensus/peers/peer-directory.ts';
+import { mayParticipate } from '../../src/server/runtime/safety/disk-rollback-detector.ts';
+import { type MemberRecord } from '../../src/server/consensus/peers/members.ts';
 
 export interface AdmissionOptions {
   readonly record: MemberRecord;

@@ -1,12 +1,12 @@
 // Simulated clients, each with one operation in flight. An add with an idempotency key is retried
 // on other members. An add without one is sent once, because a retry would duplicate its events.
-import { concat } from '../../src/crypto/encoding.ts';
-import { nativeHash } from '../../src/crypto/hash-node.ts';
-import { type ErrorCode } from '../../src/base/errors.ts';
-import { type Added } from '../../src/node/write/proposer.ts';
+import { concat } from '../../src/core/crypto/encoding.ts';
+import { nativeHash } from '../../src/core/crypto/hash-node.ts';
+import { type ErrorCode } from '../../src/core/base/errors.ts';
+import { type Added } from '../../src/server/runtime/write/proposer.ts';
 import { type Cluster } from './member.ts';
 import { requestOf } from '../fixtures/records.ts';
-import { type AppendRequest } from '../../src/state/request.ts';
+import { type AppendRequest } from '../../src/server/state/request.ts';
 
 const LABEL = 'label';
 const TIMEOUT_MIN = 300;

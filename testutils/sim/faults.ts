@@ -6,9 +6,9 @@ import {
   type Change,
   type ConfChange,
   type Membership,
-} from '../../src/consensus/raft/membership.ts';
-import { noBytes } from '../../src/consensus/raft/message.ts';
-import { ascending } from '../../src/consensus/raft/quorum.ts';
+} from '../../src/server/consensus/raft/membership.ts';
+import { noBytes } from '../../src/server/consensus/raft/message.ts';
+import { ascending } from '../../src/server/consensus/raft/quorum.ts';
 import { Member, type Cluster } from './member.ts';
 
 const MOST_MEMBERS = 7;

@@ -1,14 +1,14 @@
 // Invariants checked after every step, against the history of everything observed on any member.
-import { versionsFrom } from '../../src/state/payloads.ts';
-import { type Added } from '../../src/node/write/proposer.ts';
-import { encodeHex, equalBytes, readU64 } from '../../src/crypto/encoding.ts';
-import { type RaftLog } from '../../src/consensus/raft/log.ts';
-import { type Entry } from '../../src/consensus/raft/message.ts';
-import { type Status } from '../../src/consensus/raft/node.ts';
-import { type Ready } from '../../src/consensus/raft/ready.ts';
-import { type StateMachine } from '../../src/state/state-machine.ts';
+import { versionsFrom } from '../../src/server/state/payloads.ts';
+import { type Added } from '../../src/server/runtime/write/proposer.ts';
+import { encodeHex, equalBytes, readU64 } from '../../src/core/crypto/encoding.ts';
+import { type RaftLog } from '../../src/server/consensus/raft/log.ts';
+import { type Entry } from '../../src/server/consensus/raft/message.ts';
+import { type Status } from '../../src/server/consensus/raft/node.ts';
+import { type Ready } from '../../src/server/consensus/raft/ready.ts';
+import { type StateMachine } from '../../src/server/state/state-machine.ts';
 import { digestsOf } from '../fakes/memory-state.ts';
-import { type AppendRequest } from '../../src/state/request.ts';
+import { type AppendRequest } from '../../src/server/state/request.ts';
 
 /** A client's add request and its response. */
 export interface Call {

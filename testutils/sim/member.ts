@@ -1,44 +1,44 @@
 // One member: the real code of a node, from adding events down to its log, on a simulated clock,
 // disk, store and network. It can crash at any moment. What it had synced to disk and store
 // survives, and a random part of what it had not.
-import { encodeComparison } from '../../src/state/record.ts';
-import { signSnapshot } from '../../src/protocol/proofs/sign-snapshot.ts';
-import { type Clock } from '../../src/base/clock.ts';
-import { nativeVerify, privateKeyFromSeed } from '../../src/crypto/ed25519-node.ts';
-import { nativeHash } from '../../src/crypto/hash-node.ts';
-import { createLogSigner } from '../../src/crypto/signer.ts';
+import { encodeComparison } from '../../src/server/state/record.ts';
+import { signSnapshot } from '../../src/core/protocol/proofs/sign-snapshot.ts';
+import { type Clock } from '../../src/core/base/clock.ts';
+import { nativeVerify, privateKeyFromSeed } from '../../src/core/crypto/ed25519-node.ts';
+import { nativeHash } from '../../src/core/crypto/hash-node.ts';
+import { createLogSigner } from '../../src/core/crypto/signer.ts';
 import {
   ELECTION_TICKS,
   openLog,
   type ReplicatedLog,
   type LogOptions,
-} from '../../src/consensus/embedded/replicated-log.ts';
-import { type Engine } from '../../src/consensus/engine.ts';
-import { QedError, type ErrorCode } from '../../src/base/errors.ts';
-import { type Added, type Proposer } from '../../src/node/write/proposer.ts';
-import { catchUpRoutes } from '../../src/node/catch-up/catch-up-server.ts';
-import { catchUp } from '../../src/node/catch-up/catch-up.ts';
-import { type Applier } from '../../src/node/write/applier.ts';
-import { openPipeline } from '../../src/node/write/pipeline.ts';
-import { emptyTable, type MemberRecord, type MemberTable } from '../../src/consensus/peers/members.ts';
-import { type Peer } from '../../src/consensus/peers/peer.ts';
-import { noMembers, type Membership } from '../../src/consensus/raft/membership.ts';
-import { type Message } from '../../src/consensus/raft/message.ts';
-import { type RaftNode, type Status } from '../../src/consensus/raft/node.ts';
-import { type StateMachine } from '../../src/state/state-machine.ts';
-import { openStateMachine } from '../../src/state/open-state-machine.ts';
-import { crashDisk, memoryDisk, openMemoryStore } from '../../src/storage/memory.ts';
-import { type Disk } from '../../src/storage/disk.ts';
-import { openWal } from '../../src/consensus/wal/wal.ts';
+} from '../../src/server/consensus/embedded/replicated-log.ts';
+import { type Engine } from '../../src/server/consensus/engine.ts';
+import { QedError, type ErrorCode } from '../../src/core/base/errors.ts';
+import { type Added, type Proposer } from '../../src/server/runtime/write/proposer.ts';
+import { catchUpRoutes } from '../../src/server/runtime/catch-up/catch-up-server.ts';
+import { catchUp } from '../../src/server/runtime/catch-up/catch-up.ts';
+import { type Applier } from '../../src/server/runtime/write/applier.ts';
+import { openPipeline } from '../../src/server/runtime/write/pipeline.ts';
+import { emptyTable, type MemberRecord, type MemberTable } from '../../src/server/consensus/peers/members.ts';
+import { type Peer } from '../../src/server/consensus/peers/peer.ts';
+import { noMembers, type Membership } from '../../src/server/consensus/raft/membership.ts';
+import { type Message } from '../../src/server/consensus/raft/message.ts';
+import { type RaftNode, type Status } from '../../src/server/consensus/raft/node.ts';
+import { type StateMachine } from '../../src/server/state/state-machine.ts';
+import { openStateMachine } from '../../src/server/state/open-state-machine.ts';
+import { crashDisk, memoryDisk, openMemoryStore } from '../../src/server/storage/memory.ts';
+import { type Disk } from '../../src/server/storage/disk.ts';
+import { openWal } from '../../src/server/consensus/wal/wal.ts';
 import { createFakeDisk } from '../fakes/fake-disk.ts';
 import { describeMessage } from '../raft-conformance/format-output.ts';
 import { Admission } from './admission.ts';
 import { type Invariants } from './invariants.ts';
 import { type MutationHooks } from './mutation-hooks.ts';
 import { type Environment } from './environment.ts';
-import { TABLES } from '../../src/features/tables.ts';
-import { createRouter, type PeerRouter } from '../../src/consensus/peers/peer-call.ts';
-import { type AppendRequest } from '../../src/state/request.ts';
+import { TABLES } from '../../src/server/administration/tables.ts';
+import { createRouter, type PeerRouter } from '../../src/server/consensus/peers/peer-call.ts';
+import { type AppendRequest } from '../../src/server/state/request.ts';
 
 export interface Settings extends Pick<LogOptions, 'tickMs' | 'electionTicks' | 'tail'> {
   readonly segmentBytes: number;

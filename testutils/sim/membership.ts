@@ -1,9 +1,9 @@
 // Liveness with peer admission: after any sequence of joins and removals, which some members miss,
 // any majority of the voters elects a leader and appends. Unlike in faults.ts, membership changes
 // follow the rules of the admin commands: they carry member records and never reuse an id.
-import { formatMember } from '../../src/consensus/peers/members.ts';
-import { type Change } from '../../src/consensus/raft/membership.ts';
-import { noBytes } from '../../src/consensus/raft/message.ts';
+import { formatMember } from '../../src/server/consensus/peers/members.ts';
+import { type Change } from '../../src/server/consensus/raft/membership.ts';
+import { noBytes } from '../../src/server/consensus/raft/message.ts';
 import { requestOf } from '../fixtures/records.ts';
 import { Member, type Cluster } from './member.ts';
 

@@ -1,9 +1,9 @@
 // The places where a deliberate bug can be inserted: between the simulator and the real code, and
 // in the real code itself. The bugs are in mutants.ts.
-import { type Engine } from '../../src/consensus/engine.ts';
-import { type ErrorCode } from '../../src/base/errors.ts';
-import { type Message } from '../../src/consensus/raft/message.ts';
-import { type StateMachine } from '../../src/state/state-machine.ts';
+import { type Engine } from '../../src/server/consensus/engine.ts';
+import { type ErrorCode } from '../../src/core/base/errors.ts';
+import { type Message } from '../../src/server/consensus/raft/message.ts';
+import { type StateMachine } from '../../src/server/state/state-machine.ts';
 import { type Member } from './member.ts';
 
 export interface MutationHooks {

@@ -1,6 +1,6 @@
 // Simulates the failure scenarios that the trace viewer replays. Their traces are deterministic.
 import { join } from 'node:path';
-import { MessageSpans, type MessageSpan } from '../../src/consensus/trace/message-spans.ts';
+import { MessageSpans, type MessageSpan } from '../../src/server/consensus/trace/message-spans.ts';
 import {
   formatTrace,
   isMessage,
@@ -8,8 +8,8 @@ import {
   type StateEvent,
   type Trace,
   type TraceEvent,
-} from '../../src/consensus/trace/format.ts';
-import { messageEvent, stateEvent } from '../../src/consensus/trace/raft-events.ts';
+} from '../../src/server/consensus/trace/format.ts';
+import { messageEvent, stateEvent } from '../../src/server/consensus/trace/raft-events.ts';
 import { ROOT } from '../project/sources.ts';
 import { Invariants } from './invariants.ts';
 import { type Cluster, type Member } from './member.ts';

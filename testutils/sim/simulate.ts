@@ -1,13 +1,13 @@
 // One run: a cluster, its clients and faults for a while. Then the faults end, and everything must
 // settle with nothing lost. The seed determines all of it.
-import { encodeHex } from '../../src/crypto/encoding.ts';
-import { DIGEST_BYTES } from '../../src/crypto/hash.ts';
-import { ENTRY_BYTES } from '../../src/trees/history/entry.ts';
-import { entryRuns } from '../../src/trees/history/reader.ts';
-import { formatMember } from '../../src/consensus/peers/members.ts';
-import { isJoint } from '../../src/consensus/raft/membership.ts';
-import { RaftLog } from '../../src/consensus/raft/log.ts';
-import { RaftNode } from '../../src/consensus/raft/node.ts';
+import { encodeHex } from '../../src/core/crypto/encoding.ts';
+import { DIGEST_BYTES } from '../../src/core/crypto/hash.ts';
+import { ENTRY_BYTES } from '../../src/core/trees/history/entry.ts';
+import { entryRuns } from '../../src/core/trees/history/reader.ts';
+import { formatMember } from '../../src/server/consensus/peers/members.ts';
+import { isJoint } from '../../src/server/consensus/raft/membership.ts';
+import { RaftLog } from '../../src/server/consensus/raft/log.ts';
+import { RaftNode } from '../../src/server/consensus/raft/node.ts';
 import { Invariants } from './invariants.ts';
 import { Client } from './clients.ts';
 import { clearFaults, injectFaults, matchProcesses, mostAdvanced, settleMembership } from './faults.ts';

@@ -1,6 +1,6 @@
 // What the vectors built from the reference log share. Expected results are stated by hand, never
 // taken from a verifier.
-import { type ErrorCode } from '../../src/base/errors.ts';
+import { type ErrorCode } from '../../src/core/base/errors.ts';
 import { ReferenceLog, SECRET, SEED, START, tenantKey } from '../reference/log.ts';
 
 export type Outcome = ErrorCode | null;

@@ -1,6 +1,6 @@
 // Vectors for chain queries. Forged pages have valid signatures and inclusion proofs.
 import { compact } from '../reference/compact.ts';
-import { type ChainRequest } from '../../src/protocol/proofs/chain-query.ts';
+import { type ChainRequest } from '../../src/core/protocol/proofs/chain-query.ts';
 import { START, type ReferenceEvent, type ReferenceLog } from '../reference/log.ts';
 import { caseOf, NOW, sampleLog, tenantJson, VKEY, type Outcome } from './cases.ts';
 import { type ChainJson } from '../fixtures/responses.ts';

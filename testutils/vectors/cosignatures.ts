@@ -1,6 +1,6 @@
 // The form of cosignatures.json, which record-cosignatures.ts writes.
 import { readFileSync } from 'node:fs';
-import { type MembershipJson } from '../../src/protocol/proofs/proof.ts';
+import { type MembershipJson } from '../../src/core/protocol/proofs/proof.ts';
 
 export interface CosignatureCase {
   readonly why: string;

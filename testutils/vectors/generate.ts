@@ -6,12 +6,12 @@ import {
   formatSnapshot,
   type MembershipProofJson,
   type Snapshot,
-} from '../../src/protocol/proofs/proof.ts';
-import { type ListedEntryJson } from '../../src/protocol/proofs/listed-entry.ts';
-import { concat, decodeHex, encodeHex } from '../../src/crypto/encoding.ts';
-import { nativeHash } from '../../src/crypto/hash-node.ts';
-import { inclusionProof, rootAt } from '../../src/trees/history/reader.ts';
-import { HyperTree } from '../../src/trees/hyper/tree.ts';
+} from '../../src/core/protocol/proofs/proof.ts';
+import { type ListedEntryJson } from '../../src/core/protocol/proofs/listed-entry.ts';
+import { concat, decodeHex, encodeHex } from '../../src/core/crypto/encoding.ts';
+import { nativeHash } from '../../src/core/crypto/hash-node.ts';
+import { inclusionProof, rootAt } from '../../src/core/trees/history/reader.ts';
+import { HyperTree } from '../../src/core/trees/hyper/tree.ts';
 import { deniedBelowLeaf, leafAsEvent, nodeAsEvent } from '../adversarial/forgeries/path-below-leaf.ts';
 import { GENERATORS, vectorPath } from './files.ts';
 import { signedLog } from '../fixtures/signed-log.ts';

@@ -1,5 +1,5 @@
 // Vectors for bulk membership proofs.
-import { encodeHex } from '../../src/crypto/encoding.ts';
+import { encodeHex } from '../../src/core/crypto/encoding.ts';
 import { signedLog, type SignedLog } from '../fixtures/signed-log.ts';
 import { digestOf } from '../reference/balloon.ts';
 import { rootOfPruned } from '../reference/hyper.ts';

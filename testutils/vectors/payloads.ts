@@ -1,7 +1,7 @@
 // Vectors for list responses: headers, names, and the status of each payload.
 import { compact, compactEvent } from '../reference/compact.ts';
-import { type ListQuery } from '../../src/protocol/proofs/list-proof.ts';
-import { type PayloadStatus } from '../../src/protocol/proofs/payloads.ts';
+import { type ListQuery } from '../../src/core/protocol/proofs/list-proof.ts';
+import { type PayloadStatus } from '../../src/core/protocol/proofs/payloads.ts';
 import { base64, H, hex, START, tenantKey, type ReferenceLog } from '../reference/log.ts';
 import { caseOf, NOW, sampleLog, tenantJson, VKEY, type Outcome } from './cases.ts';
 

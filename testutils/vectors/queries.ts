@@ -1,8 +1,8 @@
 // Converts the JSON queries of vectors to the verifiers' types.
-import { nativeHash } from '../../src/crypto/hash-node.ts';
-import { parseVkey } from '../../src/crypto/vkey.ts';
-import { type ReceiptQuery } from '../../src/protocol/proofs/receipt-verify.ts';
-import { tenantFromKey } from '../../src/protocol/tenant.ts';
+import { nativeHash } from '../../src/core/crypto/hash-node.ts';
+import { parseVkey } from '../../src/core/crypto/vkey.ts';
+import { type ReceiptQuery } from '../../src/core/protocol/proofs/receipt-verify.ts';
+import { tenantFromKey } from '../../src/core/protocol/tenant.ts';
 import { unhex } from '../reference/log.ts';
 import { VKEY } from './cases.ts';
 import { type makeReceiptVectors } from './receipts.ts';

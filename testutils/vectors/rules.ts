@@ -1,5 +1,5 @@
 // Vectors for label rules. The expected labels are written by hand, from the specification.
-import type { LabelRule } from '../../src/protocol/label-rules/rule.ts';
+import type { LabelRule } from '../../src/core/protocol/label-rules/rule.ts';
 
 interface Options {
   readonly given?: readonly string[];

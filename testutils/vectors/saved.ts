@@ -1,7 +1,7 @@
 // Saved proofs under trust files: past and revoked keys, anchors and quorums. Also forged receipts.
-import { encodeBase64 } from '../../src/crypto/encoding.ts';
-import { addSignatures } from '../../src/crypto/note.ts';
-import { formatLine } from '../../src/verify/saved/format.ts';
+import { encodeBase64 } from '../../src/core/crypto/encoding.ts';
+import { addSignatures } from '../../src/core/crypto/note.ts';
+import { formatLine } from '../../src/core/verify/saved/format.ts';
 import { savedMembership, savedReceipt, savedText } from '../fixtures/saved-proof.ts';
 import { signedLog, witness } from '../fixtures/signed-log.ts';
 import { digestOf } from '../reference/balloon.ts';

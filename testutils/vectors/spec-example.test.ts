@@ -5,9 +5,9 @@ import {
   verifyIncremental,
   verifyMembership,
   verifySignedSnapshot,
-} from '../../src/protocol/proofs/verify.ts';
-import { thresholdPolicy } from '../../src/crypto/policy.ts';
-import { parseVkey } from '../../src/crypto/vkey.ts';
+} from '../../src/core/protocol/proofs/verify.ts';
+import { thresholdPolicy } from '../../src/core/crypto/policy.ts';
+import { parseVkey } from '../../src/core/crypto/vkey.ts';
 import { administrators, withApi } from '../fixtures/api-client.ts';
 import { digestOf } from '../reference/balloon.ts';
 

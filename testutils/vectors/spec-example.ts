@@ -1,6 +1,6 @@
 // Regenerates the JSON blocks of the example in docs/reference/spec.md.
 import { readFileSync, writeFileSync } from 'node:fs';
-import { addSignatures } from '../../src/crypto/note.ts';
+import { addSignatures } from '../../src/core/crypto/note.ts';
 import { signedLog, witness } from '../fixtures/signed-log.ts';
 import { digestOf } from '../reference/balloon.ts';
 

@@ -1,6 +1,6 @@
 // Reads trees.json, which `npm run generate vectors` writes.
 import { readFileSync } from 'node:fs';
-import { type MembershipProofJson, type SnapshotJson } from '../../src/protocol/proofs/proof.ts';
+import { type MembershipProofJson, type SnapshotJson } from '../../src/core/protocol/proofs/proof.ts';
 import { type ListJson } from '../fixtures/responses.ts';
 
 export interface TreeVectors {

@@ -1,7 +1,7 @@
 // Vectors for the trust file and its seven rules.
-import { type ErrorCode } from '../../src/base/errors.ts';
-import { privateKeyFromSeed } from '../../src/crypto/ed25519-node.ts';
-import { createCosigner, createLogSigner, type LogSigner } from '../../src/crypto/signer.ts';
+import { type ErrorCode } from '../../src/core/base/errors.ts';
+import { privateKeyFromSeed } from '../../src/core/crypto/ed25519-node.ts';
+import { createCosigner, createLogSigner, type LogSigner } from '../../src/core/crypto/signer.ts';
 import { base64, ReferenceLog, unhex } from '../reference/log.ts';
 import { caseOf, type Outcome } from './cases.ts';
 

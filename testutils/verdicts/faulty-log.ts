@@ -7,12 +7,12 @@ import {
   type TenantKey,
   type Transport,
 } from '../../src/client/index.ts';
-import { encodeUtf8 } from '../../src/crypto/encoding.ts';
-import { nativeDigest } from '../../src/crypto/hash-node.ts';
-import { singleKey } from '../../src/http/auth.ts';
-import { decodeHeader, labelLinksOf } from '../../src/protocol/header.ts';
-import { BatchBuilder } from '../../src/state/batch-builder.ts';
-import { LabelIndex } from '../../src/state/chains/label-index.ts';
+import { encodeUtf8 } from '../../src/core/crypto/encoding.ts';
+import { nativeDigest } from '../../src/core/crypto/hash-node.ts';
+import { singleKey } from '../../src/server/http-toolkit/auth.ts';
+import { decodeHeader, labelLinksOf } from '../../src/core/protocol/header.ts';
+import { BatchBuilder } from '../../src/server/state/batch-builder.ts';
+import { LabelIndex } from '../../src/server/state/chains/label-index.ts';
 import { withShortPages } from '../adversarial/short-pages.ts';
 import { injectTransport } from '../fakes/inject-transport.ts';
 import { replaceMethod } from '../fakes/replace-method.ts';

@@ -1,6 +1,6 @@
 // A random history of a log, as plain data, and what follows from it by the specification.
 // The position of an entry is its version. Nothing here calls the product.
-import { type LabelRule } from '../../src/protocol/label-rules/rule.ts';
+import { type LabelRule } from '../../src/core/protocol/label-rules/rule.ts';
 import { type Random } from '../fixtures/random.ts';
 import { referenceLabels } from '../reference/label-rules.ts';
 

@@ -1,7 +1,7 @@
 // No verdict claims too much. Each seed builds a log that is honest or commits one fault, and reads
 // it in every way with every kind of credential. `-t 'seed 12,'` repeats one seed.
 import { QedError } from '../../src/client/index.ts';
-import { SHORTCUT } from '../../src/search/verify/chain-source.ts';
+import { SHORTCUT } from '../../src/core/search/verify/chain-source.ts';
 import { seededRandom } from '../fixtures/random.ts';
 import { seedList } from '../fixtures/seeds.ts';
 import { ask, type Answer } from './ask.ts';

@@ -3,14 +3,14 @@
 //
 // The options alone decide which checks are required. Nothing that the log serves can remove one.
 import { setTimeout } from 'node:timers/promises';
-import { decideVerdict, type VerdictStatus } from '../../../src/base/verdict.ts';
-import { hasCode, ifValid, QedError, type ErrorCode } from '../../../src/base/errors.ts';
-import { type Files } from '../../../src/storage/archive-files.ts';
-import { openTree, type Tree } from '../../../src/replay/tile-reader.ts';
-import { type Hash } from '../../../src/crypto/hash.ts';
-import { formatVkey } from '../../../src/crypto/vkey.ts';
-import { historyLost, openHead, pastOf, type Head } from '../../../src/verify/head.ts';
-import { type TrustRoot } from '../../../src/verify/trust.ts';
+import { decideVerdict, type VerdictStatus } from '../../../src/core/base/verdict.ts';
+import { hasCode, ifValid, QedError, type ErrorCode } from '../../../src/core/base/errors.ts';
+import { type Files } from '../../../src/server/storage/archive-files.ts';
+import { openTree, type Tree } from '../../../src/server/replay/tile-reader.ts';
+import { type Hash } from '../../../src/core/crypto/hash.ts';
+import { formatVkey } from '../../../src/core/crypto/vkey.ts';
+import { historyLost, openHead, pastOf, type Head } from '../../../src/core/verify/head.ts';
+import { type TrustRoot } from '../../../src/core/verify/trust.ts';
 import { type Changes } from './changes.ts';
 import { errorCheck, type Check, type CheckName } from './check-result.ts';
 import {
@@ -23,23 +23,23 @@ import {
 import { comparePublished } from './published-snapshots.ts';
 import { readSavedAudit, setAsideSavedAudit, writeSavedAudit, type SavedAudit } from './saved-state.ts';
 import { checkStateSnapshots } from './state-snapshots.ts';
-import { notCheckedBy, type StoredHeads, relateToTiles } from '../../../src/replay/stored-head.ts';
+import { notCheckedBy, type StoredHeads, relateToTiles } from '../../../src/server/replay/stored-head.ts';
 import { checkQuorum, checkStoredHead, signed } from './target.ts';
 import { compareStoredCheckpoints, readStoredCheckpoints } from './stored-checkpoints.ts';
 import { type ReplayLogOptions, replayLog, type ReplayResult } from './replay-log.ts';
 import { count, dateOf } from './format.ts';
 import { dropTally, loadTally, type Tally } from './tally.ts';
-import { emptyCounts, type PayloadCounts } from '../../../src/replay/payload-rules.ts';
-import { openPrivateReaders, type PrivateReaders } from '../../../src/archive/private-reader.ts';
+import { emptyCounts, type PayloadCounts } from '../../../src/server/replay/payload-rules.ts';
+import { openPrivateReaders, type PrivateReaders } from '../../../src/server/archive/private-reader.ts';
 import { isAccessDenied, openReplayer, READ_KEY_HINT, type Replayer, type AuditScope } from '../pass.ts';
-import { isArchiveFiles } from '../../../src/archive/open-archive.ts';
-import { openManifest, type Manifest } from '../../../src/archive/manifest.ts';
-import { MANIFEST } from '../../../src/archive/object-names.ts';
-import { readTrustedManifest } from '../../../src/archive/read/layout.ts';
-import { readHead } from '../../../src/archive/signed-notes.ts';
-import { gapCheck } from '../../../src/archive/copy-verdict.ts';
-import { cutOf, survivingSize } from '../../../src/verify/relate.ts';
-import { type Caveat } from '../../../src/verify/caveats.ts';
+import { isArchiveFiles } from '../../../src/server/archive/open-archive.ts';
+import { openManifest, type Manifest } from '../../../src/server/archive/manifest.ts';
+import { MANIFEST } from '../../../src/server/archive/object-names.ts';
+import { readTrustedManifest } from '../../../src/server/archive/read/layout.ts';
+import { readHead } from '../../../src/server/archive/signed-notes.ts';
+import { gapCheck } from '../../../src/server/archive/copy-verdict.ts';
+import { cutOf, survivingSize } from '../../../src/core/verify/relate.ts';
+import { type Caveat } from '../../../src/core/verify/caveats.ts';
 
 export interface Audit {
   readonly target: string;

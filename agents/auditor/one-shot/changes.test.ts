@@ -1,9 +1,9 @@
-import { nativeHash as hash } from '../../../src/crypto/hash-node.ts';
-import { KIND } from '../../../src/protocol/entry-kinds.ts';
-import { credentialEvent } from '../../../src/protocol/system-events/credential.ts';
-import { gatewayClaimEvent } from '../../../src/protocol/system-events/gateway-claim.ts';
-import { systemRequest } from '../../../src/state/request.ts';
-import { trustKey } from '../../../src/verify/trust.ts';
+import { nativeHash as hash } from '../../../src/core/crypto/hash-node.ts';
+import { KIND } from '../../../src/core/protocol/entry-kinds.ts';
+import { credentialEvent } from '../../../src/core/protocol/system-events/credential.ts';
+import { gatewayClaimEvent } from '../../../src/core/protocol/system-events/gateway-claim.ts';
+import { systemRequest } from '../../../src/server/state/request.ts';
+import { trustKey } from '../../../src/core/verify/trust.ts';
 import { filesOfLog } from '../../../testutils/fakes/memory-files.ts';
 import { payloadRequest } from '../../../testutils/fixtures/records.ts';
 import { erasureOf, retention, salt } from '../../../testutils/fixtures/replay-inputs.ts';

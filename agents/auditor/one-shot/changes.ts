@@ -1,7 +1,7 @@
 // Lists the administrative changes of a log. The audit state keeps only their versions, so every
 // audit verifies what it lists against its own checkpoint.
-import { bundleEnd, bundleStart } from '../../../src/archive/chunks.ts';
-import { eventsIn, type PrivateSource } from '../../../src/archive/private-source.ts';
+import { bundleEnd, bundleStart } from '../../../src/server/archive/chunks.ts';
+import { eventsIn, type PrivateSource } from '../../../src/server/archive/private-source.ts';
 import { changeTypeOf, createDescriber, type Change, type ChangeType } from './describe-change.ts';
 import { count } from './format.ts';
 

@@ -1,7 +1,7 @@
 // The result of one check in an audit.
-import { type Evidence } from '../../../src/verify/evidence/evidence.ts';
-import { checkFromError, type CheckResult } from '../../../src/base/verdict.ts';
-import { QedError } from '../../../src/base/errors.ts';
+import { type Evidence } from '../../../src/core/verify/evidence/evidence.ts';
+import { checkFromError, type CheckResult } from '../../../src/core/base/verdict.ts';
+import { QedError } from '../../../src/core/base/errors.ts';
 
 export type CheckName =
   | 'signature'

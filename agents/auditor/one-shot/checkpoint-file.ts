@@ -1,11 +1,11 @@
 // Presents a saved checkpoint as a source of comparison.
 import { open } from 'node:fs/promises';
-import { CHECKPOINT } from '../../../src/archive/signed-notes.ts';
-import { QedError, reasonOf } from '../../../src/base/errors.ts';
-import { fieldOf } from '../../../src/base/json.ts';
-import { decodeJson, decodeTextFile, encodeUtf8 } from '../../../src/crypto/encoding.ts';
-import { type File } from '../../../src/storage/archive-files.ts';
-import { startsProof } from '../../../src/verify/saved/format.ts';
+import { CHECKPOINT } from '../../../src/server/archive/signed-notes.ts';
+import { QedError, reasonOf } from '../../../src/core/base/errors.ts';
+import { fieldOf } from '../../../src/core/base/json.ts';
+import { decodeJson, decodeTextFile, encodeUtf8 } from '../../../src/core/crypto/encoding.ts';
+import { type File } from '../../../src/server/storage/archive-files.ts';
+import { startsProof } from '../../../src/core/verify/saved/format.ts';
 import { type ExternalSource } from './external-checkpoints.ts';
 
 /** Only the first line of a saved proof is needed, and an export can be larger than memory. */

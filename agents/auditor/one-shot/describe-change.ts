@@ -1,17 +1,24 @@
 // Words system events for non-specialists. Fields are picked one by one, because payloads also
 // hold salts and key hashes.
-import { encodeHex, equalBytes } from '../../../src/crypto/encoding.ts';
-import { KIND, SYSTEM_EVENT_NAMES, type SystemEventName } from '../../../src/protocol/entry-kinds.ts';
-import { credentialEvent, type CredentialChange } from '../../../src/protocol/system-events/credential.ts';
-import { countVersions, erasureEvent, type Erasure } from '../../../src/protocol/system-events/erasure.ts';
-import { gatewayClaimEvent } from '../../../src/protocol/system-events/gateway-claim.ts';
-import { rulesEvent } from '../../../src/protocol/system-events/label-rules.ts';
-import { type RetentionPolicy, type RuleSet } from '../../../src/protocol/system-events/log-view.ts';
-import { recoveryEvent, type Recovery } from '../../../src/protocol/system-events/recovery.ts';
-import { formatKeepUntil, retentionEvent } from '../../../src/protocol/system-events/retention.ts';
-import { DEFAULT_TENANT_ID } from '../../../src/protocol/tenant.ts';
-import { parseWriter } from '../../../src/protocol/writer-identity.ts';
-import { type ReplayedEvent } from '../../../src/replay/events.ts';
+import { encodeHex, equalBytes } from '../../../src/core/crypto/encoding.ts';
+import { KIND, SYSTEM_EVENT_NAMES, type SystemEventName } from '../../../src/core/protocol/entry-kinds.ts';
+import {
+  credentialEvent,
+  type CredentialChange,
+} from '../../../src/core/protocol/system-events/credential.ts';
+import {
+  countVersions,
+  erasureEvent,
+  type Erasure,
+} from '../../../src/core/protocol/system-events/erasure.ts';
+import { gatewayClaimEvent } from '../../../src/core/protocol/system-events/gateway-claim.ts';
+import { rulesEvent } from '../../../src/core/protocol/system-events/label-rules.ts';
+import { type RetentionPolicy, type RuleSet } from '../../../src/core/protocol/system-events/log-view.ts';
+import { recoveryEvent, type Recovery } from '../../../src/core/protocol/system-events/recovery.ts';
+import { formatKeepUntil, retentionEvent } from '../../../src/core/protocol/system-events/retention.ts';
+import { DEFAULT_TENANT_ID } from '../../../src/core/protocol/tenant.ts';
+import { parseWriter } from '../../../src/core/protocol/writer-identity.ts';
+import { type ReplayedEvent } from '../../../src/server/replay/events.ts';
 import { count, spanOf } from './format.ts';
 
 /** A report lists every other type of system event, so a new type needs a wording below. */

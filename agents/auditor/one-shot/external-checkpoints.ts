@@ -1,22 +1,22 @@
 // Verifies checkpoints from nodes, stores, sinks and archives against the audited tree. One
 // signature over a different history proves a fork.
-import { type Files } from '../../../src/storage/archive-files.ts';
-import { proveInsideBatch } from '../../../src/replay/batch-end.ts';
-import { describeCheckpoint } from '../../../src/replay/log-source.ts';
-import { continuedBatch } from '../../../src/replay/public-rules.ts';
-import { tileSource } from '../../../src/replay/tile-source.ts';
-import { openTree, type Tree } from '../../../src/replay/tile-reader.ts';
-import { type Hash } from '../../../src/crypto/hash.ts';
-import { nativeVerify } from '../../../src/crypto/ed25519-node.ts';
-import { type TrustRoot } from '../../../src/verify/trust.ts';
-import { QedError } from '../../../src/base/errors.ts';
+import { type Files } from '../../../src/server/storage/archive-files.ts';
+import { proveInsideBatch } from '../../../src/server/replay/batch-end.ts';
+import { describeCheckpoint } from '../../../src/server/replay/log-source.ts';
+import { continuedBatch } from '../../../src/server/replay/public-rules.ts';
+import { tileSource } from '../../../src/server/replay/tile-source.ts';
+import { openTree, type Tree } from '../../../src/server/replay/tile-reader.ts';
+import { type Hash } from '../../../src/core/crypto/hash.ts';
+import { nativeVerify } from '../../../src/core/crypto/ed25519-node.ts';
+import { type TrustRoot } from '../../../src/core/verify/trust.ts';
+import { QedError } from '../../../src/core/base/errors.ts';
 import { errorCheck, type Check, type CheckName } from './check-result.ts';
 import { count } from './format.ts';
-import { openHead, type Head, historyLost } from '../../../src/verify/head.ts';
-import { CHECKPOINT, readNote } from '../../../src/archive/signed-notes.ts';
-import { unlessLost } from '../../../src/storage/sealed/gaps.ts';
-import { relateToTiles } from '../../../src/replay/stored-head.ts';
-import { isRevoked, keyChangeError } from '../../../src/verify/relate.ts';
+import { openHead, type Head, historyLost } from '../../../src/core/verify/head.ts';
+import { CHECKPOINT, readNote } from '../../../src/server/archive/signed-notes.ts';
+import { unlessLost } from '../../../src/server/storage/sealed/gaps.ts';
+import { relateToTiles } from '../../../src/server/replay/stored-head.ts';
+import { isRevoked, keyChangeError } from '../../../src/core/verify/relate.ts';
 import { NEW_STATE_HINT } from '../pass.ts';
 
 export interface ExternalSource {

@@ -3,12 +3,12 @@ import { filesOfLog } from '../../../testutils/fakes/memory-files.ts';
 import { signedTreeOf } from '../../../testutils/fixtures/log-source.ts';
 import { payloadRequest } from '../../../testutils/fixtures/records.ts';
 import { NATIVE, signedLog } from '../../../testutils/fixtures/signed-log.ts';
-import { encodeUtf8 } from '../../../src/crypto/encoding.ts';
-import { nativeHash as hash } from '../../../src/crypto/hash-node.ts';
-import { rootAt } from '../../../src/trees/history/reader.ts';
-import { verifyEvidence } from '../../../src/verify/evidence/verify.ts';
+import { encodeUtf8 } from '../../../src/core/crypto/encoding.ts';
+import { nativeHash as hash } from '../../../src/core/crypto/hash-node.ts';
+import { rootAt } from '../../../src/core/trees/history/reader.ts';
+import { verifyEvidence } from '../../../src/core/verify/evidence/verify.ts';
 import { comparePublished } from './published-snapshots.ts';
-import { trustKey } from '../../../src/verify/trust.ts';
+import { trustKey } from '../../../src/core/verify/trust.ts';
 
 const log = signedLog([payloadRequest(['a']), payloadRequest(['b'])]);
 const [first, second] = [0, 1].map(log.signedSnapshot);

@@ -1,18 +1,18 @@
 // Verifies every snapshot of a node, store or sink against the replayed tree.
-import { QedError } from '../../../src/base/errors.ts';
-import { fieldOf } from '../../../src/base/json.ts';
-import { nativeVerify } from '../../../src/crypto/ed25519-node.ts';
-import { decodeJson, equalBytes } from '../../../src/crypto/encoding.ts';
-import { parseLine } from '../../../src/gossip/snapshots.ts';
-import { parseSignedSnapshot, type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
-import { checkSignedSnapshot } from '../../../src/protocol/proofs/verify.ts';
-import { contradict } from '../../../src/protocol/snapshot-conflicts.ts';
-import { type AuditReplica } from '../../../src/replay/audit-replica.ts';
-import { type Files } from '../../../src/storage/archive-files.ts';
+import { QedError } from '../../../src/core/base/errors.ts';
+import { fieldOf } from '../../../src/core/base/json.ts';
+import { nativeVerify } from '../../../src/core/crypto/ed25519-node.ts';
+import { decodeJson, equalBytes } from '../../../src/core/crypto/encoding.ts';
+import { parseLine } from '../../../src/server/gossip/snapshots.ts';
+import { parseSignedSnapshot, type SignedSnapshot } from '../../../src/core/protocol/proofs/proof.ts';
+import { checkSignedSnapshot } from '../../../src/core/protocol/proofs/verify.ts';
+import { contradict } from '../../../src/core/protocol/snapshot-conflicts.ts';
+import { type AuditReplica } from '../../../src/server/replay/audit-replica.ts';
+import { type Files } from '../../../src/server/storage/archive-files.ts';
 import { errorCheck, type Check } from './check-result.ts';
 import { checkExtended, type CompareOptions, type ExternalSource } from './external-checkpoints.ts';
 import { count } from './format.ts';
-import { forkEvidence } from '../../../src/verify/relate.ts';
+import { forkEvidence } from '../../../src/core/verify/relate.ts';
 
 const PAGE = 256;
 const name = 'snapshots';

@@ -1,19 +1,19 @@
 // Runs the pass of `qed audit` and reports its outcome as checks.
-import { openNewestTree } from '../../../src/archive/newest-tree.ts';
-import { type PrivateReaders } from '../../../src/archive/private-reader.ts';
-import { checkErased, eventsIn, type PrivateSource } from '../../../src/archive/private-source.ts';
-import { payloadsCheck, type PayloadCounts } from '../../../src/replay/payload-rules.ts';
-import { type SignedHead } from '../../../src/replay/log-source.ts';
+import { openNewestTree } from '../../../src/server/archive/newest-tree.ts';
+import { type PrivateReaders } from '../../../src/server/archive/private-reader.ts';
+import { checkErased, eventsIn, type PrivateSource } from '../../../src/server/archive/private-source.ts';
+import { payloadsCheck, type PayloadCounts } from '../../../src/server/replay/payload-rules.ts';
+import { type SignedHead } from '../../../src/server/replay/log-source.ts';
 import {
   describeViolation,
   implicatesLog,
   type Rule,
   type Violation,
-} from '../../../src/replay/public-rules.ts';
-import { type Progress } from '../../../src/replay/replay.ts';
-import { type Tree } from '../../../src/replay/tile-reader.ts';
-import { verifyTiles } from '../../../src/replay/verify-tiles.ts';
-import { type Files } from '../../../src/storage/archive-files.ts';
+} from '../../../src/server/replay/public-rules.ts';
+import { type Progress } from '../../../src/server/replay/replay.ts';
+import { type Tree } from '../../../src/server/replay/tile-reader.ts';
+import { verifyTiles } from '../../../src/server/replay/verify-tiles.ts';
+import { type Files } from '../../../src/server/storage/archive-files.ts';
 import { type AuditScope, type Replayer } from '../pass.ts';
 import { readChanges, type Changes } from './changes.ts';
 import { type CheckName, errorCheck, type Check } from './check-result.ts';

@@ -1,9 +1,9 @@
 // Audits that keep their state, and still read every file of a live archive.
-import { archiveFiles } from '../../../src/archive/open-archive.ts';
-import { nativeHash as hash } from '../../../src/crypto/hash-node.ts';
-import { eraseEvents } from '../../../src/features/erasure/service.ts';
-import { setRetention } from '../../../src/features/retention/service.ts';
-import { parseTrust } from '../../../src/verify/trust.ts';
+import { archiveFiles } from '../../../src/server/archive/open-archive.ts';
+import { nativeHash as hash } from '../../../src/core/crypto/hash-node.ts';
+import { eraseEvents } from '../../../src/server/administration/erasure/service.ts';
+import { setRetention } from '../../../src/server/administration/retention/service.ts';
+import { parseTrust } from '../../../src/core/verify/trust.ts';
 import { memoryObjectStore } from '../../../testutils/fakes/memory-object-store.ts';
 import { fill, SEGMENTS } from '../../../testutils/fixtures/damaged-log.ts';
 import { add, withTestCluster } from '../../../testutils/fixtures/servers.ts';

@@ -3,11 +3,11 @@ import { readFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { QedError, reasonOf } from '../../../src/base/errors.ts';
-import { writeFileAtomic } from '../../../src/base/atomic-file.ts';
+import { QedError, reasonOf } from '../../../src/core/base/errors.ts';
+import { writeFileAtomic } from '../../../src/core/base/atomic-file.ts';
 import { CHANGES_PER_TYPE_MAX } from './changes.ts';
 import { CHANGE_TYPES } from './describe-change.ts';
-import { parseStored } from '../../../src/base/json.ts';
+import { parseStored } from '../../../src/core/base/json.ts';
 
 const size = z.int().min(0);
 export const changeIndexSchema = z.strictObject({

@@ -1,9 +1,9 @@
 // Presents a publisher's file or SQLite sink as a source of comparison.
-import { CHECKPOINT } from '../../../src/archive/signed-notes.ts';
-import { encodeUtf8 } from '../../../src/crypto/encoding.ts';
-import { parseLine } from '../../../src/gossip/snapshots.ts';
-import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
-import { type File } from '../../../src/storage/archive-files.ts';
+import { CHECKPOINT } from '../../../src/server/archive/signed-notes.ts';
+import { encodeUtf8 } from '../../../src/core/crypto/encoding.ts';
+import { parseLine } from '../../../src/server/gossip/snapshots.ts';
+import { type SignedSnapshot } from '../../../src/core/protocol/proofs/proof.ts';
+import { type File } from '../../../src/server/storage/archive-files.ts';
 import { readSink, type StoredSink } from '../../publisher/read-sink.ts';
 import { type ExternalSource } from './external-checkpoints.ts';
 

@@ -6,10 +6,10 @@ import { payloadRequest } from '../../../testutils/fixtures/records.ts';
 import { signedLog } from '../../../testutils/fixtures/signed-log.ts';
 import { manifestIn } from '../../../testutils/fixtures/store-contents.ts';
 import { append, openState, START } from '../../../testutils/fixtures/test-state.ts';
-import { encodeManifest, refOf } from '../../../src/archive/manifest.ts';
-import { ID_RANDOM_BYTES, MANIFEST, objectName } from '../../../src/archive/object-names.ts';
-import { archiveFiles } from '../../../src/archive/open-archive.ts';
-import { exportSnapshot } from '../../../src/state/snapshot/export.ts';
+import { encodeManifest, refOf } from '../../../src/server/archive/manifest.ts';
+import { ID_RANDOM_BYTES, MANIFEST, objectName } from '../../../src/server/archive/object-names.ts';
+import { archiveFiles } from '../../../src/server/archive/open-archive.ts';
+import { exportSnapshot } from '../../../src/server/state/snapshot/export.ts';
 
 const log = signedLog([payloadRequest(['a']), payloadRequest(['b'])], { timeOf: () => START });
 

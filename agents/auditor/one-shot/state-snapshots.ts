@@ -4,20 +4,20 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { openSnapshots, type ArchivedSnapshots } from '../../../src/archive/snapshots.ts';
-import { type ObjectStore } from '../../../src/archive/store/object-store.ts';
-import { treesBudget } from '../../../src/base/memory/machine.ts';
-import { equalBytes } from '../../../src/crypto/encoding.ts';
-import { type Verifier } from '../../../src/crypto/vkey.ts';
-import { TABLES } from '../../../src/features/tables.ts';
-import { stateOnDisk } from '../../../src/node/startup/data-directory.ts';
-import { type AuditReplica } from '../../../src/replay/audit-replica.ts';
-import { openStateMachine } from '../../../src/state/open-state-machine.ts';
-import { invalidSnapshot } from '../../../src/state/snapshot/format.ts';
-import { completeSnapshot, unpackSnapshot } from '../../../src/state/snapshot/install.ts';
-import { openLevelStore } from '../../../src/storage/level.ts';
-import { storeError } from '../../../src/storage/level-errors.ts';
-import { rootAt } from '../../../src/trees/history/reader.ts';
+import { openSnapshots, type ArchivedSnapshots } from '../../../src/server/archive/snapshots.ts';
+import { type ObjectStore } from '../../../src/server/archive/store/object-store.ts';
+import { treesBudget } from '../../../src/core/base/memory/machine.ts';
+import { equalBytes } from '../../../src/core/crypto/encoding.ts';
+import { type Verifier } from '../../../src/core/crypto/vkey.ts';
+import { TABLES } from '../../../src/server/administration/tables.ts';
+import { stateOnDisk } from '../../../src/server/runtime/startup/data-directory.ts';
+import { type AuditReplica } from '../../../src/server/replay/audit-replica.ts';
+import { openStateMachine } from '../../../src/server/state/open-state-machine.ts';
+import { invalidSnapshot } from '../../../src/server/state/snapshot/format.ts';
+import { completeSnapshot, unpackSnapshot } from '../../../src/server/state/snapshot/install.ts';
+import { openLevelStore } from '../../../src/server/storage/level.ts';
+import { storeError } from '../../../src/server/storage/level-errors.ts';
+import { rootAt } from '../../../src/core/trees/history/reader.ts';
 import { errorCheck, type Check } from './check-result.ts';
 
 export interface StateSnapshotOptions {

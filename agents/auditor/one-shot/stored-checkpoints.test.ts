@@ -3,13 +3,13 @@ import { memoryObjectStore } from '../../../testutils/fakes/memory-object-store.
 import { signedTreeOf } from '../../../testutils/fixtures/log-source.ts';
 import { payloadRequest } from '../../../testutils/fixtures/records.ts';
 import { signedLog } from '../../../testutils/fixtures/signed-log.ts';
-import { checkpointName } from '../../../src/archive/object-names.ts';
-import { type ObjectStore } from '../../../src/archive/store/object-store.ts';
-import { encodeUtf8 } from '../../../src/crypto/encoding.ts';
-import { nativeHash as hash } from '../../../src/crypto/hash-node.ts';
-import { type Tree } from '../../../src/replay/tile-reader.ts';
-import { GapError } from '../../../src/storage/sealed/gaps.ts';
-import { trustKey } from '../../../src/verify/trust.ts';
+import { checkpointName } from '../../../src/server/archive/object-names.ts';
+import { type ObjectStore } from '../../../src/server/archive/store/object-store.ts';
+import { encodeUtf8 } from '../../../src/core/crypto/encoding.ts';
+import { nativeHash as hash } from '../../../src/core/crypto/hash-node.ts';
+import { type Tree } from '../../../src/server/replay/tile-reader.ts';
+import { GapError } from '../../../src/server/storage/sealed/gaps.ts';
+import { trustKey } from '../../../src/core/verify/trust.ts';
 import { compareStoredCheckpoints, readStoredCheckpoints } from './stored-checkpoints.ts';
 
 const log = signedLog([payloadRequest(['a']), payloadRequest(['b'])]);

@@ -4,19 +4,19 @@
 // A lock protects a version, not a name: whoever writes to the bucket can cover it with a newer
 // version or a delete marker. So every version is read, and an audit that cannot list them is
 // incomplete.
-import { CHECKPOINTS } from '../../../src/archive/object-names.ts';
-import { type ObjectStore, type ObjectVersion } from '../../../src/archive/store/object-store.ts';
-import { createConcurrencyLimiter } from '../../../src/base/concurrency-limit.ts';
-import { QedError } from '../../../src/base/errors.ts';
-import { nativeVerify } from '../../../src/crypto/ed25519-node.ts';
-import { decodeUtf8 } from '../../../src/crypto/encoding.ts';
-import { openHead, type Head } from '../../../src/verify/head.ts';
-import { type TrustRoot } from '../../../src/verify/trust.ts';
+import { CHECKPOINTS } from '../../../src/server/archive/object-names.ts';
+import { type ObjectStore, type ObjectVersion } from '../../../src/server/archive/store/object-store.ts';
+import { createConcurrencyLimiter } from '../../../src/core/base/concurrency-limit.ts';
+import { QedError } from '../../../src/core/base/errors.ts';
+import { nativeVerify } from '../../../src/core/crypto/ed25519-node.ts';
+import { decodeUtf8 } from '../../../src/core/crypto/encoding.ts';
+import { openHead, type Head } from '../../../src/core/verify/head.ts';
+import { type TrustRoot } from '../../../src/core/verify/trust.ts';
 import { errorCheck, type Check } from './check-result.ts';
 import { checkExtended, type CompareOptions } from './external-checkpoints.ts';
 import { count, dateOf } from './format.ts';
-import { cutOf } from '../../../src/verify/relate.ts';
-import { type Caveat, type UntrustedCause } from '../../../src/verify/caveats.ts';
+import { cutOf } from '../../../src/core/verify/relate.ts';
+import { type Caveat, type UntrustedCause } from '../../../src/core/verify/caveats.ts';
 
 interface StoredCheckpoint extends ObjectVersion {
   readonly head: Head;

@@ -1,13 +1,13 @@
 // What `qed audit` collects while it reads a log. The tally is saved in the replica's database
 // after every segment, so that an interrupted audit continues there and reports the whole.
 import { z } from 'zod';
-import { decodeJson, encodeHex, encodeUtf8 } from '../../../src/crypto/encoding.ts';
-import { KIND } from '../../../src/protocol/entry-kinds.ts';
-import { type AuditReplica } from '../../../src/replay/audit-replica.ts';
-import { timeOf } from '../../../src/replay/public-rules.ts';
-import { type Progress } from '../../../src/replay/replay.ts';
-import { type Tree } from '../../../src/replay/tile-reader.ts';
-import { ENTRY_BYTES, ENTRY_KIND_AT } from '../../../src/trees/history/entry.ts';
+import { decodeJson, encodeHex, encodeUtf8 } from '../../../src/core/crypto/encoding.ts';
+import { KIND } from '../../../src/core/protocol/entry-kinds.ts';
+import { type AuditReplica } from '../../../src/server/replay/audit-replica.ts';
+import { timeOf } from '../../../src/server/replay/public-rules.ts';
+import { type Progress } from '../../../src/server/replay/replay.ts';
+import { type Tree } from '../../../src/server/replay/tile-reader.ts';
+import { ENTRY_BYTES, ENTRY_KIND_AT } from '../../../src/core/trees/history/entry.ts';
 import { indexChange } from './changes.ts';
 import { changeIndexSchema } from './saved-state.ts';
 

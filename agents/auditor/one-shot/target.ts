@@ -1,11 +1,11 @@
 // Checks the audited checkpoint.
-import { nativeVerify } from '../../../src/crypto/ed25519-node.ts';
-import { formatVkey } from '../../../src/crypto/vkey.ts';
+import { nativeVerify } from '../../../src/core/crypto/ed25519-node.ts';
+import { formatVkey } from '../../../src/core/crypto/vkey.ts';
 import { errorCheck, type Check } from './check-result.ts';
 import { count, dateOf } from './format.ts';
-import { checkPolicy, type Policy } from '../../../src/crypto/policy.ts';
-import { type HeadComparison } from '../../../src/replay/stored-head.ts';
-import { type Head } from '../../../src/verify/head.ts';
+import { checkPolicy, type Policy } from '../../../src/core/crypto/policy.ts';
+import { type HeadComparison } from '../../../src/server/replay/stored-head.ts';
+import { type Head } from '../../../src/core/verify/head.ts';
 
 export function checkQuorum({ note }: Head, policy: Policy): Check {
   const { cosignatures, quorumTime } = checkPolicy(note, policy, nativeVerify);

@@ -1,14 +1,14 @@
 // Alerts are signed, deduplicated and delivered to each receiver independently.
-import { parseVkey, type Verifier } from '../../../src/crypto/vkey.ts';
+import { parseVkey, type Verifier } from '../../../src/core/crypto/vkey.ts';
 import { type Transport } from '../../../src/client/transport/transport.ts';
-import { memoryDisk, openMemoryStore, type MemoryDisk } from '../../../src/storage/memory.ts';
+import { memoryDisk, openMemoryStore, type MemoryDisk } from '../../../src/server/storage/memory.ts';
 import { alertUrl, openAlerts, signAlert, type Alert, type Alerts } from './alerts.ts';
 import { openAgentIdentity } from '../identity.ts';
 import { codeOf } from '../../../testutils/fixtures/error-code.ts';
 import { keyOfSeed } from '../../../testutils/fixtures/signed-log.ts';
 import { withTempDir } from '../../../testutils/fixtures/temp.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
-import { openNote } from '../../../src/crypto/note.ts';
+import { openNote } from '../../../src/core/crypto/note.ts';
 
 const identity = openAgentIdentity(undefined, 'monitor0');
 

@@ -11,18 +11,18 @@
 // The request body is { alert, note }. `note` is a signed note containing "qed alert v1", a newline
 // and the alert as one line of JSON. `alert` is an unsigned copy for receivers that do not verify.
 import { type KeyObject } from 'node:crypto';
-import { trimTrailingSlashes } from '../../../src/base/address.ts';
-import { httpRequest, requireSuccess } from '../../../src/base/http/http-client.ts';
-import { Mutex } from '../../../src/base/mutex.ts';
-import { sign } from '../../../src/crypto/ed25519-node.ts';
-import { encodeUtf8 } from '../../../src/crypto/encoding.ts';
-import { formatNote } from '../../../src/crypto/note.ts';
-import { type Verifier } from '../../../src/crypto/vkey.ts';
-import { type ErrorCode } from '../../../src/base/errors.ts';
+import { trimTrailingSlashes } from '../../../src/core/base/address.ts';
+import { httpRequest, requireSuccess } from '../../../src/core/base/http/http-client.ts';
+import { Mutex } from '../../../src/core/base/mutex.ts';
+import { sign } from '../../../src/core/crypto/ed25519-node.ts';
+import { encodeUtf8 } from '../../../src/core/crypto/encoding.ts';
+import { formatNote } from '../../../src/core/crypto/note.ts';
+import { type Verifier } from '../../../src/core/crypto/vkey.ts';
+import { type ErrorCode } from '../../../src/core/base/errors.ts';
 import { type Transport } from '../../../src/client/transport/transport.ts';
-import { alertText } from '../../../src/protocol/alert-note.ts';
-import { openMemoryStore } from '../../../src/storage/memory.ts';
-import { type Store } from '../../../src/storage/store.ts';
+import { alertText } from '../../../src/core/protocol/alert-note.ts';
+import { openMemoryStore } from '../../../src/server/storage/memory.ts';
+import { type Store } from '../../../src/server/storage/store.ts';
 import { startDeliveryWorker } from '../delivery/delivery-worker.ts';
 import { type AgentIdentity } from '../identity.ts';
 import { openQueue, type Queue } from '../delivery/queue.ts';

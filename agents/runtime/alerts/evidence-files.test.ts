@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { writeFileAtomicSync } from '../../../src/base/atomic-file.ts';
+import { writeFileAtomicSync } from '../../../src/core/base/atomic-file.ts';
 import { withTempDir } from '../../../testutils/fixtures/temp.ts';
 import { openEvidence } from './evidence-files.ts';
 

@@ -4,10 +4,10 @@
 // only record, so cases survive restarts and acknowledging needs only write access.
 import { appendFileSync, existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { makeDirectorySync } from '../../../src/base/make-directory.ts';
-import { writeFileAtomicSync } from '../../../src/base/atomic-file.ts';
-import { encodeHex, encodeUtf8 } from '../../../src/crypto/encoding.ts';
-import { nativeHash } from '../../../src/crypto/hash-node.ts';
+import { makeDirectorySync } from '../../../src/core/base/make-directory.ts';
+import { writeFileAtomicSync } from '../../../src/core/base/atomic-file.ts';
+import { encodeHex, encodeUtf8 } from '../../../src/core/crypto/encoding.ts';
+import { nativeHash } from '../../../src/core/crypto/hash-node.ts';
 import { type AlertInput, type AlertKind } from './alerts.ts';
 
 export interface EvidenceFiles {

@@ -1,4 +1,4 @@
-import { openMemoryStore } from '../../../src/storage/memory.ts';
+import { openMemoryStore } from '../../../src/server/storage/memory.ts';
 import { type AlertInput } from './alerts.ts';
 import { watchConditions } from './conditions.ts';
 import { openRunRecord } from './run-record.ts';

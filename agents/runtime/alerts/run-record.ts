@@ -3,8 +3,8 @@
 // Failing conditions keep the part of their delay that has passed. Other checks, such as that for a
 // silent log, need an uninterrupted run to notice a failure, so repeated crashes are an alert too.
 import { z } from 'zod';
-import { decodeJson, encodeUtf8 } from '../../../src/crypto/encoding.ts';
-import { put, type Store } from '../../../src/storage/store.ts';
+import { decodeJson, encodeUtf8 } from '../../../src/core/crypto/encoding.ts';
+import { put, type Store } from '../../../src/server/storage/store.ts';
 import { type Alerts } from './alerts.ts';
 import { BACKLOG_MS, type Waited } from './conditions.ts';
 

@@ -1,7 +1,7 @@
 // Tests the queue and delivery workers: ordering, persistent cursors, failure isolation and
 // overflow.
-import { decodeUtf8, encodeUtf8 } from '../../../src/crypto/encoding.ts';
-import { memoryDisk, openMemoryStore, type MemoryDisk } from '../../../src/storage/memory.ts';
+import { decodeUtf8, encodeUtf8 } from '../../../src/core/crypto/encoding.ts';
+import { memoryDisk, openMemoryStore, type MemoryDisk } from '../../../src/server/storage/memory.ts';
 import { startDeliveryWorker, type DeliveryWorker, type DeliveryWorkerOptions } from './delivery-worker.ts';
 import { openQueue, type Queue } from './queue.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';

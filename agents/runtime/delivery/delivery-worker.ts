@@ -1,11 +1,11 @@
 // Delivers a queue to one receiver in order and at least once, retrying indefinitely. Workers are
 // independent. The cursor is persisted after delivery, so a crash in between repeats the last
 // batch.
-import { sleep } from '../../../src/base/sleep.ts';
-import { backoffMs } from '../../../src/base/retry.ts';
-import { encodeU64, encodeUtf8, concat, readU64 } from '../../../src/crypto/encoding.ts';
-import { type Row } from '../../../src/storage/numbered-rows.ts';
-import { put, type Store } from '../../../src/storage/store.ts';
+import { sleep } from '../../../src/core/base/sleep.ts';
+import { backoffMs } from '../../../src/core/base/retry.ts';
+import { encodeU64, encodeUtf8, concat, readU64 } from '../../../src/core/crypto/encoding.ts';
+import { type Row } from '../../../src/server/storage/numbered-rows.ts';
+import { put, type Store } from '../../../src/server/storage/store.ts';
 import { type Queue } from './queue.ts';
 
 export interface DeliveryWorkerOptions {

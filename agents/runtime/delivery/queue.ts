@@ -1,9 +1,9 @@
 // A bounded queue of numbered items in a Store. Each reader has its own cursor. Appended items
 // survive a process crash.
 import { EventEmitter, once } from 'node:events';
-import { Mutex } from '../../../src/base/mutex.ts';
-import { edgeOf, rowKey, rowsOf, type Row } from '../../../src/storage/numbered-rows.ts';
-import { del, put, type Store, type Write } from '../../../src/storage/store.ts';
+import { Mutex } from '../../../src/core/base/mutex.ts';
+import { edgeOf, rowKey, rowsOf, type Row } from '../../../src/server/storage/numbered-rows.ts';
+import { del, put, type Store, type Write } from '../../../src/server/storage/store.ts';
 
 export interface Queue {
   /** The number of the next item. There are no gaps. */

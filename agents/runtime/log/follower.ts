@@ -3,11 +3,11 @@
 //
 // A rollback is `stale`, not tampering, because an old snapshot is authentic. Appending different
 // events to it would produce conflicting heads.
-import { type QedError } from '../../../src/base/errors.ts';
-import { repeat, sleep } from '../../../src/base/sleep.ts';
-import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
-import { openSnapshot, type SnapshotHead } from '../../../src/verify/snapshot-head.ts';
-import { signedSize } from '../../../src/verify/tracker.ts';
+import { type QedError } from '../../../src/core/base/errors.ts';
+import { repeat, sleep } from '../../../src/core/base/sleep.ts';
+import { type SignedSnapshot } from '../../../src/core/protocol/proofs/proof.ts';
+import { openSnapshot, type SnapshotHead } from '../../../src/core/verify/snapshot-head.ts';
+import { signedSize } from '../../../src/core/verify/tracker.ts';
 import { type Agent } from '../agent.ts';
 import { declareHeadChecks, POLL_OVERDUE_MS } from '../readiness.ts';
 import { HeadTracker } from '../snapshots/head-tracker.ts';

@@ -1,6 +1,6 @@
 // Tests the classification of valid, missing and invalid responses and local failures.
-import { QedError, type ErrorCode } from '../../../src/base/errors.ts';
-import { encodeUtf8 } from '../../../src/crypto/encoding.ts';
+import { QedError, type ErrorCode } from '../../../src/core/base/errors.ts';
+import { encodeUtf8 } from '../../../src/core/crypto/encoding.ts';
 import { type Transport } from '../../../src/client/transport/transport.ts';
 import { createSnapshotSource } from './snapshot-source.ts';
 import { createLogClient, remoteError, type LogClient } from './log-client.ts';

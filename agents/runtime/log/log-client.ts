@@ -1,13 +1,13 @@
 // The agents' HTTP client for the log, with failover between nodes. Responses are not verified
 // here.
-import { parseSignedSnapshot, type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
-import { encodeHex, encodeUtf8 } from '../../../src/crypto/encoding.ts';
-import { QedError } from '../../../src/base/errors.ts';
-import { formatTilePath, type TileName } from '../../../src/trees/history/tlog-tiles.ts';
+import { parseSignedSnapshot, type SignedSnapshot } from '../../../src/core/protocol/proofs/proof.ts';
+import { encodeHex, encodeUtf8 } from '../../../src/core/crypto/encoding.ts';
+import { QedError } from '../../../src/core/base/errors.ts';
+import { formatTilePath, type TileName } from '../../../src/core/trees/history/tlog-tiles.ts';
 import { type ApiRequest, type Caller } from '../../../src/client/transport/request-retry.ts';
 import { type TransportResponse } from '../../../src/client/transport/transport.ts';
 import { type SnapshotSource } from './snapshot-source.ts';
-import { type Files } from '../../../src/storage/archive-files.ts';
+import { type Files } from '../../../src/server/storage/archive-files.ts';
 
 export interface LogClient {
   /** The newest snapshot, or undefined while the log is empty. */

@@ -1,6 +1,6 @@
 // Backoff between the calls of a polling loop. A call backs off only within its own timeout, so
 // without this an agent would ask an overloaded node again as soon as that has passed.
-import { backoffMs } from '../../../src/base/retry.ts';
+import { backoffMs } from '../../../src/core/base/retry.ts';
 import { retryAfterMs } from '../../../src/client/transport/classify-response.ts';
 import { type Transport } from '../../../src/client/transport/transport.ts';
 

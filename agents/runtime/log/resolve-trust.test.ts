@@ -1,12 +1,12 @@
 import { codeOfPromise } from '../../../testutils/fixtures/error-code.ts';
 import { keyOfSeed } from '../../../testutils/fixtures/signed-log.ts';
-import { createLogSigner } from '../../../src/crypto/signer.ts';
-import { openMemoryStore } from '../../../src/storage/memory.ts';
+import { createLogSigner } from '../../../src/core/crypto/signer.ts';
+import { openMemoryStore } from '../../../src/server/storage/memory.ts';
 import { type AlertInput } from '../alerts/alerts.ts';
 import { watchConditions } from '../alerts/conditions.ts';
 import { openTrustResolver, watchVkey } from './resolve-trust.ts';
-import { type Verifier } from '../../../src/crypto/vkey.ts';
-import { trustKey } from '../../../src/verify/trust.ts';
+import { type Verifier } from '../../../src/core/crypto/vkey.ts';
+import { trustKey } from '../../../src/core/verify/trust.ts';
 
 const [own, other] = [1, 2].map((seed) => createLogSigner('example.org/log', keyOfSeed(seed)));
 const onLearned = (): void => undefined;

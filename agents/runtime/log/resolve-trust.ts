@@ -1,11 +1,11 @@
 // Resolves the vkey that an agent trusts. In order of precedence: the trust file, the key
 // pinned in the agent's state, the first from a QED URL, the first from a --join member. The last
 // two are trust on first use: the key is pinned in the state and a warning is logged.
-import { isSameKey, parseVkey, formatVkey, LOG_KEY, type Verifier } from '../../../src/crypto/vkey.ts';
-import { decodeUtf8, encodeUtf8 } from '../../../src/crypto/encoding.ts';
-import { ifValid, QedError } from '../../../src/base/errors.ts';
-import { put, type Store } from '../../../src/storage/store.ts';
-import { trustKey, type TrustRoot } from '../../../src/verify/trust.ts';
+import { isSameKey, parseVkey, formatVkey, LOG_KEY, type Verifier } from '../../../src/core/crypto/vkey.ts';
+import { decodeUtf8, encodeUtf8 } from '../../../src/core/crypto/encoding.ts';
+import { ifValid, QedError } from '../../../src/core/base/errors.ts';
+import { put, type Store } from '../../../src/server/storage/store.ts';
+import { trustKey, type TrustRoot } from '../../../src/core/verify/trust.ts';
 import { clearJournal } from '../snapshots/journal.ts';
 import { type Conditions } from '../alerts/conditions.ts';
 

@@ -1,6 +1,6 @@
 // Tests which URLs agents query, which receive the API key, and which lists they accept.
 import { logOf } from '../../../testutils/fakes/stub-log.ts';
-import { encodeUtf8 } from '../../../src/crypto/encoding.ts';
+import { encodeUtf8 } from '../../../src/core/crypto/encoding.ts';
 import { type Transport } from '../../../src/client/transport/transport.ts';
 import { createSnapshotSource, type SnapshotSource } from './snapshot-source.ts';
 

@@ -3,10 +3,10 @@
 //
 // The API key is sent to the configured URLs and the cluster members they list, which already have
 // it. It is never sent to URLs from gossip, because gossip membership is open.
-import { fieldOf, fieldsOf } from '../../../src/base/json.ts';
-import { sleep } from '../../../src/base/sleep.ts';
-import { parseSignedSnapshot, type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
-import { QedError } from '../../../src/base/errors.ts';
+import { fieldOf, fieldsOf } from '../../../src/core/base/json.ts';
+import { sleep } from '../../../src/core/base/sleep.ts';
+import { parseSignedSnapshot, type SignedSnapshot } from '../../../src/core/protocol/proofs/proof.ts';
+import { QedError } from '../../../src/core/base/errors.ts';
 import { createCaller, type Caller } from '../../../src/client/transport/request-retry.ts';
 import { type Transport } from '../../../src/client/transport/transport.ts';
 import { isBaseUrl } from '../../../src/client/client.ts';

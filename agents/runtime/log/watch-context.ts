@@ -1,6 +1,6 @@
 // Dependencies shared by all checks: the trusted key and alert reporting.
-import { type Primitives } from '../../../src/protocol/proofs/verify.ts';
-import { type Verifier } from '../../../src/crypto/vkey.ts';
+import { type Primitives } from '../../../src/core/protocol/proofs/verify.ts';
+import { type Verifier } from '../../../src/core/crypto/vkey.ts';
 import { type AlertInput } from '../alerts/alerts.ts';
 import { type Conditions } from '../alerts/conditions.ts';
 

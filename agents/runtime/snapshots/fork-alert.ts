@@ -1,11 +1,11 @@
 // Builds the alert for two inconsistent snapshots: `tampering` if the evidence is conclusive,
 // otherwise `inconsistent`. All forks share one alert subject, because a forked log keeps signing.
-import { type Evidence } from '../../../src/verify/evidence/evidence.ts';
-import { type Verifier } from '../../../src/crypto/vkey.ts';
+import { type Evidence } from '../../../src/core/verify/evidence/evidence.ts';
+import { type Verifier } from '../../../src/core/crypto/vkey.ts';
 import { type AlertInput } from '../alerts/alerts.ts';
 import { type Contradiction } from './snapshot-index.ts';
-import { forkEvidence } from '../../../src/verify/relate.ts';
-import { headOf } from '../../../src/verify/snapshot-head.ts';
+import { forkEvidence } from '../../../src/core/verify/relate.ts';
+import { headOf } from '../../../src/core/verify/snapshot-head.ts';
 
 /** The evidence can be checked with the two checkpoints and the vkey alone. */
 export function conflictAlert(log: Verifier, { known, other }: Contradiction): AlertInput {

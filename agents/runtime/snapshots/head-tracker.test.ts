@@ -1,16 +1,16 @@
 // Simulates the tracker's driver with failed writes, power failures and withheld or forged proofs.
-import { QedError } from '../../../src/base/errors.ts';
-import { parseSignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
-import { crashDisk, memoryDisk, openMemoryStore } from '../../../src/storage/memory.ts';
-import { tileBytes } from '../../../src/trees/history/tlog-tiles.ts';
-import { verifyEvidence } from '../../../src/verify/evidence/verify.ts';
+import { QedError } from '../../../src/core/base/errors.ts';
+import { parseSignedSnapshot } from '../../../src/core/protocol/proofs/proof.ts';
+import { crashDisk, memoryDisk, openMemoryStore } from '../../../src/server/storage/memory.ts';
+import { tileBytes } from '../../../src/core/trees/history/tlog-tiles.ts';
+import { verifyEvidence } from '../../../src/core/verify/evidence/verify.ts';
 import { logOf } from '../../../testutils/fakes/stub-log.ts';
 import { seededRandom, testSeed, type Random } from '../../../testutils/fixtures/random.ts';
 import { NATIVE, signedLog } from '../../../testutils/fixtures/signed-log.ts';
 import { type AlertInput } from '../alerts/alerts.ts';
 import { type LogClient } from '../log/log-client.ts';
 import { HeadTracker } from './head-tracker.ts';
-import { trustKey, type PastKey } from '../../../src/verify/trust.ts';
+import { trustKey, type PastKey } from '../../../src/core/verify/trust.ts';
 import { seedCount } from '../../../testutils/fixtures/seeds.ts';
 
 const SIZE = 12;

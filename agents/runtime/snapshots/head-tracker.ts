@@ -2,11 +2,11 @@
 //
 // One valid proof from any node is sufficient, because proofs cannot be forged. A snapshot without
 // one is saved and retried, because the log may be withholding the proof until the agent restarts.
-import { QedError } from '../../../src/base/errors.ts';
-import { Mutex } from '../../../src/base/mutex.ts';
-import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
-import { del, type Store } from '../../../src/storage/store.ts';
-import { headOf, openSnapshot, type SnapshotHead } from '../../../src/verify/snapshot-head.ts';
+import { QedError } from '../../../src/core/base/errors.ts';
+import { Mutex } from '../../../src/core/base/mutex.ts';
+import { type SignedSnapshot } from '../../../src/core/protocol/proofs/proof.ts';
+import { del, type Store } from '../../../src/server/storage/store.ts';
+import { headOf, openSnapshot, type SnapshotHead } from '../../../src/core/verify/snapshot-head.ts';
 import {
   initialState,
   isSameTree,
@@ -19,8 +19,8 @@ import {
   type Pair,
   type Proof,
   type Step,
-} from '../../../src/verify/tracker.ts';
-import { type TrustRoot } from '../../../src/verify/trust.ts';
+} from '../../../src/core/verify/tracker.ts';
+import { type TrustRoot } from '../../../src/core/verify/trust.ts';
 import { type AlertInput } from '../alerts/alerts.ts';
 import { trackDrops } from '../alerts/conditions.ts';
 import { remoteError, type LogClient } from '../log/log-client.ts';
@@ -29,8 +29,8 @@ import { forkAlert } from './fork-alert.ts';
 import { linkOrigins } from './link-origins.ts';
 import { headWrites, readHeads, type SavedHead } from './saved-heads.ts';
 import { proofSource } from './proof-source.ts';
-import { fetchPrefix } from '../../../src/verify/prefix-proof.ts';
-import { forkEvidence } from '../../../src/verify/relate.ts';
+import { fetchPrefix } from '../../../src/core/verify/prefix-proof.ts';
+import { forkEvidence } from '../../../src/core/verify/relate.ts';
 
 interface Prover {
   readonly url: string;

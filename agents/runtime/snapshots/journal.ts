@@ -1,11 +1,11 @@
 // An agent's journal of signed snapshots: an index by version and a queue in arrival order. Retains
 // the last `itemsMax`.
-import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
-import { encodeU64, encodeUtf8, readU64 } from '../../../src/crypto/encoding.ts';
-import { assert } from '../../../src/base/errors.ts';
-import { parseLine } from '../../../src/gossip/snapshots.ts';
-import { type Row } from '../../../src/storage/numbered-rows.ts';
-import { del, put, type Store, type Write } from '../../../src/storage/store.ts';
+import { type SignedSnapshot } from '../../../src/core/protocol/proofs/proof.ts';
+import { encodeU64, encodeUtf8, readU64 } from '../../../src/core/crypto/encoding.ts';
+import { assert } from '../../../src/core/base/errors.ts';
+import { parseLine } from '../../../src/server/gossip/snapshots.ts';
+import { type Row } from '../../../src/server/storage/numbered-rows.ts';
+import { del, put, type Store, type Write } from '../../../src/server/storage/store.ts';
 import { openQueue, type Queue } from '../delivery/queue.ts';
 import { openSnapshotIndex, type InsertResult } from './snapshot-index.ts';
 

@@ -1,13 +1,13 @@
 // After a recovery, proves that the log continues the trust file's newest `past` root and the heads
 // that the agent saved under earlier origins. A mismatch involves two keys, so it is not a fork.
-import { QedError } from '../../../src/base/errors.ts';
-import { formatSignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
-import { historyLost, type Head } from '../../../src/verify/head.ts';
-import { type TrustRoot } from '../../../src/verify/trust.ts';
+import { QedError } from '../../../src/core/base/errors.ts';
+import { formatSignedSnapshot } from '../../../src/core/protocol/proofs/proof.ts';
+import { historyLost, type Head } from '../../../src/core/verify/head.ts';
+import { type TrustRoot } from '../../../src/core/verify/trust.ts';
 import { type LogClient } from '../log/log-client.ts';
 import { type WatchContext } from '../log/watch-context.ts';
 import { type SavedHead } from './saved-heads.ts';
-import { keyChangeError, relateByProof, type Kept } from '../../../src/verify/relate.ts';
+import { keyChangeError, relateByProof, type Kept } from '../../../src/core/verify/relate.ts';
 
 /** Rejects unless every link is proven. The caller can then delete the earlier heads. */
 export async function linkOrigins(

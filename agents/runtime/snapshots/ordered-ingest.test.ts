@@ -1,15 +1,15 @@
 // Tests ingestion into the journal: ordering, gaps, and unreachable, malicious or forked logs.
-import { parseSignedSnapshot, type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
-import { QedError } from '../../../src/base/errors.ts';
-import { memoryDisk, openMemoryStore } from '../../../src/storage/memory.ts';
+import { parseSignedSnapshot, type SignedSnapshot } from '../../../src/core/protocol/proofs/proof.ts';
+import { QedError } from '../../../src/core/base/errors.ts';
+import { memoryDisk, openMemoryStore } from '../../../src/server/storage/memory.ts';
 import { startIngester, type Ingester, type IngesterOptions } from './ordered-ingest.ts';
 import { type Contradiction } from './snapshot-index.ts';
 import { openJournal, type Journal } from './journal.ts';
 import { NATIVE, type SignedLog } from '../../../testutils/fixtures/signed-log.ts';
 import { logOf } from '../../../testutils/fakes/stub-log.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
-import { formatSignature } from '../../../src/crypto/note.ts';
-import { trustKey } from '../../../src/verify/trust.ts';
+import { formatSignature } from '../../../src/core/crypto/note.ts';
+import { trustKey } from '../../../src/core/verify/trust.ts';
 
 const log = logOf(600);
 const other = logOf(600, 2);

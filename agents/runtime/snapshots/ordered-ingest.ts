@@ -3,14 +3,14 @@
 // gaps are backfilled later.
 //
 // The journal has no gaps up to `complete`. The next snapshot is ingested without a backfill.
-import { hasCode, QedError } from '../../../src/base/errors.ts';
-import { sleep } from '../../../src/base/sleep.ts';
-import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
-import { type Primitives } from '../../../src/protocol/proofs/verify.ts';
-import { openSnapshot } from '../../../src/verify/snapshot-head.ts';
-import { type TrustRoot } from '../../../src/verify/trust.ts';
-import { contradict } from '../../../src/protocol/snapshot-conflicts.ts';
-import { parseLine } from '../../../src/gossip/snapshots.ts';
+import { hasCode, QedError } from '../../../src/core/base/errors.ts';
+import { sleep } from '../../../src/core/base/sleep.ts';
+import { type SignedSnapshot } from '../../../src/core/protocol/proofs/proof.ts';
+import { type Primitives } from '../../../src/core/protocol/proofs/verify.ts';
+import { openSnapshot } from '../../../src/core/verify/snapshot-head.ts';
+import { type TrustRoot } from '../../../src/core/verify/trust.ts';
+import { contradict } from '../../../src/core/protocol/snapshot-conflicts.ts';
+import { parseLine } from '../../../src/server/gossip/snapshots.ts';
 import { type Contradiction } from './snapshot-index.ts';
 import { isSignedBy, withoutPadding } from './signatures.ts';
 import { type Journal } from './journal.ts';

@@ -1,8 +1,8 @@
 // The routes by which an agent asks a node for the earlier roots of its tree.
-import { DIGEST_BYTES, type Hash } from '../../../src/crypto/hash.ts';
-import { perfectRoot } from '../../../src/trees/history/merkle.ts';
-import { subtreesOf, tilePosition } from '../../../src/trees/history/position.ts';
-import { type ProofSource } from '../../../src/verify/prefix-proof.ts';
+import { DIGEST_BYTES, type Hash } from '../../../src/core/crypto/hash.ts';
+import { perfectRoot } from '../../../src/core/trees/history/merkle.ts';
+import { subtreesOf, tilePosition } from '../../../src/core/trees/history/position.ts';
+import { type ProofSource } from '../../../src/core/verify/prefix-proof.ts';
 import { type LogClient } from '../log/log-client.ts';
 
 export function proofSource(client: Pick<LogClient, 'incremental' | 'tile'>, hash: Hash): ProofSource {

@@ -1,10 +1,10 @@
 // An agent must tell a damaged state from a wrong trust file: replacing the state loses its heads.
-import { parseSignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
-import { openMemoryStore } from '../../../src/storage/memory.ts';
-import { put } from '../../../src/storage/store.ts';
-import { headOf, type SnapshotHead } from '../../../src/verify/snapshot-head.ts';
-import { initialState } from '../../../src/verify/tracker.ts';
-import { trustKey } from '../../../src/verify/trust.ts';
+import { parseSignedSnapshot } from '../../../src/core/protocol/proofs/proof.ts';
+import { openMemoryStore } from '../../../src/server/storage/memory.ts';
+import { put } from '../../../src/server/storage/store.ts';
+import { headOf, type SnapshotHead } from '../../../src/core/verify/snapshot-head.ts';
+import { initialState } from '../../../src/core/verify/tracker.ts';
+import { trustKey } from '../../../src/core/verify/trust.ts';
 import { NATIVE, signedLog } from '../../../testutils/fixtures/signed-log.ts';
 import { headWrites, readHeads } from './saved-heads.ts';
 

@@ -1,14 +1,14 @@
 // Persists the tracker's verified and pending heads. Without the pending ones, a log could hide a
 // fork by withholding its proof until the agent restarts.
-import { QedError } from '../../../src/base/errors.ts';
-import { encodeHex, encodeUtf8, equalBytes } from '../../../src/crypto/encoding.ts';
-import { formatLine, parseLine } from '../../../src/gossip/snapshots.ts';
-import { type Primitives } from '../../../src/protocol/proofs/verify.ts';
-import { type Store, type Write } from '../../../src/storage/store.ts';
-import { type Head } from '../../../src/verify/head.ts';
-import { openSnapshot, type SnapshotHead } from '../../../src/verify/snapshot-head.ts';
-import { type HeadState } from '../../../src/verify/tracker.ts';
-import { type TrustRoot } from '../../../src/verify/trust.ts';
+import { QedError } from '../../../src/core/base/errors.ts';
+import { encodeHex, encodeUtf8, equalBytes } from '../../../src/core/crypto/encoding.ts';
+import { formatLine, parseLine } from '../../../src/server/gossip/snapshots.ts';
+import { type Primitives } from '../../../src/core/protocol/proofs/verify.ts';
+import { type Store, type Write } from '../../../src/server/storage/store.ts';
+import { type Head } from '../../../src/core/verify/head.ts';
+import { openSnapshot, type SnapshotHead } from '../../../src/core/verify/snapshot-head.ts';
+import { type HeadState } from '../../../src/core/verify/tracker.ts';
+import { type TrustRoot } from '../../../src/core/verify/trust.ts';
 import { textOf } from './snapshot-index.ts';
 
 type Heads = Pick<HeadState<SnapshotHead>, 'verified' | 'pending'>;

@@ -1,10 +1,10 @@
 // Checks and trims the signatures of a snapshot.
-import { formatNote, parseNote } from '../../../src/crypto/note.ts';
-import { type Verifier } from '../../../src/crypto/vkey.ts';
-import { formatLine, SNAPSHOT_BYTES_MAX } from '../../../src/gossip/snapshots.ts';
-import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
-import { checkSignedSnapshot, type Primitives } from '../../../src/protocol/proofs/verify.ts';
-import { QedError } from '../../../src/base/errors.ts';
+import { formatNote, parseNote } from '../../../src/core/crypto/note.ts';
+import { type Verifier } from '../../../src/core/crypto/vkey.ts';
+import { formatLine, SNAPSHOT_BYTES_MAX } from '../../../src/server/gossip/snapshots.ts';
+import { type SignedSnapshot } from '../../../src/core/protocol/proofs/proof.ts';
+import { checkSignedSnapshot, type Primitives } from '../../../src/core/protocol/proofs/verify.ts';
+import { QedError } from '../../../src/core/base/errors.ts';
 import { remoteError } from '../log/log-client.ts';
 
 /** The origin that a snapshot claims. */

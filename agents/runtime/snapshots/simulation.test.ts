@@ -3,8 +3,8 @@
 // show that each property can fail.
 import { seededRandom, testSeed, type Random } from '../../../testutils/fixtures/random.ts';
 import { referenceHistory, testEntry } from '../../../testutils/reference/history.ts';
-import { type Checkpoint } from '../../../src/crypto/checkpoint.ts';
-import { nativeHash } from '../../../src/crypto/hash-node.ts';
+import { type Checkpoint } from '../../../src/core/crypto/checkpoint.ts';
+import { nativeHash } from '../../../src/core/crypto/hash-node.ts';
 import {
   initialState,
   pairOf,
@@ -12,7 +12,7 @@ import {
   type HeadState,
   type Input,
   type Step,
-} from '../../../src/verify/tracker.ts';
+} from '../../../src/core/verify/tracker.ts';
 import { declareHeadChecks, trackReadiness } from '../readiness.ts';
 import { seedCount } from '../../../testutils/fixtures/seeds.ts';
 

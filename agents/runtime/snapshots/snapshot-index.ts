@@ -3,14 +3,14 @@
 //
 // A conflicting snapshot is not stored, but returned with the existing one as proof of a fork. The
 // caller verifies signatures first and controls retention.
-import { Mutex } from '../../../src/base/mutex.ts';
-import { contradict } from '../../../src/protocol/snapshot-conflicts.ts';
-import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
-import { decodeUtf8, encodeUtf8 } from '../../../src/crypto/encoding.ts';
-import { QedError } from '../../../src/base/errors.ts';
-import { formatLine, parseLine } from '../../../src/gossip/snapshots.ts';
-import { edgeOf, rowKey, rowsOf } from '../../../src/storage/numbered-rows.ts';
-import { del, put, type Store, type Write } from '../../../src/storage/store.ts';
+import { Mutex } from '../../../src/core/base/mutex.ts';
+import { contradict } from '../../../src/core/protocol/snapshot-conflicts.ts';
+import { type SignedSnapshot } from '../../../src/core/protocol/proofs/proof.ts';
+import { decodeUtf8, encodeUtf8 } from '../../../src/core/crypto/encoding.ts';
+import { QedError } from '../../../src/core/base/errors.ts';
+import { formatLine, parseLine } from '../../../src/server/gossip/snapshots.ts';
+import { edgeOf, rowKey, rowsOf } from '../../../src/server/storage/numbered-rows.ts';
+import { del, put, type Store, type Write } from '../../../src/server/storage/store.ts';
 
 /** Two snapshots of one version with different roots. */
 export interface Contradiction {

@@ -1,11 +1,11 @@
 // Subscribes a journal to published snapshots, using gossip with backfill from the log, and passes
 // every one of them to the head tracker.
 import { Histogram, type Registry } from 'prom-client';
-import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
-import { verifiedAt } from '../../../src/verify/tracker.ts';
-import { parseLine, type Received } from '../../../src/gossip/snapshots.ts';
+import { type SignedSnapshot } from '../../../src/core/protocol/proofs/proof.ts';
+import { verifiedAt } from '../../../src/core/verify/tracker.ts';
+import { parseLine, type Received } from '../../../src/server/gossip/snapshots.ts';
 import { type Agent } from '../agent.ts';
-import { counter } from '../../../src/base/metrics.ts';
+import { counter } from '../../../src/core/base/metrics.ts';
 import { forkAlert, conflictAlert } from './fork-alert.ts';
 import { type Contradiction } from './snapshot-index.ts';
 import { startIngester, type Ingester } from './ordered-ingest.ts';
@@ -14,9 +14,9 @@ import { type TrustedLog } from '../log/resolve-trust.ts';
 import { followLog, type FollowOptions } from '../log/follower.ts';
 import { BACKLOG_MS } from '../alerts/conditions.ts';
 import { startDeliveryWorker, type DeliveryWorker } from '../delivery/delivery-worker.ts';
-import { headOf, type SignedHead } from '../../../src/replay/log-source.ts';
+import { headOf, type SignedHead } from '../../../src/server/replay/log-source.ts';
 import { type HeadTracker } from './head-tracker.ts';
-import { ONE_KEY, relate } from '../../../src/verify/relate.ts';
+import { ONE_KEY, relate } from '../../../src/core/verify/relate.ts';
 
 export interface SubscriptionOptions extends FollowOptions {
   readonly agent: Agent;

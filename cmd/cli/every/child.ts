@@ -1,7 +1,7 @@
 // Each run of a repeated job is a child process with the same command line. It returns all of its
 // memory, reads the trust file anew, and can neither block nor crash the health checks.
 import { fork } from 'node:child_process';
-import { checkFromError, type CheckResult, type Verdict } from '../../../src/base/verdict.ts';
+import { checkFromError, type CheckResult, type Verdict } from '../../../src/core/base/verdict.ts';
 import { outcomeSchema, type Outcome } from './schedule.ts';
 
 const CHILD_VARIABLE = 'QED_SCHEDULED_RUN';

@@ -1,7 +1,7 @@
 // --every turns a command into a service that repeats it, for platforms without a scheduler.
 import { type InferredOptionTypes } from 'yargs';
-import { parseDuration } from '../../../src/base/duration.ts';
-import { type Verdict } from '../../../src/base/verdict.ts';
+import { parseDuration } from '../../../src/core/base/duration.ts';
+import { type Verdict } from '../../../src/core/base/verdict.ts';
 import { usage } from '../flags.ts';
 import { type ProcessContext } from '../process-context.ts';
 import { readTrust } from '../trust-flag.ts';

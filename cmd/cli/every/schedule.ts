@@ -1,7 +1,7 @@
 // Decides when a repeated job runs, and when a person must look at it. Times are Unix milliseconds.
 import { z } from 'zod';
-import { backoffMs } from '../../../src/base/retry.ts';
-import { type HealthProblem } from '../../../src/http/monitoring-routes.ts';
+import { backoffMs } from '../../../src/core/base/retry.ts';
+import { type HealthProblem } from '../../../src/server/http-toolkit/monitoring-routes.ts';
 
 const MINUTE_MS = 60_000;
 const DAY_MS = 24 * 60 * MINUTE_MS;

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Cleanup } from '../../../src/base/cleanup.ts';
+import { Cleanup } from '../../../src/core/base/cleanup.ts';
 import { runQed } from '../../../testutils/fixtures/run-client.ts';
 import { silent } from '../../../testutils/fixtures/silent-logger.ts';
 import { withTempDir } from '../../../testutils/fixtures/temp.ts';

@@ -3,16 +3,21 @@ import { readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { Registry } from 'prom-client';
 import { z } from 'zod';
-import { tryLock } from '../../../src/archive/store/untrusted-paths.ts';
-import { writeFileAtomic } from '../../../src/base/atomic-file.ts';
-import { QedError, reasonOf } from '../../../src/base/errors.ts';
-import { makeDirectorySync } from '../../../src/base/make-directory.ts';
-import { gauges } from '../../../src/base/metrics.ts';
-import { repeat, sleep } from '../../../src/base/sleep.ts';
-import { decodeJson } from '../../../src/crypto/encoding.ts';
-import { createApp, type App, type AppOptions } from '../../../src/http/create-server.ts';
-import { formatAddress, listen } from '../../../src/http/listen.ts';
-import { healthRoute, livenessRoute, metricsRoute, PROBE } from '../../../src/http/monitoring-routes.ts';
+import { tryLock } from '../../../src/server/archive/store/untrusted-paths.ts';
+import { writeFileAtomic } from '../../../src/core/base/atomic-file.ts';
+import { QedError, reasonOf } from '../../../src/core/base/errors.ts';
+import { makeDirectorySync } from '../../../src/core/base/make-directory.ts';
+import { gauges } from '../../../src/core/base/metrics.ts';
+import { repeat, sleep } from '../../../src/core/base/sleep.ts';
+import { decodeJson } from '../../../src/core/crypto/encoding.ts';
+import { createApp, type App, type AppOptions } from '../../../src/server/http-toolkit/create-server.ts';
+import { formatAddress, listen } from '../../../src/server/http-toolkit/listen.ts';
+import {
+  healthRoute,
+  livenessRoute,
+  metricsRoute,
+  PROBE,
+} from '../../../src/server/http-toolkit/monitoring-routes.ts';
 import { software } from '../../version/version.ts';
 import { offerHealthCheck } from '../container-health.ts';
 import { createLogger, readListenAddress, waitForShutdown } from '../daemon.ts';

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { buffer } from 'node:stream/consumers';
-import { Cleanup } from '../../../src/base/cleanup.ts';
+import { Cleanup } from '../../../src/core/base/cleanup.ts';
 import { freePort } from '../../../testutils/fixtures/temp.ts';
 import { openDelayProxy } from './delay-proxy.ts';
 import { seededRandom, testSeed } from '../../../testutils/fixtures/random.ts';

@@ -2,8 +2,8 @@
 // kernel does so only for root, so the members of a local cluster connect to each other through it.
 import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
-import { createDelayQueue } from '../../../src/consensus/peers/fault-injection.ts';
-import { type Address } from '../../../src/base/address.ts';
+import { createDelayQueue } from '../../../src/server/consensus/peers/fault-injection.ts';
+import { type Address } from '../../../src/core/base/address.ts';
 
 /** Per direction of a connection. Beyond it the sender blocks, as it does on a full TCP window. */
 const IN_FLIGHT_BYTES_MAX = 4 * 1024 * 1024;

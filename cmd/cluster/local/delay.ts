@@ -1,8 +1,8 @@
 // qed cluster delay: injects latency between nodes, and between etcd members. The nodes and the
 // proxy apply it, so no privileges are needed.
 import { existsSync, readFileSync, rmSync } from 'node:fs';
-import { writeFileAtomicSync } from '../../../src/base/atomic-file.ts';
-import { usage } from '../../../src/base/errors.ts';
+import { writeFileAtomicSync } from '../../../src/core/base/atomic-file.ts';
+import { usage } from '../../../src/core/base/errors.ts';
 import { setProxyDelay } from './etcd-proxy.ts';
 import { delayPath, type Cluster, type ClusterNode } from './layout.ts';
 import { inspectProcess } from './processes.ts';

@@ -3,15 +3,15 @@
 import { once } from 'node:events';
 import { createServer, type IncomingMessage } from 'node:http';
 import { z } from 'zod';
-import { type Cleanup } from '../../../src/base/cleanup.ts';
-import { httpRequest, requireSuccess } from '../../../src/base/http/http-client.ts';
-import { readLimited } from '../../../src/base/http/read-limited.ts';
-import { usage } from '../../../src/base/errors.ts';
-import { decodeJson, equalBytes } from '../../../src/crypto/encoding.ts';
+import { type Cleanup } from '../../../src/core/base/cleanup.ts';
+import { httpRequest, requireSuccess } from '../../../src/core/base/http/http-client.ts';
+import { readLimited } from '../../../src/core/base/http/read-limited.ts';
+import { usage } from '../../../src/core/base/errors.ts';
+import { decodeJson, equalBytes } from '../../../src/core/crypto/encoding.ts';
 import { openDelayProxy } from './delay-proxy.ts';
 import { type Cluster, type EtcdProxy } from './layout.ts';
 import { inspectProcess, launch } from './processes.ts';
-import { nativeDigest } from '../../../src/crypto/hash-node.ts';
+import { nativeDigest } from '../../../src/core/crypto/hash-node.ts';
 
 const delaySchema = z.strictObject({ delayMs: z.number().min(0).max(60_000) });
 const BODY_BYTES_MAX = 1024;

@@ -1,9 +1,9 @@
 // Runs the etcd members of a local cluster, using the installed `etcd` binary.
 import { spawnSync } from 'node:child_process';
 import { z } from 'zod';
-import { usage } from '../../../src/base/errors.ts';
-import { decodeJson } from '../../../src/crypto/encoding.ts';
-import { httpRequest } from '../../../src/base/http/http-client.ts';
+import { usage } from '../../../src/core/base/errors.ts';
+import { decodeJson } from '../../../src/core/crypto/encoding.ts';
+import { httpRequest } from '../../../src/core/base/http/http-client.ts';
 import { dataPath, type Cluster, type EtcdMember } from './layout.ts';
 import { isResponding, clientUrl, launch, inspectProcess, type NodeProcess } from './processes.ts';
 

@@ -1,7 +1,7 @@
 // qed cluster failover: repeatedly fails the leader of the nodes or of etcd under load, and
 // verifies that the cluster recovers without data loss.
 import { setTimeout as pause } from 'node:timers/promises';
-import { QedError } from '../../../src/base/errors.ts';
+import { QedError } from '../../../src/core/base/errors.ts';
 import { type DrillTarget } from './drill-targets.ts';
 import { type Cluster, type ClusterNode, type Runner } from './layout.ts';
 import { verifyLoad, type Verdict } from './verify-load.ts';

@@ -4,13 +4,13 @@
 // Acknowledgments and signed snapshots are recorded for verify-load.ts.
 import { randomBytes } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
-import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
-import { encodeHex, equalBytes } from '../../../src/crypto/encoding.ts';
-import { nativePrimitives } from '../../../src/crypto/primitives-node.ts';
+import { type SignedSnapshot } from '../../../src/core/protocol/proofs/proof.ts';
+import { encodeHex, equalBytes } from '../../../src/core/crypto/encoding.ts';
+import { nativePrimitives } from '../../../src/core/crypto/primitives-node.ts';
 import { createClient } from '../../../src/client/client.ts';
 import { nodeTransport } from '../../../src/client/transport/transport-node.ts';
-import { QedError } from '../../../src/base/errors.ts';
-import { sleep } from '../../../src/base/sleep.ts';
+import { QedError } from '../../../src/core/base/errors.ts';
+import { sleep } from '../../../src/core/base/sleep.ts';
 import { urlOf, type Cluster, type ClusterNode } from './layout.ts';
 
 /** Short, because a paused node accepts connections but never responds. */

@@ -1,13 +1,13 @@
 // Collects node status from the API and the operating system, and polls for cluster conditions.
 import { setTimeout as pause } from 'node:timers/promises';
 import { z } from 'zod';
-import { httpRequest, requireSuccess } from '../../../src/base/http/http-client.ts';
-import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
-import { verifySignedSnapshot } from '../../../src/protocol/proofs/verify.ts';
-import { decodeJson, encodeHex } from '../../../src/crypto/encoding.ts';
-import { nativePrimitives } from '../../../src/crypto/primitives-node.ts';
-import { parseVkey } from '../../../src/crypto/vkey.ts';
-import { QedError } from '../../../src/base/errors.ts';
+import { httpRequest, requireSuccess } from '../../../src/core/base/http/http-client.ts';
+import { type SignedSnapshot } from '../../../src/core/protocol/proofs/proof.ts';
+import { verifySignedSnapshot } from '../../../src/core/protocol/proofs/verify.ts';
+import { decodeJson, encodeHex } from '../../../src/core/crypto/encoding.ts';
+import { nativePrimitives } from '../../../src/core/crypto/primitives-node.ts';
+import { parseVkey } from '../../../src/core/crypto/vkey.ts';
+import { QedError } from '../../../src/core/base/errors.ts';
 import { urlOf, type Cluster, type ClusterNode, type Part } from './layout.ts';
 import { inspectProcess } from './processes.ts';
 

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { QedError, reasonOf } from '../../../src/base/errors.ts';
+import { QedError, reasonOf } from '../../../src/core/base/errors.ts';
 import { type Cluster } from './layout.ts';
 
 const pidFileSchema = z.strictObject({ pid: z.number().int().min(1), began: z.string().min(1) });

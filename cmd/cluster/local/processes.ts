@@ -4,8 +4,8 @@ import { once } from 'node:events';
 import { spawn } from 'node:child_process';
 import { closeSync, existsSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
-import { httpRequest } from '../../../src/base/http/http-client.ts';
-import { QedError, reasonOf } from '../../../src/base/errors.ts';
+import { httpRequest } from '../../../src/core/base/http/http-client.ts';
+import { QedError, reasonOf } from '../../../src/core/base/errors.ts';
 import {
   addressOf,
   dataPath,
@@ -22,7 +22,7 @@ import {
   type ManagedProcess,
 } from './layout.ts';
 import { findProcess, writePidFile } from './pid-files.ts';
-import { pollUntil } from '../../../src/base/sleep.ts';
+import { pollUntil } from '../../../src/core/base/sleep.ts';
 
 export type ProcessState = 'running' | 'paused' | 'stopped';
 

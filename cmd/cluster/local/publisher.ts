@@ -1,9 +1,9 @@
 // Runs the publisher of a local cluster, which delivers the signed snapshots to three sinks.
 import { join } from 'node:path';
 import { z } from 'zod';
-import { makeDirectorySync } from '../../../src/base/make-directory.ts';
-import { httpRequest } from '../../../src/base/http/http-client.ts';
-import { decodeJson } from '../../../src/crypto/encoding.ts';
+import { makeDirectorySync } from '../../../src/core/base/make-directory.ts';
+import { httpRequest } from '../../../src/core/base/http/http-client.ts';
+import { decodeJson } from '../../../src/core/crypto/encoding.ts';
 import { addressOf, dataPath, urlOf, type Cluster } from './layout.ts';
 import { inspectProcess, launch } from './processes.ts';
 

@@ -1,5 +1,5 @@
 // Starts and stops all processes of a local cluster in dependency order.
-import { QedError } from '../../../src/base/errors.ts';
+import { QedError } from '../../../src/core/base/errors.ts';
 import { applyDelay, forgetDelay } from './delay.ts';
 import { startEtcd } from './etcd.ts';
 import { startProxy } from './etcd-proxy.ts';

@@ -5,22 +5,22 @@
 // - Every signed snapshot has the root of the log at that size. So no two of them contradict each
 //   other.
 import { httpTransport } from '../../../src/client/transport/transport-node.ts';
-import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
-import { encodeHex, equalBytes } from '../../../src/crypto/encoding.ts';
-import { nativeHash } from '../../../src/crypto/hash-node.ts';
-import { nativePrimitives } from '../../../src/crypto/primitives-node.ts';
-import { parseVkey } from '../../../src/crypto/vkey.ts';
+import { type SignedSnapshot } from '../../../src/core/protocol/proofs/proof.ts';
+import { encodeHex, equalBytes } from '../../../src/core/crypto/encoding.ts';
+import { nativeHash } from '../../../src/core/crypto/hash-node.ts';
+import { nativePrimitives } from '../../../src/core/crypto/primitives-node.ts';
+import { parseVkey } from '../../../src/core/crypto/vkey.ts';
 import { createClient } from '../../../src/client/client.ts';
-import { QedError } from '../../../src/base/errors.ts';
-import { ENTRY_BYTES } from '../../../src/trees/history/entry.ts';
+import { QedError } from '../../../src/core/base/errors.ts';
+import { ENTRY_BYTES } from '../../../src/core/trees/history/entry.ts';
 import { urlOf, type Cluster, type ClusterNode } from './layout.ts';
 import { type Load } from './load.ts';
 import { fetchSnapshot } from './node-status.ts';
-import { Lru, shared } from '../../../src/base/lru.ts';
-import { openHttpFiles } from '../../../src/archive/http-files.ts';
-import { openTree } from '../../../src/replay/tile-reader.ts';
-import { TILE_WIDTH } from '../../../src/trees/history/position.ts';
-import { DIGEST_BYTES } from '../../../src/crypto/hash.ts';
+import { Lru, shared } from '../../../src/core/base/lru.ts';
+import { openHttpFiles } from '../../../src/server/archive/http-files.ts';
+import { openTree } from '../../../src/server/replay/tile-reader.ts';
+import { TILE_WIDTH } from '../../../src/core/trees/history/position.ts';
+import { DIGEST_BYTES } from '../../../src/core/crypto/hash.ts';
 import { isSignedBy } from '../../../agents/runtime/snapshots/signatures.ts';
 
 export interface Verdict {

@@ -1,11 +1,11 @@
 // Serves the qed cluster watch page and its trace data.
 import type { Logger } from 'pino';
 import { z } from 'zod';
-import { QedError } from '../../../src/base/errors.ts';
-import { singleKey } from '../../../src/http/auth.ts';
-import { validate } from '../../../src/http/validation.ts';
-import { createApp, NDJSON, type App } from '../../../src/http/create-server.ts';
-import { readWatchPage } from '../../../src/server/console-routes.ts';
+import { QedError } from '../../../src/core/base/errors.ts';
+import { singleKey } from '../../../src/server/http-toolkit/auth.ts';
+import { validate } from '../../../src/server/http-toolkit/validation.ts';
+import { createApp, NDJSON, type App } from '../../../src/server/http-toolkit/create-server.ts';
+import { readWatchPage } from '../../../src/server/api/console-routes.ts';
 
 /** Returns a node's trace starting at `since`, or the node list if `node` is undefined. */
 export type TraceSource = (node: string | undefined, since: string) => Promise<string>;

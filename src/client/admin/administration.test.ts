@@ -1,6 +1,6 @@
 import { refusalOf } from '../../../testutils/fixtures/refusal.ts';
 import { API_KEY, withTestServer } from '../../../testutils/fixtures/test-server.ts';
-import { decodeJson, encodeUtf8 } from '../../crypto/encoding.ts';
+import { decodeJson, encodeUtf8 } from '../../core/crypto/encoding.ts';
 import { createClient, type Client, type ClientOptions } from '../index-node.ts';
 import { httpTransport } from '../transport/transport-node.ts';
 import { type Transport } from '../transport/transport.ts';

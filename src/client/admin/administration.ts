@@ -1,10 +1,16 @@
 // Implements the methods for API keys and retention, for the SDK and the command line.
-import { QedError } from '../../base/errors.ts';
-import { copyArgument, rejectUnknownOptions, SCOPE, SWITCH, type OptionNames } from '../../base/options.ts';
-import { type Verdict } from '../../base/verdict.ts';
-import { isName } from '../../protocol/writer-identity.ts';
-import { requireComplete } from '../../verify/checks.ts';
-import { tenantName, type VerifierSession } from '../../verify/live/session.ts';
+import { QedError } from '../../core/base/errors.ts';
+import {
+  copyArgument,
+  rejectUnknownOptions,
+  SCOPE,
+  SWITCH,
+  type OptionNames,
+} from '../../core/base/options.ts';
+import { type Verdict } from '../../core/base/verdict.ts';
+import { isName } from '../../core/protocol/writer-identity.ts';
+import { requireComplete } from '../../core/verify/checks.ts';
+import { tenantName, type VerifierSession } from '../../core/verify/live/session.ts';
 import { boundTenantOf, keyCreation, keyRevocation, keyRotation, readApiKeys } from './api-keys.ts';
 import type {
   Administration,

@@ -1,19 +1,19 @@
 // Reads and changes logged API keys. The tenant key of a bound API key is derived here, from the
 // proven tenant secret.
-import { QedError } from '../../base/errors.ts';
-import { fieldOf } from '../../base/json.ts';
-import { encodeUtf8, equalBytes } from '../../crypto/encoding.ts';
-import { portableHash } from '../../crypto/hash.ts';
+import { QedError } from '../../core/base/errors.ts';
+import { fieldOf } from '../../core/base/json.ts';
+import { encodeUtf8, equalBytes } from '../../core/crypto/encoding.ts';
+import { portableHash } from '../../core/crypto/hash.ts';
 import {
   credentialEvent,
   credentialStatus,
   type CredentialChange,
-} from '../../protocol/system-events/credential.ts';
-import { EMPTY_VIEW, SCOPES, type Scope } from '../../protocol/system-events/log-view.ts';
-import { DEFAULT_TENANT_ID } from '../../protocol/tenant.ts';
-import { formatBoundCredential } from '../../verify/live/bound-credential.ts';
+} from '../../core/protocol/system-events/credential.ts';
+import { EMPTY_VIEW, SCOPES, type Scope } from '../../core/protocol/system-events/log-view.ts';
+import { DEFAULT_TENANT_ID } from '../../core/protocol/tenant.ts';
+import { formatBoundCredential } from '../../core/verify/live/bound-credential.ts';
 import { type LabelReader } from '../find.ts';
-import { postJson } from '../../verify/live/caller.ts';
+import { postJson } from '../../core/verify/live/caller.ts';
 import { type ApiRequest } from '../transport/request-retry.ts';
 import { readSettingHistory } from './setting-history.ts';
 import { readChangeResponse, unexpectedResponse, type Change, type ChangeResponse } from './submit.ts';

@@ -1,7 +1,7 @@
 // The client's methods for API keys and retention.
-import { type RetentionPolicy, type Scope } from '../../protocol/system-events/log-view.ts';
-import { type IndexReliance } from '../../verify/index-reliance.ts';
-import { type ScopedVerdict } from '../../verify/caveats.ts';
+import { type RetentionPolicy, type Scope } from '../../core/protocol/system-events/log-view.ts';
+import { type IndexReliance } from '../../core/verify/index-reliance.ts';
+import { type ScopedVerdict } from '../../core/verify/caveats.ts';
 
 /**
  * A change needs the scope `admin`. It is sent once, and then read back from the verified log. If

@@ -1,14 +1,14 @@
 // Confirms an administrative change from the verified log. The response is unsigned, so a proxy
 // could drop or alter the request and report success.
-import { QedError } from '../../base/errors.ts';
-import { type CheckResult } from '../../base/verdict.ts';
-import { encodeHex } from '../../crypto/encoding.ts';
-import { originHeader } from '../../protocol/origin-header.ts';
-import { type Salted } from '../../protocol/system-events/codec.ts';
-import { type SystemEvent } from '../../protocol/system-events/system-event.ts';
+import { QedError } from '../../core/base/errors.ts';
+import { type CheckResult } from '../../core/base/verdict.ts';
+import { encodeHex } from '../../core/crypto/encoding.ts';
+import { originHeader } from '../../core/protocol/origin-header.ts';
+import { type Salted } from '../../core/protocol/system-events/codec.ts';
+import { type SystemEvent } from '../../core/protocol/system-events/system-event.ts';
 import { type LabelReader } from '../find.ts';
 import { type Session } from '../session.ts';
-import { deadline, type TenantOption } from '../../verify/live/session.ts';
+import { deadline, type TenantOption } from '../../core/verify/live/session.ts';
 import { type ApiRequest } from '../transport/request-retry.ts';
 
 /**

@@ -1,5 +1,5 @@
 // Says what a retention policy means for the events before it, in commands, pages and reports.
-import { formatKeepUntil } from '../../protocol/system-events/retention.ts';
+import { formatKeepUntil } from '../../core/protocol/system-events/retention.ts';
 import { type PolicyHistory } from './retention-policies.ts';
 import { type RetentionResponse } from './setting-changes.ts';
 

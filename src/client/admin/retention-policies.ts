@@ -1,8 +1,8 @@
 // Derives a tenant's retention policy from the proven chains of that tenant and the default tenant.
 import { type LabelReader } from '../find.ts';
-import { type TenantOption } from '../../verify/live/session.ts';
-import { minimumAgeAt, retentionEvent } from '../../protocol/system-events/retention.ts';
-import { type LoggedPolicy } from '../../protocol/system-events/log-view.ts';
+import { type TenantOption } from '../../core/verify/live/session.ts';
+import { minimumAgeAt, retentionEvent } from '../../core/protocol/system-events/retention.ts';
+import { type LoggedPolicy } from '../../core/protocol/system-events/log-view.ts';
 import { readSettingHistory } from './setting-history.ts';
 
 /**

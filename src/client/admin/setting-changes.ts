@@ -1,11 +1,11 @@
 // Changes the settings that tenants inherit from the default tenant: retention and label rules.
-import { fieldOf, fieldsOf } from '../../base/json.ts';
-import { isSize } from '../../crypto/encoding.ts';
-import { type LabelRule } from '../../protocol/label-rules/rule.ts';
-import { rulesEvent } from '../../protocol/system-events/label-rules.ts';
-import { type RetentionPolicy, type RuleSet } from '../../protocol/system-events/log-view.ts';
-import { retentionEvent } from '../../protocol/system-events/retention.ts';
-import { postJson } from '../../verify/live/caller.ts';
+import { fieldOf, fieldsOf } from '../../core/base/json.ts';
+import { isSize } from '../../core/crypto/encoding.ts';
+import { type LabelRule } from '../../core/protocol/label-rules/rule.ts';
+import { rulesEvent } from '../../core/protocol/system-events/label-rules.ts';
+import { type RetentionPolicy, type RuleSet } from '../../core/protocol/system-events/log-view.ts';
+import { retentionEvent } from '../../core/protocol/system-events/retention.ts';
+import { postJson } from '../../core/verify/live/caller.ts';
 import { readSettingHistory } from './setting-history.ts';
 import {
   readChangeResponse,

@@ -1,10 +1,10 @@
 // Reads the history of a setting from the proven chains of a tenant and the default tenant.
-import { QedError } from '../../base/errors.ts';
-import { decideVerdict, type CheckResult } from '../../base/verdict.ts';
-import { type SystemEvent } from '../../protocol/system-events/system-event.ts';
+import { QedError } from '../../core/base/errors.ts';
+import { decideVerdict, type CheckResult } from '../../core/base/verdict.ts';
+import { type SystemEvent } from '../../core/protocol/system-events/system-event.ts';
 import { type LabelReader } from '../find.ts';
-import { caveatsOf, listCaveats } from '../../verify/caveats.ts';
-import { type TenantOption } from '../../verify/live/session.ts';
+import { caveatsOf, listCaveats } from '../../core/verify/caveats.ts';
+import { type TenantOption } from '../../core/verify/live/session.ts';
 
 interface WithSalt {
   readonly salt: unknown;

@@ -2,7 +2,7 @@
 import { logTransport } from '../../../testutils/fakes/log-transport.ts';
 import { refusalOf } from '../../../testutils/fixtures/refusal.ts';
 import { createClient } from '../client.ts';
-import { type HeadStore } from '../../verify/live/verified-head.ts';
+import { type HeadStore } from '../../core/verify/live/verified-head.ts';
 import { keyCreation, keyRevocation } from './api-keys.ts';
 import { NO_POLICY, retentionChange, rulesChange } from './setting-changes.ts';
 import { applyChange, type Change, type ChangeResponse } from './submit.ts';

@@ -1,19 +1,19 @@
 // Submits an administrative change, and checks that the verified log has it. The command line and
 // the console describe their changes with the same values, and differ only in their connection.
-import { hasCode, QedError } from '../../base/errors.ts';
-import { fieldsOf } from '../../base/json.ts';
-import { checkFromError, decideVerdict } from '../../base/verdict.ts';
-import { encodeHex, isSize } from '../../crypto/encoding.ts';
-import { NONCE_BYTES, type Salted } from '../../protocol/system-events/codec.ts';
-import { type SystemEvent } from '../../protocol/system-events/system-event.ts';
-import { liveKey } from '../../verify/saved-key.ts';
-import { keysOf, type TrustRoot } from '../../verify/trust.ts';
-import { type TenantKey } from '../../protocol/tenant.ts';
+import { hasCode, QedError } from '../../core/base/errors.ts';
+import { fieldsOf } from '../../core/base/json.ts';
+import { checkFromError, decideVerdict } from '../../core/base/verdict.ts';
+import { encodeHex, isSize } from '../../core/crypto/encoding.ts';
+import { NONCE_BYTES, type Salted } from '../../core/protocol/system-events/codec.ts';
+import { type SystemEvent } from '../../core/protocol/system-events/system-event.ts';
+import { liveKey } from '../../core/verify/saved-key.ts';
+import { keysOf, type TrustRoot } from '../../core/verify/trust.ts';
+import { type TenantKey } from '../../core/protocol/tenant.ts';
 import { type LabelReader } from '../find.ts';
 import { type ListOptions } from '../list.ts';
 import { type SnapshotFound } from '../proof-requests.ts';
-import { type TenantOption } from '../../verify/live/session.ts';
-import { listCaveats, type Caveat, type ScopedVerdict } from '../../verify/caveats.ts';
+import { type TenantOption } from '../../core/verify/live/session.ts';
+import { listCaveats, type Caveat, type ScopedVerdict } from '../../core/verify/caveats.ts';
 import { confirmChange, markChange, unconfirmed, type Send } from './change.ts';
 
 /** The verifying reads that every change needs. A change that needs more names its own reader. */

@@ -4,12 +4,12 @@ import { digestOf, jsonResponse } from '../../../testutils/fakes/log-transport.t
 import { administrators, postAs } from '../../../testutils/fixtures/api-client.ts';
 import { verifySaved } from '../../../testutils/fixtures/saved-proof.ts';
 import { openTestApi, type TestApi } from '../../../testutils/fixtures/test-node.ts';
-import { type QedError } from '../../base/errors.ts';
-import { fieldOf } from '../../base/json.ts';
-import { decodeJson, decodeUtf8, encodeHex, encodeUtf8 } from '../../crypto/encoding.ts';
-import { eraseEvents } from '../../features/erasure/service.ts';
-import { singleKey } from '../../http/auth.ts';
-import { parseSignedSnapshot } from '../../protocol/proofs/proof.ts';
+import { type QedError } from '../../core/base/errors.ts';
+import { fieldOf } from '../../core/base/json.ts';
+import { decodeJson, decodeUtf8, encodeHex, encodeUtf8 } from '../../core/crypto/encoding.ts';
+import { eraseEvents } from '../../server/administration/erasure/service.ts';
+import { singleKey } from '../../server/http-toolkit/auth.ts';
+import { parseSignedSnapshot } from '../../core/protocol/proofs/proof.ts';
 import {
   createClient,
   formatBoundCredential,

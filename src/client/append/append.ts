@@ -1,7 +1,7 @@
 // Validates and encodes appends of events or precomputed digests.
-import { concatAll, encodeHex, encodeUtf8 } from '../../crypto/encoding.ts';
-import { copyArgument } from '../../base/options.ts';
-import { QedError } from '../../base/errors.ts';
+import { concatAll, encodeHex, encodeUtf8 } from '../../core/crypto/encoding.ts';
+import { copyArgument } from '../../core/base/options.ts';
+import { QedError } from '../../core/base/errors.ts';
 import { type ApiRequest } from '../transport/request-retry.ts';
 import {
   bytesOf,
@@ -12,11 +12,11 @@ import {
   type IdempotencyKey,
   type Session,
 } from '../session.ts';
-import { deadline, tenantName, type TenantOption } from '../../verify/live/session.ts';
-import { BATCH_EVENTS_MAX } from '../../protocol/limits.ts';
-import { formatPayload } from '../../protocol/proofs/listed-entry.ts';
-import { idempotencyKeyFromText } from '../../protocol/salt.ts';
-import { checkDigest } from '../../protocol/arguments.ts';
+import { deadline, tenantName, type TenantOption } from '../../core/verify/live/session.ts';
+import { BATCH_EVENTS_MAX } from '../../core/protocol/limits.ts';
+import { formatPayload } from '../../core/protocol/proofs/listed-entry.ts';
+import { idempotencyKeyFromText } from '../../core/protocol/salt.ts';
+import { checkDigest } from '../../core/protocol/arguments.ts';
 import { type Coalesce } from './coalesce.ts';
 import {
   addedJson,

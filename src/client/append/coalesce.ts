@@ -3,11 +3,11 @@
 //
 // A call that does not succeed continues alone, with its own idempotency key, deadline and error.
 // A call waits only for the end of the current event loop turn, never for another request.
-import { QedError } from '../../base/errors.ts';
-import { fieldOf, itemsOf } from '../../base/json.ts';
-import { encodeHex, encodeUtf8 } from '../../crypto/encoding.ts';
+import { QedError } from '../../core/base/errors.ts';
+import { fieldOf, itemsOf } from '../../core/base/json.ts';
+import { encodeHex, encodeUtf8 } from '../../core/crypto/encoding.ts';
 import { post, withOrigin, type Session } from '../session.ts';
-import { mayBeLag } from '../../verify/live/accept-snapshot.ts';
+import { mayBeLag } from '../../core/verify/live/accept-snapshot.ts';
 import { classifyFailure, classifyResponse, type AttemptResult } from '../transport/classify-response.ts';
 import {
   resultOf,
@@ -18,7 +18,7 @@ import {
   type Call,
   type Progress,
 } from './send.ts';
-import { acceptReceipt, readResponse } from '../../verify/live/receipt.ts';
+import { acceptReceipt, readResponse } from '../../core/verify/live/receipt.ts';
 
 const PATH = '/events/multi';
 /**

@@ -1,4 +1,4 @@
-// The errors of a gateway's client. src/gateway/api.test.ts has a real gateway.
+// The errors of a gateway's client. src/delivery/gateway/api.test.ts has a real gateway.
 import { jsonResponse } from '../../../testutils/fakes/log-transport.ts';
 import { refusalOf } from '../../../testutils/fixtures/refusal.ts';
 import { createGatewayClient } from './gateway-client.ts';

@@ -1,13 +1,13 @@
 // Queues standard audit events at a gateway, which delivers them and verifies their receipts.
-import { hasCode, QedError, reasonOf } from '../../base/errors.ts';
-import { fieldsOf } from '../../base/json.ts';
-import { rejectUnknownOptions, SCOPE, type OptionNames } from '../../base/options.ts';
-import { encodeUtf8 } from '../../crypto/encoding.ts';
-import { formatPayload } from '../../protocol/proofs/listed-entry.ts';
+import { hasCode, QedError, reasonOf } from '../../core/base/errors.ts';
+import { fieldsOf } from '../../core/base/json.ts';
+import { rejectUnknownOptions, SCOPE, type OptionNames } from '../../core/base/options.ts';
+import { encodeUtf8 } from '../../core/crypto/encoding.ts';
+import { formatPayload } from '../../core/protocol/proofs/listed-entry.ts';
 import { auditPayload, type AuditEvent } from '../audit-event.ts';
 import { INTERACTIVE_TIMEOUT_MS, openSession, type ClientOptions } from '../client.ts';
 import { bytesOf, IDEMPOTENCY_KEY_BYTES, post, type Session } from '../session.ts';
-import { deadline, tenantName } from '../../verify/live/session.ts';
+import { deadline, tenantName } from '../../core/verify/live/session.ts';
 
 export interface GatewayClientOptions extends Pick<
   ClientOptions,

@@ -1,6 +1,6 @@
 import { isReady, joining, OPERATOR_KEY, withTestCluster } from '../../../testutils/fixtures/servers.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
-import { type Server } from '../../server/server.ts';
+import { type Server } from '../../server/api/server.ts';
 import { createClient } from '../index-node.ts';
 
 it('records an event once across a change of leader and a restart of a node', () =>

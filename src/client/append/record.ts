@@ -1,10 +1,11 @@
 // Appends a standard audit event, once per idempotency key.
 //
 // Every call generates a new salt, so a retry conflicts with its first attempt. The log then
-// returns the salt and time of that attempt (src/server/append/key-conflict.ts), and the event is
-// resent with them. Nothing else comes from the log: the receipt still proves the caller's event.
-import { QedError } from '../../base/errors.ts';
-import { checkDefaultTime } from '../../protocol/audit-event.ts';
+// returns the salt and time of that attempt (src/server/api/append/key-conflict.ts), and the event
+// is resent with them. Nothing else comes from the log: the receipt still proves the caller's
+// event.
+import { QedError } from '../../core/base/errors.ts';
+import { checkDefaultTime } from '../../core/protocol/audit-event.ts';
 import { auditPayload, isTimestamp, type AuditEvent } from '../audit-event.ts';
 import { type Session } from '../session.ts';
 import { addWithReport, type AddOptions } from './append.ts';

@@ -1,14 +1,14 @@
 // Sends an append. All its retries share one idempotency key, so it is logged once. The receipt in
 // the response proves the events, their labels and tenants.
-import { QedError } from '../../base/errors.ts';
-import { encodeHex } from '../../crypto/encoding.ts';
-import { REPORT_UNINDEXED_HEADER, unindexedAmong } from '../../protocol/label-rules/unindexed.ts';
-import { formatSignedSnapshot, type SignedSnapshot } from '../../protocol/proofs/proof.ts';
-import { type Checked } from '../../verify/checks.ts';
-import { formatSavedReceipt } from '../../verify/queries/receipt.ts';
+import { QedError } from '../../core/base/errors.ts';
+import { encodeHex } from '../../core/crypto/encoding.ts';
+import { REPORT_UNINDEXED_HEADER, unindexedAmong } from '../../core/protocol/label-rules/unindexed.ts';
+import { formatSignedSnapshot, type SignedSnapshot } from '../../core/protocol/proofs/proof.ts';
+import { type Checked } from '../../core/verify/checks.ts';
+import { formatSavedReceipt } from '../../core/verify/queries/receipt.ts';
 import { saveProof } from '../save.ts';
 import { withOrigin, type Session } from '../session.ts';
-import { notRolledBack } from '../../verify/live/accept-snapshot.ts';
+import { notRolledBack } from '../../core/verify/live/accept-snapshot.ts';
 import { type ApiRequest, type FirstAttempt } from '../transport/request-retry.ts';
 import {
   type SentItem,
@@ -17,7 +17,7 @@ import {
   readResponse,
   acceptReceipt,
   concludeAppend,
-} from '../../verify/live/receipt.ts';
+} from '../../core/verify/live/receipt.ts';
 
 interface Appended extends Checked {
   /**

@@ -1,5 +1,5 @@
-import { type LoggedEvent } from '../../verify/logged-event.ts';
-import { encodeUtf8 } from '../../crypto/encoding.ts';
+import { type LoggedEvent } from '../../core/verify/logged-event.ts';
+import { encodeUtf8 } from '../../core/crypto/encoding.ts';
 import { cellOf, defaultColumns, summarizeFields, titleOf, withNames } from './columns.ts';
 
 const rowOf = (text: string, ...labels: string[]) =>

@@ -1,13 +1,13 @@
 // The fields of loaded events, and the table columns made of them. A field has the values of the
 // labels of that name, or else those at its dotted path.
-import { fieldOf } from '../../base/json.ts';
-import { decodeJson } from '../../crypto/encoding.ts';
-import { lacksLabels } from '../../protocol/proofs/payloads.ts';
+import { fieldOf } from '../../core/base/json.ts';
+import { decodeJson } from '../../core/crypto/encoding.ts';
+import { lacksLabels } from '../../core/protocol/proofs/payloads.ts';
 import { type ValueCounts } from '../search/api.ts';
-import { type LoggedEvent } from '../../verify/logged-event.ts';
+import { type LoggedEvent } from '../../core/verify/logged-event.ts';
 import { revealControls } from './reveal-controls.ts';
 import { type Field } from './message.ts';
-import { fieldsOf } from '../../search/display.ts';
+import { fieldsOf } from '../../core/search/display.ts';
 
 export const SAMPLE_ROWS = 500;
 export const TOP_VALUES = 10;

@@ -1,4 +1,4 @@
-import { listCaveats, type CaveatDetail } from '../../verify/caveats.ts';
+import { listCaveats, type CaveatDetail } from '../../core/verify/caveats.ts';
 import { describeCaveat, describeNotChecked } from './describe-caveat.ts';
 
 const verdict = listCaveats(['freshness', { code: 'label-names', count: 2 }]);

@@ -1,6 +1,6 @@
 // The words for caveats, which the terminal, the web pages and the reports share. Each phrase
 // continues "Not checked: ".
-import { describeVersions } from '../../base/describe-versions.ts';
+import { describeVersions } from '../../core/base/describe-versions.ts';
 import {
   caveatsOf,
   type Caveat,
@@ -8,8 +8,8 @@ import {
   type CaveatDetail,
   type NotChecked,
   type UntrustedCause,
-} from '../../verify/caveats.ts';
-import { describeRules } from '../../verify/queries/label.ts';
+} from '../../core/verify/caveats.ts';
+import { describeRules } from '../../core/verify/queries/label.ts';
 import { counted } from '../counted.ts';
 import { dateOf } from './date-of.ts';
 

@@ -1,5 +1,5 @@
 // The details of a verdict as lines of text, for the terminal and the web pages.
-import { type ScopedVerdict } from '../../verify/caveats.ts';
+import { type ScopedVerdict } from '../../core/verify/caveats.ts';
 import { describeNotChecked } from './describe-caveat.ts';
 
 export interface VerdictLine {

@@ -1,8 +1,8 @@
-import { encodeUtf8 } from '../../crypto/encoding.ts';
-import { evaluate } from '../../search/evaluate.ts';
-import { SearchedEvent } from '../../search/event.ts';
-import { parseQuery } from '../../search/parse.ts';
-import { highlight as locate } from '../../search/display.ts';
+import { encodeUtf8 } from '../../core/crypto/encoding.ts';
+import { evaluate } from '../../core/search/evaluate.ts';
+import { SearchedEvent } from '../../core/search/event.ts';
+import { parseQuery } from '../../core/search/parse.ts';
+import { highlight as locate } from '../../core/search/display.ts';
 import { excerpt, messageOf, pairOf } from './message.ts';
 
 const highlight = (text: string, field?: string) => locate(parseQuery('*denied*'), text, field);

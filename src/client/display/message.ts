@@ -1,5 +1,5 @@
 // Chooses what one line of the table shows of an event: the matches first, then its message.
-import { fieldTerm, formatQuery } from '../../search/print.ts';
+import { fieldTerm, formatQuery } from '../../core/search/print.ts';
 
 export interface Field {
   readonly name: string;

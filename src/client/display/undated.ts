@@ -1,8 +1,8 @@
 // Finds the events that the histogram places at their log time, because they state no time.
-import { type Match } from '../../search/verify/match.ts';
-import { KIND } from '../../protocol/entry-kinds.ts';
-import { parseDocument } from '../../search/document.ts';
-import { statedTime } from '../../search/event.ts';
+import { type Match } from '../../core/search/verify/match.ts';
+import { KIND } from '../../core/protocol/entry-kinds.ts';
+import { parseDocument } from '../../core/search/document.ts';
+import { statedTime } from '../../core/search/event.ts';
 
 /**
  * True if the event states no time. Equal event and log times do not prove that: an application may

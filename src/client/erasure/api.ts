@@ -1,5 +1,5 @@
 // The options and results of `client.previewErasure`.
-import { type WideScope } from '../../verify/live/read-scope.ts';
+import { type WideScope } from '../../core/verify/live/read-scope.ts';
 import { type ErasureControl, type ErasureProgress } from './control.ts';
 import { type Findings } from './finder.ts';
 import { type QueryResult } from './run.ts';

@@ -1,13 +1,13 @@
 // Selects by a complete search, which reads the log once. The near misses and the earlier erasures
 // are observed on the way, and the final check continues the same search.
-import { QedError } from '../../base/errors.ts';
-import { KIND } from '../../protocol/entry-kinds.ts';
-import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
-import { dependsOnRules } from '../../search/plan.ts';
-import { matchOf } from '../../search/verify/match.ts';
-import { type SearchObserver } from '../../search/verify/progress.ts';
-import { type Hit, type SearchRequest } from '../../search/verify/source.ts';
-import { erasureIn } from '../../verify/queries/erasure.ts';
+import { QedError } from '../../core/base/errors.ts';
+import { KIND } from '../../core/protocol/entry-kinds.ts';
+import { type VerifiedEvent } from '../../core/protocol/proofs/payloads.ts';
+import { dependsOnRules } from '../../core/search/plan.ts';
+import { matchOf } from '../../core/search/verify/match.ts';
+import { type SearchObserver } from '../../core/search/verify/progress.ts';
+import { type Hit, type SearchRequest } from '../../core/search/verify/source.ts';
+import { erasureIn } from '../../core/verify/queries/erasure.ts';
 import { tenantOrAll } from '../read-scope.ts';
 import { type SearchStatus } from '../search/api.ts';
 import { readRequest } from '../search/request.ts';

@@ -3,7 +3,7 @@ import { administrators, clientOf, postAs, withApi } from '../../../testutils/fi
 import { createBoundKey } from '../../../testutils/fixtures/bound-key.ts';
 import { refusalOf } from '../../../testutils/fixtures/refusal.ts';
 import { type TestApi } from '../../../testutils/fixtures/test-node.ts';
-import { type ArchiveProgress } from '../../node/node.ts';
+import { type ArchiveProgress } from '../../server/runtime/node.ts';
 import { verifyFile, type Client, type ErasureProgress } from '../index.ts';
 
 const reason = 'case 17';

@@ -1,19 +1,19 @@
 // Erasure by query, for the SDK and `qed erase`: a preview, and then a run of exactly that preview.
 import { counted } from '../counted.ts';
-import { QedError } from '../../base/errors.ts';
-import { rejectUnknownOptions, type OptionNames } from '../../base/options.ts';
-import { checkFromError, decideVerdict } from '../../base/verdict.ts';
-import { encodeHex } from '../../crypto/encoding.ts';
-import { NONCE_BYTES } from '../../protocol/system-events/codec.ts';
-import { erasureEvent } from '../../protocol/system-events/erasure.ts';
-import { requireComplete } from '../../verify/checks.ts';
-import { keysOf } from '../../verify/trust.ts';
+import { QedError } from '../../core/base/errors.ts';
+import { rejectUnknownOptions, type OptionNames } from '../../core/base/options.ts';
+import { checkFromError, decideVerdict } from '../../core/base/verdict.ts';
+import { encodeHex } from '../../core/crypto/encoding.ts';
+import { NONCE_BYTES } from '../../core/protocol/system-events/codec.ts';
+import { erasureEvent } from '../../core/protocol/system-events/erasure.ts';
+import { requireComplete } from '../../core/verify/checks.ts';
+import { keysOf } from '../../core/verify/trust.ts';
 import { confirmChange, markChange, senderOf, type Send } from '../admin/change.ts';
-import { latest } from '../../verify/live/accept-snapshot.ts';
+import { latest } from '../../core/verify/live/accept-snapshot.ts';
 import { checkScope, requireScope } from '../read-scope.ts';
-import { type WideScope } from '../../verify/live/read-scope.ts';
+import { type WideScope } from '../../core/verify/live/read-scope.ts';
 import { readingSession, type Session } from '../session.ts';
-import { selectTenant, tenantName } from '../../verify/live/session.ts';
+import { selectTenant, tenantName } from '../../core/verify/live/session.ts';
 import type {
   ErasureControl,
   ErasureOptions,

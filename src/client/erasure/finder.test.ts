@@ -6,8 +6,8 @@ import { administrators, clientOf, postAs } from '../../../testutils/fixtures/ap
 import { createBoundKey } from '../../../testutils/fixtures/bound-key.ts';
 import { openTestApi, type TestApi } from '../../../testutils/fixtures/test-node.ts';
 import { editPages } from '../../../testutils/reference/compact.ts';
-import { NOTHING_UNSEARCHED, SEARCH_PATH } from '../../search/wire.ts';
-import { describeTenants } from '../../verify/queries/erasure.ts';
+import { NOTHING_UNSEARCHED, SEARCH_PATH } from '../../core/search/wire.ts';
+import { describeTenants } from '../../core/verify/queries/erasure.ts';
 import { openSession } from '../client.ts';
 import { verifyFile, type Client, type ClientOptions, type ErasurePreviewOptions } from '../index.ts';
 import { proofOfVersions } from './proof.ts';

@@ -1,12 +1,12 @@
 // What an erasure needs to read, and the parts that its complete and quick modes share.
-import { QedError, usage } from '../../base/errors.ts';
-import { erasureEvent } from '../../protocol/system-events/erasure.ts';
-import { type Match } from '../../search/verify/match.ts';
-import { requireComplete, type Checked } from '../../verify/checks.ts';
-import { type ScopedVerdict } from '../../verify/caveats.ts';
-import { type IndexReliance } from '../../verify/index-reliance.ts';
-import { tenantName, type TenantOption } from '../../verify/live/session.ts';
-import { type InclusiveRange } from '../../verify/queries/range.ts';
+import { QedError, usage } from '../../core/base/errors.ts';
+import { erasureEvent } from '../../core/protocol/system-events/erasure.ts';
+import { type Match } from '../../core/search/verify/match.ts';
+import { requireComplete, type Checked } from '../../core/verify/checks.ts';
+import { type ScopedVerdict } from '../../core/verify/caveats.ts';
+import { type IndexReliance } from '../../core/verify/index-reliance.ts';
+import { tenantName, type TenantOption } from '../../core/verify/live/session.ts';
+import { type InclusiveRange } from '../../core/verify/queries/range.ts';
 import { findByLabel, type LabelReader } from '../find.ts';
 import { tenantOrAll } from '../read-scope.ts';
 import { type QuickStatus, type SearchStatus } from '../search/api.ts';

@@ -1,7 +1,7 @@
 // An erasure leaves the digest of each event. In the default tenant, that is a plain hash of the
 // payload, so anyone can test guesses against it, unless the payload had a random salt.
-import { fieldOf } from '../../base/json.ts';
-import { decodeJson } from '../../crypto/encoding.ts';
+import { fieldOf } from '../../core/base/json.ts';
+import { decodeJson } from '../../core/crypto/encoding.ts';
 
 /** The shortest text that can hold 128 random bits, in Base64. */
 const SALT_CHARS_MIN = 22;

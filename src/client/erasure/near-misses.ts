@@ -1,19 +1,19 @@
 // Finds the events that an erasure leaves although they nearly match. They may be the same person's
 // data. The collector reads nothing itself: it observes the events of one search.
-import { unless } from '../../base/errors.ts';
-import { type Match } from '../../search/verify/match.ts';
-import { decodePayload, parseDocument, textsOf, valuesAtPath } from '../../search/document.ts';
-import { evaluate, evaluateStrictly } from '../../search/evaluate.ts';
-import { aliasOf, type SearchedEvent } from '../../search/event.ts';
-import { ValueCounter, type ValueCounts } from '../../search/folds.ts';
-import { linesOf } from '../../search/line/line.ts';
-import { valuesInLine } from '../../search/line/lookup.ts';
-import { NearMisses as NoteCounter } from '../../search/notes/near-misses.ts';
-import { notesOf, type Note, type NoteKind } from '../../search/notes/note.ts';
-import { mapTerms, parseQuery, termsOf, type Query, type Term } from '../../search/parse.ts';
-import { longerIdentifiers, readingsOf, type Pattern } from '../../search/pattern.ts';
-import { formatQuery } from '../../search/print.ts';
-import { type NodeNote } from '../../search/wire.ts';
+import { unless } from '../../core/base/errors.ts';
+import { type Match } from '../../core/search/verify/match.ts';
+import { decodePayload, parseDocument, textsOf, valuesAtPath } from '../../core/search/document.ts';
+import { evaluate, evaluateStrictly } from '../../core/search/evaluate.ts';
+import { aliasOf, type SearchedEvent } from '../../core/search/event.ts';
+import { ValueCounter, type ValueCounts } from '../../core/search/folds.ts';
+import { linesOf } from '../../core/search/line/line.ts';
+import { valuesInLine } from '../../core/search/line/lookup.ts';
+import { NearMisses as NoteCounter } from '../../core/search/notes/near-misses.ts';
+import { notesOf, type Note, type NoteKind } from '../../core/search/notes/note.ts';
+import { mapTerms, parseQuery, termsOf, type Query, type Term } from '../../core/search/parse.ts';
+import { longerIdentifiers, readingsOf, type Pattern } from '../../core/search/pattern.ts';
+import { formatQuery } from '../../core/search/print.ts';
+import { type NodeNote } from '../../core/search/wire.ts';
 import { SAMPLES_MAX } from './plan.ts';
 import { isSelective, wordOf } from './selection.ts';
 

@@ -1,10 +1,10 @@
 // Decides which matches of a search can be erased. It changes nothing.
-import { fieldsOf } from '../../search/display.ts';
-import { ValueCounter, type ValueCounts } from '../../search/folds.ts';
+import { fieldsOf } from '../../core/search/display.ts';
+import { ValueCounter, type ValueCounts } from '../../core/search/folds.ts';
 import { readPolicies } from '../admin/retention-policies.ts';
 import { type LabelReader } from '../find.ts';
-import { type Match } from '../../search/verify/match.ts';
-import { tenantName, type TenantOption } from '../../verify/live/session.ts';
+import { type Match } from '../../core/search/verify/match.ts';
+import { tenantName, type TenantOption } from '../../core/verify/live/session.ts';
 import { hasSalt } from './guessable.ts';
 
 /** The fields or labels that name who acted. The first one that an event has counts. */

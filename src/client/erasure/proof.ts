@@ -1,17 +1,22 @@
 // Writes a proof of erasure. It selects erasures by reason, so that it includes those of an
 // interrupted run, whose events no query finds any more.
-import { QedError } from '../../base/errors.ts';
-import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
-import { erasureIn, type SavedErasure } from '../../verify/queries/erasure.ts';
-import { END_OF_MATCHES, formatMatches, splitMatches, type PageProof } from '../../verify/queries/matches.ts';
+import { QedError } from '../../core/base/errors.ts';
+import { type VerifiedEvent } from '../../core/protocol/proofs/payloads.ts';
+import { erasureIn, type SavedErasure } from '../../core/verify/queries/erasure.ts';
+import {
+  END_OF_MATCHES,
+  formatMatches,
+  splitMatches,
+  type PageProof,
+} from '../../core/verify/queries/matches.ts';
 import { tenantOrAll } from '../read-scope.ts';
 import { proofLines } from '../save.ts';
-import { type SavedPart } from '../../verify/live/run-query.ts';
+import { type SavedPart } from '../../core/verify/live/run-query.ts';
 import { type Session } from '../session.ts';
-import { type AcceptedSnapshot, type TenantOption } from '../../verify/live/session.ts';
-import { openSource } from '../../search/verify/chain-source.ts';
+import { type AcceptedSnapshot, type TenantOption } from '../../core/verify/live/session.ts';
+import { openSource } from '../../core/search/verify/chain-source.ts';
 import { readRequest } from '../search/request.ts';
-import { withRecord } from '../../verify/live/recorded-session.ts';
+import { withRecord } from '../../core/verify/live/recorded-session.ts';
 import { readVersions } from './reread.ts';
 
 /** Verified events. All pages of a proof are from one snapshot. */

@@ -1,14 +1,14 @@
 // Lets the node select, so that nothing scans the log. The client verifies each match, and applies
 // the strict reading itself, so the node can omit an event but cannot get another one erased.
-import { QedError } from '../../base/errors.ts';
-import { hasPassed, type CheckResult } from '../../base/verdict.ts';
-import { evaluateStrictly } from '../../search/evaluate.ts';
-import { parseQuery } from '../../search/parse.ts';
-import { type Hit } from '../../search/verify/source.ts';
-import { matchOf, type Match } from '../../search/verify/match.ts';
-import { NodeRun } from '../../search/verify/quick/node-run.ts';
-import { UNCHECKED } from '../../verify/checks.ts';
-import { tenantName } from '../../verify/live/session.ts';
+import { QedError } from '../../core/base/errors.ts';
+import { hasPassed, type CheckResult } from '../../core/base/verdict.ts';
+import { evaluateStrictly } from '../../core/search/evaluate.ts';
+import { parseQuery } from '../../core/search/parse.ts';
+import { type Hit } from '../../core/search/verify/source.ts';
+import { matchOf, type Match } from '../../core/search/verify/match.ts';
+import { NodeRun } from '../../core/search/verify/quick/node-run.ts';
+import { UNCHECKED } from '../../core/verify/checks.ts';
+import { tenantName } from '../../core/verify/live/session.ts';
 import { counted } from '../counted.ts';
 import { tenantOrAll } from '../read-scope.ts';
 import { type QuickStatus, type SearchBounds } from '../search/api.ts';

@@ -1,7 +1,7 @@
 // Ranges of versions, compared with plain sets. A lost version would stay unerased.
 import fc from 'fast-check';
 import { seedCount } from '../../../testutils/fixtures/seeds.ts';
-import { versionsFrom } from '../../state/payloads.ts';
+import { versionsFrom } from '../../server/state/payloads.ts';
 import { mergeRanges, type Ranges } from './ranges.ts';
 
 const versionsOf = (ranges: Ranges) =>

@@ -4,7 +4,7 @@ import {
   ERASURE_RANGES_MAX,
   ERASURE_VERSIONS_MAX,
   type InclusiveRange,
-} from '../../protocol/system-events/erasure.ts';
+} from '../../core/protocol/system-events/erasure.ts';
 
 export type Ranges = readonly InclusiveRange[];
 

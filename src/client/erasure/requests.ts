@@ -1,12 +1,12 @@
 // The requests of an erasure, and the node's unsigned responses.
 import { counted } from '../counted.ts';
-import { errorTable, QedError } from '../../base/errors.ts';
-import { fieldsOf } from '../../base/json.ts';
-import { isSize } from '../../crypto/encoding.ts';
-import { type Erasure } from '../../protocol/system-events/erasure.ts';
+import { errorTable, QedError } from '../../core/base/errors.ts';
+import { fieldsOf } from '../../core/base/json.ts';
+import { isSize } from '../../core/crypto/encoding.ts';
+import { type Erasure } from '../../core/protocol/system-events/erasure.ts';
 import { type Send } from '../admin/change.ts';
-import { get, postJson } from '../../verify/live/caller.ts';
-import { type VerifierSession } from '../../verify/live/session.ts';
+import { get, postJson } from '../../core/verify/live/caller.ts';
+import { type VerifierSession } from '../../core/verify/live/session.ts';
 import { type ErasureControl, type ErasureProgress } from './control.ts';
 
 const DATE_MS_MAX = 8.64e15;

@@ -1,11 +1,11 @@
 // Reads events again whose versions are known, without a scan.
-import { LIST_ENTRIES_MAX } from '../../protocol/proofs/list-proof.ts';
-import { latest } from '../../verify/live/accept-snapshot.ts';
-import { mapConcurrently } from '../../verify/live/map-concurrently.ts';
-import { withRecord } from '../../verify/live/recorded-session.ts';
-import { queryContext, runQuery } from '../../verify/live/run-query.ts';
-import { type TenantOption } from '../../verify/live/session.ts';
-import { selectionQuery } from '../../verify/queries/range.ts';
+import { LIST_ENTRIES_MAX } from '../../core/protocol/proofs/list-proof.ts';
+import { latest } from '../../core/verify/live/accept-snapshot.ts';
+import { mapConcurrently } from '../../core/verify/live/map-concurrently.ts';
+import { withRecord } from '../../core/verify/live/recorded-session.ts';
+import { queryContext, runQuery } from '../../core/verify/live/run-query.ts';
+import { type TenantOption } from '../../core/verify/live/session.ts';
+import { selectionQuery } from '../../core/verify/queries/range.ts';
 import { findByLabel } from '../find.ts';
 import { type Session } from '../session.ts';
 import { rangesOf } from './ranges.ts';

@@ -1,10 +1,10 @@
 // Erases what was planned. The log is the only state, so another run erases what remains.
 import { counted } from '../counted.ts';
-import { errorTable, hasCode, QedError } from '../../base/errors.ts';
-import { checkFromError, decideVerdict, type CheckResult } from '../../base/verdict.ts';
-import { countVersions } from '../../protocol/system-events/erasure.ts';
-import { type IndexReliance } from '../../verify/index-reliance.ts';
-import { listCaveats, caveatsOf, type ScopedVerdict } from '../../verify/caveats.ts';
+import { errorTable, hasCode, QedError } from '../../core/base/errors.ts';
+import { checkFromError, decideVerdict, type CheckResult } from '../../core/base/verdict.ts';
+import { countVersions } from '../../core/protocol/system-events/erasure.ts';
+import { type IndexReliance } from '../../core/verify/index-reliance.ts';
+import { listCaveats, caveatsOf, type ScopedVerdict } from '../../core/verify/caveats.ts';
 import { type Earlier, type Finder } from './finder.ts';
 import { type Plan } from './plan.ts';
 import { splitErasures, type Ranges } from './ranges.ts';

@@ -1,8 +1,8 @@
 // Validates the query and the reason of an erasure, which cannot be undone.
-import { usage } from '../../base/errors.ts';
-import { testOf } from '../../search/evaluate.ts';
-import { parseQuery, termsOf, type Query, type Term } from '../../search/parse.ts';
-import { compilePattern, fits, readingsOf, type Literals, type Pattern } from '../../search/pattern.ts';
+import { usage } from '../../core/base/errors.ts';
+import { testOf } from '../../core/search/evaluate.ts';
+import { parseQuery, termsOf, type Query, type Term } from '../../core/search/parse.ts';
+import { compilePattern, fits, readingsOf, type Literals, type Pattern } from '../../core/search/pattern.ts';
 
 const LETTER_OR_DIGIT = /[\p{L}\p{N}]/u;
 /** Matches short numbers, which a case number or a year in the reason can equal by chance. */

@@ -1,12 +1,12 @@
 // Finds the permanent events that contain a tenant's name. The tenant key derives from the name,
 // so while one of them exists, a reader of the whole log can look up erased events by their labels.
-import { QedError } from '../../base/errors.ts';
-import { credentialEvent } from '../../protocol/system-events/credential.ts';
-import { rulesEvent } from '../../protocol/system-events/label-rules.ts';
-import { retentionEvent } from '../../protocol/system-events/retention.ts';
-import { type SystemEvent } from '../../protocol/system-events/system-event.ts';
-import { requireComplete } from '../../verify/checks.ts';
-import { type TenantOption } from '../../verify/live/session.ts';
+import { QedError } from '../../core/base/errors.ts';
+import { credentialEvent } from '../../core/protocol/system-events/credential.ts';
+import { rulesEvent } from '../../core/protocol/system-events/label-rules.ts';
+import { retentionEvent } from '../../core/protocol/system-events/retention.ts';
+import { type SystemEvent } from '../../core/protocol/system-events/system-event.ts';
+import { requireComplete } from '../../core/verify/checks.ts';
+import { type TenantOption } from '../../core/verify/live/session.ts';
 import { readSettingHistory } from '../admin/setting-history.ts';
 import { labelReaderOf, readErasures, type Selection } from './finder.ts';
 

@@ -1,8 +1,8 @@
 // The options and results of `client.search` and `client.quickSearch`.
-import { type QedError } from '../../base/errors.ts';
-import { type Brief } from '../../base/verdict.ts';
-import { type TimeCounts, type ValueCounts } from '../../search/folds.ts';
-import { type Note, type NoteKind, type Tally } from '../../search/notes/note.ts';
+import { type QedError } from '../../core/base/errors.ts';
+import { type Brief } from '../../core/base/verdict.ts';
+import { type TimeCounts, type ValueCounts } from '../../core/search/folds.ts';
+import { type Note, type NoteKind, type Tally } from '../../core/search/notes/note.ts';
 import {
   type FieldNames,
   type NodeNote,
@@ -10,10 +10,10 @@ import {
   type Unsearched,
   type StatsOptions,
   type Statistics,
-} from '../../search/wire.ts';
-import { type Checked } from '../../verify/checks.ts';
-import { type WideScope } from '../../verify/live/read-scope.ts';
-import { type Match } from '../../search/verify/match.ts';
+} from '../../core/search/wire.ts';
+import { type Checked } from '../../core/verify/checks.ts';
+import { type WideScope } from '../../core/verify/live/read-scope.ts';
+import { type Match } from '../../core/search/verify/match.ts';
 
 export type { FieldNames, NodeNote, TopValues, Unsearched, Note, NoteKind, TimeCounts, ValueCounts };
 

@@ -6,7 +6,7 @@ import { writeCloudTrail } from '../../../testutils/fixtures/cloudtrail.ts';
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import { withTempDir } from '../../../testutils/fixtures/temp.ts';
 import { type TestApi } from '../../../testutils/fixtures/test-node.ts';
-import { fieldOf } from '../../base/json.ts';
+import { fieldOf } from '../../core/base/json.ts';
 import { describeUnless } from '../../../testutils/fixtures/prerequisites.ts';
 
 const hasDuckDb = spawnSync('python3', ['-c', 'import duckdb']).status === 0;

@@ -1,6 +1,6 @@
 // Selects the limits of a verdict that a short description of a search must not leave out.
-import { type ClientVerdict } from '../../verify/checks.ts';
-import { type CaveatCode } from '../../verify/caveats.ts';
+import { type ClientVerdict } from '../../core/verify/checks.ts';
+import { type CaveatCode } from '../../core/verify/caveats.ts';
 import { describeNotChecked } from '../display/describe-caveat.ts';
 
 /** The limits that the caller chose, or that the headline or a check already states. */

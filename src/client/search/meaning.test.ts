@@ -5,8 +5,8 @@ import { administrators, clientOf, postAs, withApi } from '../../../testutils/fi
 import { testSeed } from '../../../testutils/fixtures/random.ts';
 import { seedCount } from '../../../testutils/fixtures/seeds.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
-import { parseQuery } from '../../search/parse.ts';
-import { fieldTerm } from '../../search/print.ts';
+import { parseQuery } from '../../core/search/parse.ts';
+import { fieldTerm } from '../../core/search/print.ts';
 import { quoteValue, type Client } from '../index.ts';
 
 const seed = testSeed();

@@ -1,17 +1,17 @@
 // Validates the arguments of a search.
-import { QedError } from '../../base/errors.ts';
-import { isSize } from '../../crypto/encoding.ts';
-import { checkVersion } from '../../protocol/arguments.ts';
-import { KIND } from '../../protocol/entry-kinds.ts';
-import { parseQuery } from '../../search/parse.ts';
-import { parseTime } from '../../search/time.ts';
+import { QedError } from '../../core/base/errors.ts';
+import { isSize } from '../../core/crypto/encoding.ts';
+import { checkVersion } from '../../core/protocol/arguments.ts';
+import { KIND } from '../../core/protocol/entry-kinds.ts';
+import { parseQuery } from '../../core/search/parse.ts';
+import { parseTime } from '../../core/search/time.ts';
 import { checkInterval, timeOf } from '../query-pages.ts';
 import { checkScope } from '../read-scope.ts';
 import { type SearchOptions } from './api.ts';
-import { type SearchRequest } from '../../search/verify/source.ts';
-import { namedKinds } from '../../search/verify/scope.ts';
-import { otherSpellings } from '../../search/notes/query-notes.ts';
-import { requiredLabels } from '../../search/plan.ts';
+import { type SearchRequest } from '../../core/search/verify/source.ts';
+import { namedKinds } from '../../core/search/verify/scope.ts';
+import { otherSpellings } from '../../core/search/notes/query-notes.ts';
+import { requiredLabels } from '../../core/search/plan.ts';
 
 const SYSTEM_KINDS = Object.values(KIND).filter((kind) => kind !== KIND.client);
 

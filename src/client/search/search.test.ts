@@ -6,8 +6,8 @@ import { openTestApi, type TestApi } from '../../../testutils/fixtures/test-node
 import { digestOf } from '../../../testutils/reference/balloon.ts';
 import { editPages, readableText } from '../../../testutils/reference/compact.ts';
 import { portableHash, verifyFile, type Client, type ClientOptions, type Match } from '../index.ts';
-import { checkEvent } from '../../search/verify/range-source.ts';
-import { verifyList } from '../../protocol/proofs/list-proof.ts';
+import { checkEvent } from '../../core/search/verify/range-source.ts';
+import { verifyList } from '../../core/protocol/proofs/list-proof.ts';
 
 let api: TestApi;
 let client: Client;

@@ -1,20 +1,20 @@
-// `client.search`: each iteration or method call starts a run of src/search/verify.
-import { QedError } from '../../base/errors.ts';
-import { isSize } from '../../crypto/encoding.ts';
-import { Histogram, ValueCounter } from '../../search/folds.ts';
-import { explainDifference } from '../../search/label-form.ts';
-import { TopByTime } from '../../search/time-order.ts';
-import { type Match } from '../../search/verify/match.ts';
-import { selectsRange } from '../../search/verify/range-source.ts';
-import { type SearchRun } from '../../search/verify/run.ts';
-import { isWholeLog } from '../../search/verify/scope.ts';
-import { type SearchRequest } from '../../search/verify/source.ts';
-import { BUCKETS_MAX } from '../../search/wire.ts';
-import { IncompleteError } from '../../verify/checks.ts';
-import { get } from '../../verify/live/caller.ts';
-import { type SavedPart } from '../../verify/live/run-query.ts';
-import { deadline, selectTenant } from '../../verify/live/session.ts';
-import { listPath } from '../../verify/queries/range.ts';
+// `client.search`: each iteration or method call starts a run of src/core/search/verify.
+import { QedError } from '../../core/base/errors.ts';
+import { isSize } from '../../core/crypto/encoding.ts';
+import { Histogram, ValueCounter } from '../../core/search/folds.ts';
+import { explainDifference } from '../../core/search/label-form.ts';
+import { TopByTime } from '../../core/search/time-order.ts';
+import { type Match } from '../../core/search/verify/match.ts';
+import { selectsRange } from '../../core/search/verify/range-source.ts';
+import { type SearchRun } from '../../core/search/verify/run.ts';
+import { isWholeLog } from '../../core/search/verify/scope.ts';
+import { type SearchRequest } from '../../core/search/verify/source.ts';
+import { BUCKETS_MAX } from '../../core/search/wire.ts';
+import { IncompleteError } from '../../core/verify/checks.ts';
+import { get } from '../../core/verify/live/caller.ts';
+import { type SavedPart } from '../../core/verify/live/run-query.ts';
+import { deadline, selectTenant } from '../../core/verify/live/session.ts';
+import { listPath } from '../../core/verify/queries/range.ts';
 import { proofLines } from '../save.ts';
 import { type Session } from '../session.ts';
 import { type Search, type SearchOptions } from './api.ts';

@@ -1,29 +1,29 @@
 // Describes the status of a complete search, and gathers advice while it runs. The verdict, and
-// whether the result may be called complete, come from src/search/verify.
-import { decisiveLabels } from '../../search/evaluate.ts';
-import { describeRules, fasterForms } from '../../search/explain.ts';
-import { type SearchedEvent } from '../../search/event.ts';
-import { type ExportAdvice } from '../../search/label-form.ts';
-import { NearMisses } from '../../search/notes/near-misses.ts';
-import { EMPTY_TALLY, notesOf, type Note } from '../../search/notes/note.ts';
-import { countByNotes } from '../../search/notes/option-notes.ts';
-import { otherSpellings } from '../../search/notes/query-notes.ts';
-import { requiredLabels } from '../../search/plan.ts';
-import { rulesAt } from '../../search/rule-history.ts';
-import { EMPTY_LOG } from '../../search/verify/empty-log.ts';
-import { type SearchConclusion, type SearchObserver } from '../../search/verify/progress.ts';
-import { SearchRun } from '../../search/verify/run.ts';
-import { type Owner, type SearchRequest, type Source } from '../../search/verify/source.ts';
-import { totalOf } from '../../search/verify/unsearched.ts';
-import { describeInterval } from '../../verify/checks.ts';
+// whether the result may be called complete, come from src/core/search/verify.
+import { decisiveLabels } from '../../core/search/evaluate.ts';
+import { describeRules, fasterForms } from '../../core/search/explain.ts';
+import { type SearchedEvent } from '../../core/search/event.ts';
+import { type ExportAdvice } from '../../core/search/label-form.ts';
+import { NearMisses } from '../../core/search/notes/near-misses.ts';
+import { EMPTY_TALLY, notesOf, type Note } from '../../core/search/notes/note.ts';
+import { countByNotes } from '../../core/search/notes/option-notes.ts';
+import { otherSpellings } from '../../core/search/notes/query-notes.ts';
+import { requiredLabels } from '../../core/search/plan.ts';
+import { rulesAt } from '../../core/search/rule-history.ts';
+import { EMPTY_LOG } from '../../core/search/verify/empty-log.ts';
+import { type SearchConclusion, type SearchObserver } from '../../core/search/verify/progress.ts';
+import { SearchRun } from '../../core/search/verify/run.ts';
+import { type Owner, type SearchRequest, type Source } from '../../core/search/verify/source.ts';
+import { totalOf } from '../../core/search/verify/unsearched.ts';
+import { describeInterval } from '../../core/verify/checks.ts';
 import {
   BY_INDEX,
   byIndex,
   indexNotes,
   RELIES_ON_INDEX,
   type IndexReliance,
-} from '../../verify/index-reliance.ts';
-import { COMPLETENESS_HINT } from '../../verify/queries/matches.ts';
+} from '../../core/verify/index-reliance.ts';
+import { COMPLETENESS_HINT } from '../../core/verify/queries/matches.ts';
 import { type Session } from '../session.ts';
 import { type FieldCounts, type SearchBounds, type SearchOptions, type SearchStatus } from './api.ts';
 import { unstatedLimits } from './limits.ts';

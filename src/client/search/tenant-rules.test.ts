@@ -2,8 +2,8 @@
 import { injectTransport } from '../../../testutils/fakes/inject-transport.ts';
 import { administrators, clientOf, postAs } from '../../../testutils/fixtures/api-client.ts';
 import { openTestApi, type TestApi } from '../../../testutils/fixtures/test-node.ts';
-import { decodeJson, encodeUtf8 } from '../../crypto/encoding.ts';
-import { CHAINS_MAX, type ChainSelector } from '../../protocol/proofs/chain-query.ts';
+import { decodeJson, encodeUtf8 } from '../../core/crypto/encoding.ts';
+import { CHAINS_MAX, type ChainSelector } from '../../core/protocol/proofs/chain-query.ts';
 
 interface Request {
   readonly chains?: readonly ChainSelector[];

@@ -1,7 +1,7 @@
 // Describes the events that could not be searched, in the same words for every kind of search.
-import { type Unsearched } from '../../search/wire.ts';
+import { type Unsearched } from '../../core/search/wire.ts';
 import { counted } from '../counted.ts';
-import { CAUSES } from '../../search/verify/unsearched.ts';
+import { CAUSES } from '../../core/search/verify/unsearched.ts';
 
 const ADJECTIVES: Partial<Record<string, string>> = {
   notStored: 'digest-only',

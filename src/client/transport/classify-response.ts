@@ -1,8 +1,8 @@
 // Classifies the outcome of a request as success, retryable failure or permanent failure.
 //
 // A server-reported error never has kind `verification`, which is reserved for local verification.
-import { fieldOf, fieldsOf } from '../../base/json.ts';
-import { decodeJson } from '../../crypto/encoding.ts';
+import { fieldOf, fieldsOf } from '../../core/base/json.ts';
+import { decodeJson } from '../../core/crypto/encoding.ts';
 import {
   errorTable,
   hasCode,
@@ -11,8 +11,8 @@ import {
   QedError,
   reasonOf,
   connectionHint,
-} from '../../base/errors.ts';
-import { decodeResponse } from '../../protocol/proofs/page-events.ts';
+} from '../../core/base/errors.ts';
+import { decodeResponse } from '../../core/protocol/proofs/page-events.ts';
 import { type TransportResponse } from './transport.ts';
 
 export type AttemptResult = AttemptSuccess | Failure;

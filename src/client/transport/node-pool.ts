@@ -8,9 +8,9 @@
 // - A node gains nothing by advertising a third party, because it already has the key.
 //
 // Discovery queries only configured nodes and the nodes that they advertise.
-import { isLoopbackUrl } from '../../base/address.ts';
-import { fieldsOf } from '../../base/json.ts';
-import { backoffMs } from '../../base/retry.ts';
+import { isLoopbackUrl } from '../../core/base/address.ts';
+import { fieldsOf } from '../../core/base/json.ts';
+import { backoffMs } from '../../core/base/retry.ts';
 
 /**
  * Read preference: round-robin (`any`), the leader, or the node that responded last

@@ -1,4 +1,4 @@
-import { encodeUtf8 } from '../../crypto/encoding.ts';
+import { encodeUtf8 } from '../../core/crypto/encoding.ts';
 import { createCaller } from './request-retry.ts';
 
 it('reports the missing leader instead of a node that is down', async () => {

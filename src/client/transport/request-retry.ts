@@ -3,9 +3,9 @@
 //
 // A write that may have taken effect without a response fails with `outcome-unknown`. Writes carry
 // an idempotency key, so retrying them on any node is safe, unless they are marked `atMostOnce`.
-import { backoffMs } from '../../base/retry.ts';
-import type { Clock } from '../../base/clock.ts';
-import { QedError } from '../../base/errors.ts';
+import { backoffMs } from '../../core/base/retry.ts';
+import type { Clock } from '../../core/base/clock.ts';
+import { QedError } from '../../core/base/errors.ts';
 import { createDiscovery } from './node-discovery.ts';
 import { createNodePool, type KnownNode, type ReadFrom } from './node-pool.ts';
 import { type Transport, type TransportResponse } from './transport.ts';
@@ -17,7 +17,7 @@ import {
   type Failure,
   type AttemptResult,
 } from './classify-response.ts';
-import { type LogCaller, type LogRequest } from '../../verify/live/caller.ts';
+import { type LogCaller, type LogRequest } from '../../core/verify/live/caller.ts';
 
 export interface ApiRequest extends LogRequest {
   /** True for a write, which can take effect even if its response is lost. */

@@ -3,7 +3,7 @@
 import http from 'node:http';
 import https from 'node:https';
 import { createSecureContext } from 'node:tls';
-import { directTransport } from '../../base/http/http-client.ts';
+import { directTransport } from '../../core/base/http/http-client.ts';
 import { responseBytesMax, type Transport } from './transport.ts';
 
 export interface NodeTransport {

@@ -7,16 +7,16 @@ import { freePort } from '../../../testutils/fixtures/temp.ts';
 import { classifyFailure } from './classify-response.ts';
 import { createClient } from '../client.ts';
 import { createClient as createNodeClient } from '../index-node.ts';
-import { proxyAwareTransport } from '../../http/proxy-node.ts';
+import { proxyAwareTransport } from '../../server/http-toolkit/proxy-node.ts';
 import { startForwardProxy } from '../../../testutils/fakes/forward-proxy.ts';
 import { httpTransport, nodeTransport } from './transport-node.ts';
-import { RESPONSE_BYTES_MAX } from '../../base/http/transport.ts';
+import { RESPONSE_BYTES_MAX } from '../../core/base/http/transport.ts';
 import { fetchTransport, responseBytesMax, type Transport } from './transport.ts';
-import { CHUNK_BYTES, chunkPath, encodeChunk, PAYLOADS } from '../../archive/chunks.ts';
-import { createCertificate } from '../../consensus/peers/certificate.ts';
-import { RULES_MAX } from '../../protocol/label-rules/rule.ts';
-import { HEADER_BYTES_MAX } from '../../protocol/header.ts';
-import { BATCH_EVENTS_MAX, EVENT_BYTES_MAX } from '../../protocol/limits.ts';
+import { CHUNK_BYTES, chunkPath, encodeChunk, PAYLOADS } from '../../server/archive/chunks.ts';
+import { createCertificate } from '../../server/consensus/peers/certificate.ts';
+import { RULES_MAX } from '../../core/protocol/label-rules/rule.ts';
+import { HEADER_BYTES_MAX } from '../../core/protocol/header.ts';
+import { BATCH_EVENTS_MAX, EVENT_BYTES_MAX } from '../../core/protocol/limits.ts';
 
 async function withServer<Result>(
   response: RequestListener,

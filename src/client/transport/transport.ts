@@ -1,8 +1,8 @@
 // The SDK's response limits, and its portable transport. transport-node.ts has a faster one.
-import { concatAll } from '../../crypto/encoding.ts';
-import { RESPONSE_BYTES_MAX, responseTooLarge, type Transport } from '../../base/http/transport.ts';
+import { concatAll } from '../../core/crypto/encoding.ts';
+import { RESPONSE_BYTES_MAX, responseTooLarge, type Transport } from '../../core/base/http/transport.ts';
 
-export type { Transport, TransportResponse } from '../../base/http/transport.ts';
+export type { Transport, TransportResponse } from '../../core/base/http/transport.ts';
 
 /**
  * Maximum size of a bulk receipt. It covers the receipt of 10,000 events with the most labels that

@@ -1,7 +1,7 @@
 // The dialog through which every change passes. Only submitting its form sends a request.
 import { type ComponentChildren } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { type QedError } from '../../base/errors.ts';
+import { type QedError } from '../../core/base/errors.ts';
 import { type SettingResponse } from '../../client/admin/setting-changes.ts';
 import { type ChangeResult } from '../../client/admin/submit.ts';
 import { ErrorNotice, Note, onSubmit } from '../console/components.tsx';

@@ -1,17 +1,17 @@
 // What every administration page works with: the connection, the caller's scopes and the tenant.
 import { createContext } from 'preact';
 import { useContext } from 'preact/hooks';
-import { hasCode } from '../../base/errors.ts';
-import { fieldsOf, itemsOf } from '../../base/json.ts';
+import { hasCode } from '../../core/base/errors.ts';
+import { fieldsOf, itemsOf } from '../../core/base/json.ts';
 import { senderOf, type Send } from '../../client/admin/change.ts';
 import { type AdminConnection } from '../../client/admin/submit.ts';
 import { createClient, openSession, type Client } from '../../client/client.ts';
 import { type Session } from '../../client/session.ts';
-import { type TenantOption } from '../../verify/live/session.ts';
-import { get } from '../../verify/live/caller.ts';
+import { type TenantOption } from '../../core/verify/live/session.ts';
+import { get } from '../../core/verify/live/caller.ts';
 import { readWholeCredential } from '../../client/tenants.ts';
-import { isBoundCredential } from '../../verify/live/bound-credential.ts';
-import { SCOPES, type Scope } from '../../protocol/system-events/log-view.ts';
+import { isBoundCredential } from '../../core/verify/live/bound-credential.ts';
+import { SCOPES, type Scope } from '../../core/protocol/system-events/log-view.ts';
 import { type LogConnection } from '../console/connect.tsx';
 import { type ShellState } from '../console/shell.tsx';
 

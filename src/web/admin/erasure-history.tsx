@@ -2,8 +2,8 @@
 import { useState } from 'preact/hooks';
 import { erasureProof } from '../../client/erasure/proof.ts';
 import { tenantOrAll } from '../../client/read-scope.ts';
-import { countVersions, erasureEvent } from '../../protocol/system-events/erasure.ts';
-import { tenantName } from '../../verify/live/session.ts';
+import { countVersions, erasureEvent } from '../../core/protocol/system-events/erasure.ts';
+import { tenantName } from '../../core/verify/live/session.ts';
 import { ErrorNotice, saveAs } from '../console/components.tsx';
 import { formatCount } from '../console/format.ts';
 import { useCounter, useQuery } from '../console/hooks.tsx';

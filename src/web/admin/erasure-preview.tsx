@@ -5,7 +5,7 @@ import { type ErasurePreview } from '../../client/erasure/api.ts';
 import { type NearMisses } from '../../client/erasure/near-misses.ts';
 import { describeMentions, type TenantMentions } from '../../client/erasure/tenant-mentions.ts';
 import { type ValueCounts } from '../../client/search/api.ts';
-import { type Match } from '../../search/verify/match.ts';
+import { type Match } from '../../core/search/verify/match.ts';
 import { Facts, Note } from '../console/components.tsx';
 import { Content } from '../console/content.tsx';
 import { formatCount, formatNumber } from '../console/format.ts';

@@ -1,6 +1,6 @@
 // API keys: the list, derived from the verified log, and creating, rotating and revoking them.
 import { useState } from 'preact/hooks';
-import { fieldOf as jsonField, fieldsOf, itemsOf } from '../../base/json.ts';
+import { fieldOf as jsonField, fieldsOf, itemsOf } from '../../core/base/json.ts';
 import {
   keyCreation,
   keyRevocation,
@@ -9,9 +9,9 @@ import {
   type IssuedKey,
 } from '../../client/admin/api-keys.ts';
 import { applyChange, type ChangeResult } from '../../client/admin/submit.ts';
-import { get } from '../../verify/live/caller.ts';
-import { type CredentialChange } from '../../protocol/system-events/credential.ts';
-import { SCOPES, type LoggedCredential, type Scope } from '../../protocol/system-events/log-view.ts';
+import { get } from '../../core/verify/live/caller.ts';
+import { type CredentialChange } from '../../core/protocol/system-events/credential.ts';
+import { SCOPES, type LoggedCredential, type Scope } from '../../core/protocol/system-events/log-view.ts';
 import { fieldOf, Note } from '../console/components.tsx';
 import { Copyable } from '../console/copyable.tsx';
 import { formatCount } from '../console/format.ts';

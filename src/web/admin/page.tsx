@@ -1,10 +1,10 @@
 // The parts of an administration page: its heading, its verified state, tables and the history.
 import { type ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
-import { hasCode, type QedError } from '../../base/errors.ts';
-import { type Verdict } from '../../base/verdict.ts';
+import { hasCode, type QedError } from '../../core/base/errors.ts';
+import { type Verdict } from '../../core/base/verdict.ts';
 import { revealControls } from '../../client/display/reveal-controls.ts';
-import { type Scope } from '../../protocol/system-events/log-view.ts';
+import { type Scope } from '../../core/protocol/system-events/log-view.ts';
 import { ErrorNotice, needsKey, Note } from '../console/components.tsx';
 import { formatNumber, sentence, VERDICT_LABELS, VERDICT_TONES } from '../console/format.ts';
 import { useCounter, useQuery } from '../console/hooks.tsx';

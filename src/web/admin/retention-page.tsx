@@ -1,11 +1,11 @@
 // Retention: how long the content of events is kept, how soon it may be erased, and legal holds.
 import { useState } from 'preact/hooks';
-import { QedError } from '../../base/errors.ts';
+import { QedError } from '../../core/base/errors.ts';
 import { describeEarlierEvents, describeEffect } from '../../client/admin/earlier-events.ts';
 import { readPolicies } from '../../client/admin/retention-policies.ts';
 import { NO_POLICY, retentionChange, type PolicySettings } from '../../client/admin/setting-changes.ts';
 import { applyChange } from '../../client/admin/submit.ts';
-import { type RetentionPolicy } from '../../protocol/system-events/log-view.ts';
+import { type RetentionPolicy } from '../../core/protocol/system-events/log-view.ts';
 import { Facts, fieldOf } from '../console/components.tsx';
 import { formatCount, UNITS } from '../console/format.ts';
 import { ActionDialog, Confirmation, SettingConfirmation } from './action-dialog.tsx';

@@ -3,16 +3,16 @@ import { useState } from 'preact/hooks';
 import { areSameRules, rulesChange } from '../../client/admin/setting-changes.ts';
 import { readSettingHistory } from '../../client/admin/setting-history.ts';
 import { applyChange } from '../../client/admin/submit.ts';
-import { PRESET_NAMES, PRESETS } from '../../features/label-rules/presets.ts';
+import { PRESET_NAMES, PRESETS } from '../../server/administration/label-rules/presets.ts';
 import {
   isPointer,
   isRuleName,
   RULE_TYPES,
   RULES_MAX,
   type LabelRule,
-} from '../../protocol/label-rules/rule.ts';
-import { rulesEvent } from '../../protocol/system-events/label-rules.ts';
-import { type RuleSet } from '../../protocol/system-events/log-view.ts';
+} from '../../core/protocol/label-rules/rule.ts';
+import { rulesEvent } from '../../core/protocol/system-events/label-rules.ts';
+import { type RuleSet } from '../../core/protocol/system-events/log-view.ts';
 import { ActionDialog, SettingConfirmation } from './action-dialog.tsx';
 import { useAdmin } from './context.tsx';
 import { Heading, History, Table, Untrusted, useLogged, Verified } from './page.tsx';

@@ -1,12 +1,12 @@
 // Shows what rules would make of recent events, or of a pasted one. It changes nothing.
 import { useState } from 'preact/hooks';
 import { tenantOrAll } from '../../client/read-scope.ts';
-import { encodeUtf8 } from '../../crypto/encoding.ts';
-import { portableHash } from '../../crypto/hash.ts';
-import { previewRules } from '../../features/label-rules/preview.ts';
-import { type LabelRule } from '../../protocol/label-rules/rule.ts';
-import { hasDateRule } from '../../search/event.ts';
-import { UndatedCounter } from '../../search/undated.ts';
+import { encodeUtf8 } from '../../core/crypto/encoding.ts';
+import { portableHash } from '../../core/crypto/hash.ts';
+import { previewRules } from '../../server/administration/label-rules/preview.ts';
+import { type LabelRule } from '../../core/protocol/label-rules/rule.ts';
+import { hasDateRule } from '../../core/search/event.ts';
+import { UndatedCounter } from '../../core/search/undated.ts';
 import { ErrorNotice } from '../console/components.tsx';
 import { formatCount } from '../console/format.ts';
 import { useQuery } from '../console/hooks.tsx';

@@ -1,11 +1,11 @@
 // Tenants: their activity and retention, their trails, and viewer links.
 import { useState } from 'preact/hooks';
-import { mapConcurrently } from '../../verify/live/map-concurrently.ts';
-import { decideVerdict } from '../../base/verdict.ts';
+import { mapConcurrently } from '../../core/verify/live/map-concurrently.ts';
+import { decideVerdict } from '../../core/base/verdict.ts';
 import { readPolicies } from '../../client/admin/retention-policies.ts';
 import { type Client } from '../../client/client.ts';
 import { SUGGESTIONS_DEFAULT, SUGGESTIONS_MAX } from '../../client/suggestions.ts';
-import { isTenantName } from '../../protocol/tenant.ts';
+import { isTenantName } from '../../core/protocol/tenant.ts';
 import { fieldOf, onSubmit } from '../console/components.tsx';
 import { Copyable } from '../console/copyable.tsx';
 import { formatNumber } from '../console/format.ts';

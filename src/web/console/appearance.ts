@@ -1,6 +1,6 @@
 // The title, accent colour and theme that an application appends to a viewer link. Anyone can edit
 // a link, so only parsed numbers reach CSS, and an invalid value selects the default.
-import { decodeHex, encodeHex } from '../../crypto/encoding.ts';
+import { decodeHex, encodeHex } from '../../core/crypto/encoding.ts';
 import { revealControls } from '../../client/display/reveal-controls.ts';
 
 const TITLE_CHARS = 80;

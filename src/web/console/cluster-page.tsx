@@ -1,11 +1,11 @@
 // The nodes, agents and alerts. The node judges them with the code of qed status; this page only
 // displays the result, and displays none that it could not refresh.
 import { useEffect, useState } from 'preact/hooks';
-import { type QedError } from '../../base/errors.ts';
-import { sleep } from '../../base/sleep.ts';
-import type { Finding } from '../../server/status/diagnose-agents.ts';
-import type { Diagnosis } from '../../server/status/diagnose.ts';
-import { formatDisk, formatHealth, formatKind, formatState } from '../../server/status/format.ts';
+import { type QedError } from '../../core/base/errors.ts';
+import { sleep } from '../../core/base/sleep.ts';
+import type { Finding } from '../../server/api/status/diagnose-agents.ts';
+import type { Diagnosis } from '../../server/api/status/diagnose.ts';
+import { formatDisk, formatHealth, formatKind, formatState } from '../../server/api/status/format.ts';
 import { revealControls } from '../../client/display/reveal-controls.ts';
 import { formatInstant } from '../explorer/time.ts';
 import { ErrorNotice, Facts, needsKey, Note, Table } from './components.tsx';

@@ -1,10 +1,10 @@
 // Connects to the serving node through the standard client library, so every proof is verified in
 // the browser.
-import { parseTrust } from '../../verify/trust.ts';
-import { type Evidence } from '../../verify/evidence/evidence.ts';
+import { parseTrust } from '../../core/verify/trust.ts';
+import { type Evidence } from '../../core/verify/evidence/evidence.ts';
 import { createReadClient, openSession, type ClientOptions } from '../../client/client.ts';
-import { get } from '../../verify/live/caller.ts';
-import type { Diagnosis } from '../../server/status/diagnose.ts';
+import { get } from '../../core/verify/live/caller.ts';
+import type { Diagnosis } from '../../server/api/status/diagnose.ts';
 import { chooseKey, createHeadStore, type BrowserStorage } from './trust.ts';
 import { fetchProxySession, watchProxySession, type ProxySession } from './proxy-session.tsx';
 import { createJobRunner } from '../explorer/worker/worker.tsx';

@@ -1,7 +1,7 @@
 // The payload of an event, or the reason why it is missing.
-import { type LoggedEvent } from '../../verify/logged-event.ts';
-import { encodeHex } from '../../crypto/encoding.ts';
-import { KIND, kindName } from '../../protocol/entry-kinds.ts';
+import { type LoggedEvent } from '../../core/verify/logged-event.ts';
+import { encodeHex } from '../../core/crypto/encoding.ts';
+import { KIND, kindName } from '../../core/protocol/entry-kinds.ts';
 import { revealControls } from '../../client/display/reveal-controls.ts';
 import { formatNumber } from './format.ts';
 

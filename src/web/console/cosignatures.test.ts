@@ -1,8 +1,8 @@
-import { openCheckpoint } from '../../crypto/checkpoint.ts';
-import { trustKey } from '../../verify/trust.ts';
-import { parsePolicy } from '../../crypto/policy.ts';
-import { createCosigner } from '../../crypto/signer.ts';
-import { addSignatures } from '../../crypto/note.ts';
+import { openCheckpoint } from '../../core/crypto/checkpoint.ts';
+import { trustKey } from '../../core/verify/trust.ts';
+import { parsePolicy } from '../../core/crypto/policy.ts';
+import { createCosigner } from '../../core/crypto/signer.ts';
+import { addSignatures } from '../../core/crypto/note.ts';
 import { codeOf } from '../../../testutils/fixtures/error-code.ts';
 import { keyOfSeed, signedLog } from '../../../testutils/fixtures/signed-log.ts';
 import { digestOf } from '../../../testutils/reference/balloon.ts';

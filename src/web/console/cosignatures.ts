@@ -1,9 +1,9 @@
 // The cosigners of a published checkpoint.
-import { looksLikeCosignature, parseNote } from '../../crypto/note.ts';
-import { openCosignatures } from '../../crypto/checkpoint.ts';
-import { readU64 } from '../../crypto/encoding.ts';
-import { openHead } from '../../verify/head.ts';
-import { type TrustRoot } from '../../verify/trust.ts';
+import { looksLikeCosignature, parseNote } from '../../core/crypto/note.ts';
+import { openCosignatures } from '../../core/crypto/checkpoint.ts';
+import { readU64 } from '../../core/crypto/encoding.ts';
+import { openHead } from '../../core/verify/head.ts';
+import { type TrustRoot } from '../../core/verify/trust.ts';
 
 export interface CosignatureStatus {
   readonly name: string;

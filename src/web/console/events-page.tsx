@@ -1,6 +1,6 @@
 // The explorer as an operator sees it: for client events, or for administrative events.
-import { type SystemEventName } from '../../protocol/entry-kinds.ts';
-import { hasTenant } from '../../verify/queries/label-run.ts';
+import { type SystemEventName } from '../../core/protocol/entry-kinds.ts';
+import { hasTenant } from '../../core/verify/queries/label-run.ts';
 import { Explorer } from '../explorer/explorer.tsx';
 import { formatView, parseView, type View } from '../explorer/query.ts';
 import { type LogConnection, type Findings } from './connect.tsx';

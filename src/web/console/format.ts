@@ -1,5 +1,5 @@
 // Formats counts, durations, sentences and verdicts.
-import { type VerdictStatus } from '../../base/verdict.ts';
+import { type VerdictStatus } from '../../core/base/verdict.ts';
 
 export const INCOMPLETE = 'Verification is incomplete';
 

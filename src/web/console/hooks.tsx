@@ -1,10 +1,10 @@
 // Shared hooks: clock, hash routing and asynchronous queries.
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { sleep } from '../../base/sleep.ts';
-import { needsQuorum } from '../../verify/checks.ts';
+import { sleep } from '../../core/base/sleep.ts';
+import { needsQuorum } from '../../core/verify/checks.ts';
 import { type ReadClient } from '../../client/client.ts';
 import { type SnapshotFound } from '../../client/proof-requests.ts';
-import { QedError, reasonOf } from '../../base/errors.ts';
+import { QedError, reasonOf } from '../../core/base/errors.ts';
 
 const SECOND = 1_000;
 /** The client retries for 30 seconds; warn the user sooner. */

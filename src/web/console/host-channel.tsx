@@ -1,7 +1,7 @@
 // The viewer's connection to its host, the page that embeds it. Messages go to and come from the
 // parent window alone, and only if the node lists its origin.
-import { fieldsOf, type Fields } from '../../base/json.ts';
-import { sleep } from '../../base/sleep.ts';
+import { fieldsOf, type Fields } from '../../core/base/json.ts';
+import { sleep } from '../../core/base/sleep.ts';
 import { type ViewerMessage } from '../../client/viewer/messages.ts';
 import { type AskHost } from '../explorer/names/names.ts';
 import { fetchInfo } from './connect.tsx';

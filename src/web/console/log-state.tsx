@@ -1,12 +1,12 @@
 // The latest snapshot, its cosigners and the source of the trusted key.
-import { QedError } from '../../base/errors.ts';
+import { QedError } from '../../core/base/errors.ts';
 import { type SnapshotFound } from '../../client/proof-requests.ts';
-import { equalBytes } from '../../crypto/encoding.ts';
+import { equalBytes } from '../../core/crypto/encoding.ts';
 import { ErrorNotice } from './components.tsx';
 import { type LogConnection } from './connect.tsx';
 import { formatCount, formatAgo } from './format.ts';
 import { useNow, useQuery } from './hooks.tsx';
-import { loadAlgorithms } from '../../crypto/policy.ts';
+import { loadAlgorithms } from '../../core/crypto/policy.ts';
 import { readPublished, type CosignatureStatus } from './cosignatures.ts';
 
 const COSIGNED_EVERY = 5_000;

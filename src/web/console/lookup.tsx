@@ -1,13 +1,13 @@
 // Looks up an exact event, document, digest or version, and shows the verified result.
 import { useState } from 'preact/hooks';
-import { omitUndefined } from '../../base/options.ts';
+import { omitUndefined } from '../../core/base/options.ts';
 import { type Membership, type MembershipQuery } from '../../client/membership.ts';
 import { type EventFound } from '../../client/list.ts';
-import { decodeDecimal, decodeHex, encodeHex } from '../../crypto/encoding.ts';
-import { DIGEST_BYTES, portableHash } from '../../crypto/hash.ts';
-import { QedError } from '../../base/errors.ts';
-import { checkLookupPayload } from '../../protocol/tenant.ts';
-import { withIndexNote } from '../../verify/index-reliance.ts';
+import { decodeDecimal, decodeHex, encodeHex } from '../../core/crypto/encoding.ts';
+import { DIGEST_BYTES, portableHash } from '../../core/crypto/hash.ts';
+import { QedError } from '../../core/base/errors.ts';
+import { checkLookupPayload } from '../../core/protocol/tenant.ts';
+import { withIndexNote } from '../../core/verify/index-reliance.ts';
 import { Content } from './content.tsx';
 import { useQuery } from './hooks.tsx';
 import { Checks, Note, saveAs, ErrorNotice, Tabs, fieldOf, onSubmit } from './components.tsx';

@@ -1,7 +1,7 @@
 // Single sign-on. A reverse proxy owns the session, and adds the user's token to every request, so
 // the page only learns who the user is, and notices when the session ends.
-import { decodeJson } from '../../crypto/encoding.ts';
-import { fieldsOf } from '../../base/json.ts';
+import { decodeJson } from '../../core/crypto/encoding.ts';
+import { fieldsOf } from '../../core/base/json.ts';
 import { fetchTransport, type Transport } from '../../client/transport/transport.ts';
 import { sentence } from './format.ts';
 

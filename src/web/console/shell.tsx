@@ -11,7 +11,7 @@ import { pinKey, type PinnedKey, clearTrust } from './trust.ts';
 import { TrustPage } from './trust-page.tsx';
 import { serveJobs } from '../explorer/worker/worker.tsx';
 import { formatInstant } from '../explorer/time.ts';
-import { formatVkey } from '../../crypto/vkey.ts';
+import { formatVkey } from '../../core/crypto/vkey.ts';
 
 const API_KEY = 'qed.api-key';
 

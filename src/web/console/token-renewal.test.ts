@@ -1,4 +1,4 @@
-import { formatBoundCredential } from '../../verify/live/bound-credential.ts';
+import { formatBoundCredential } from '../../core/verify/live/bound-credential.ts';
 import { renewalDelay, renewedToken } from './token-renewal.ts';
 
 function tokenOf(claims: object, keyByte = 1): string {

@@ -1,11 +1,11 @@
 // Keeps the token of an embedded viewer valid. The client keeps its verified state, because the
 // token is replaced below it, in the transport.
-import { fieldsOf } from '../../base/json.ts';
+import { fieldsOf } from '../../core/base/json.ts';
 import {
   formatBoundCredential,
   parseBoundCredential,
   tokenClaims,
-} from '../../verify/live/bound-credential.ts';
+} from '../../core/verify/live/bound-credential.ts';
 import { type Transport } from '../../client/transport/transport.ts';
 
 const RENEW_BEFORE_MS = 30_000;

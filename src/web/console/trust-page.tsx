@@ -1,7 +1,7 @@
 // Trust settings: the log key and the limits of in-browser verification.
 import { useState } from 'preact/hooks';
-import { type QedError } from '../../base/errors.ts';
-import { formatVkey } from '../../crypto/vkey.ts';
+import { type QedError } from '../../core/base/errors.ts';
+import { formatVkey } from '../../core/crypto/vkey.ts';
 import { type LogConnection } from './connect.tsx';
 import { asQedError } from './hooks.tsx';
 import { fieldOf, ErrorNotice, onSubmit } from './components.tsx';

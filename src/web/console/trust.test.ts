@@ -2,8 +2,8 @@
 import { codeOf } from '../../../testutils/fixtures/error-code.ts';
 import { keyOfSeed, signedLog } from '../../../testutils/fixtures/signed-log.ts';
 import { digestOf } from '../../../testutils/reference/balloon.ts';
-import { createCosigner, createLogSigner } from '../../crypto/signer.ts';
-import { continueTrust, parseTrust } from '../../verify/trust.ts';
+import { createCosigner, createLogSigner } from '../../core/crypto/signer.ts';
+import { continueTrust, parseTrust } from '../../core/verify/trust.ts';
 import {
   acceptViewerKey,
   checkViewerKey,

@@ -2,12 +2,12 @@
 // key, pinned on first use so that a later change is detected.
 //
 // State is persisted in the injected browser storage. API keys are never stored there.
-import { fieldsOf } from '../../base/json.ts';
-import { keysOf, parseTrust, type TrustRoot } from '../../verify/trust.ts';
-import { checkUnchanged, type HeadStore } from '../../verify/live/verified-head.ts';
-import { decodeJson } from '../../crypto/encoding.ts';
-import { formatVkey } from '../../crypto/vkey.ts';
-import { QedError } from '../../base/errors.ts';
+import { fieldsOf } from '../../core/base/json.ts';
+import { keysOf, parseTrust, type TrustRoot } from '../../core/verify/trust.ts';
+import { checkUnchanged, type HeadStore } from '../../core/verify/live/verified-head.ts';
+import { decodeJson } from '../../core/crypto/encoding.ts';
+import { formatVkey } from '../../core/crypto/vkey.ts';
+import { QedError } from '../../core/base/errors.ts';
 
 /** The part of a browser's `Storage` that is used. */
 export interface BrowserStorage {

@@ -1,4 +1,4 @@
-import { NOTHING_UNSEARCHED, type Unsearched } from '../../search/wire.ts';
+import { NOTHING_UNSEARCHED, type Unsearched } from '../../core/search/wire.ts';
 import {
   claimOf,
   compareCounts,

@@ -1,10 +1,10 @@
 // Compares the node's answer with the complete search. Only a specific row that the node omitted
 // fails verification; the client has already rejected any row that it falsified. The log can change
 // between the two searches, which must never raise an alarm, so counts that differ are only shown.
-import { QedError } from '../../base/errors.ts';
+import { QedError } from '../../core/base/errors.ts';
 import { type QuickStatus, type SearchStatus } from '../../client/search/api.ts';
-import { type Match } from '../../search/verify/match.ts';
-import { byTime, type Timed } from '../../search/time-order.ts';
+import { type Match } from '../../core/search/verify/match.ts';
+import { byTime, type Timed } from '../../core/search/time-order.ts';
 import { formatCount, formatNumber } from '../console/format.ts';
 
 /** What one page of the node asserts: no readable event matches in its range, except its rows. */

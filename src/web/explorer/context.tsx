@@ -3,7 +3,7 @@ import { useContext } from 'preact/hooks';
 import { createContext } from 'preact';
 import { type View, type ExplorerQuery } from './query.ts';
 import { type ReadClient } from '../../client/client.ts';
-import { type ClientVerdict } from '../../verify/checks.ts';
+import { type ClientVerdict } from '../../core/verify/checks.ts';
 import { type Highlighter } from '../../client/display/message.ts';
 import { type QuickStats } from '../../client/search/api.ts';
 import { type ViewerExport } from '../../client/viewer/messages.ts';

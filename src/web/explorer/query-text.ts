@@ -1,7 +1,7 @@
 // Validates and completes the text of a query.
-import { highlight } from '../../search/display.ts';
-import { parseQuery, QueryError } from '../../search/parse.ts';
-import { addFilter, fieldTerm } from '../../search/print.ts';
+import { highlight } from '../../core/search/display.ts';
+import { parseQuery, QueryError } from '../../core/search/parse.ts';
+import { addFilter, fieldTerm } from '../../core/search/print.ts';
 import { labelField, type FieldSummary } from '../../client/display/columns.ts';
 import { type Field, type Highlighter } from '../../client/display/message.ts';
 

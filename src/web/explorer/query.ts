@@ -1,9 +1,9 @@
 // The explorer's query and its form in the URL fragment, which is never sent to the server.
-import { omitUndefined } from '../../base/options.ts';
+import { omitUndefined } from '../../core/base/options.ts';
 import { type SearchOptions } from '../../client/search/api.ts';
 import { tenantOrAll } from '../../client/read-scope.ts';
 import { readFilter, type ViewerFilter } from '../../client/viewer/messages.ts';
-import { decodeDecimal } from '../../crypto/encoding.ts';
+import { decodeDecimal } from '../../core/crypto/encoding.ts';
 
 export const COLUMNS_MAX = 12;
 

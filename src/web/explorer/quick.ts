@@ -7,10 +7,10 @@ import {
   type SearchOptions,
   type SearchStatus,
 } from '../../client/search/api.ts';
-import { type Match } from '../../search/verify/match.ts';
-import { EMPTY_TALLY } from '../../search/notes/note.ts';
-import { parseQuery, termsOf } from '../../search/parse.ts';
-import { type StatsParameters } from '../../search/wire.ts';
+import { type Match } from '../../core/search/verify/match.ts';
+import { EMPTY_TALLY } from '../../core/search/notes/note.ts';
+import { parseQuery, termsOf } from '../../core/search/parse.ts';
+import { type StatsParameters } from '../../core/search/wire.ts';
 import { type NodePage } from './comparison.ts';
 import { BUCKETS_MAX, countTimes, mergeTimes, withinRange } from './histogram/buckets.ts';
 import { isUnfiltered, searchOptionsOf, type ExplorerQuery } from './query.ts';
@@ -25,7 +25,7 @@ import {
   type Move,
   type Results,
 } from './results.ts';
-import { totalOf } from '../../search/verify/unsearched.ts';
+import { totalOf } from '../../core/search/verify/unsearched.ts';
 
 /** Maximum number of rows that the node adds to a page whose bytes were spent on large events. */
 const LARGE_ROWS_MAX = 3;

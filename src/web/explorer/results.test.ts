@@ -1,9 +1,9 @@
 import { Readable } from 'node:stream';
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
-import { QedError } from '../../base/errors.ts';
-import { EMPTY_TALLY } from '../../search/notes/note.ts';
-import { type ClientVerdict } from '../../verify/checks.ts';
-import { withCaveats, type Caveat } from '../../verify/caveats.ts';
+import { QedError } from '../../core/base/errors.ts';
+import { EMPTY_TALLY } from '../../core/search/notes/note.ts';
+import { type ClientVerdict } from '../../core/verify/checks.ts';
+import { withCaveats, type Caveat } from '../../core/verify/caveats.ts';
 import { type Client } from '../../client/client.ts';
 import { plainVerdict } from './plain-verdict.ts';
 import { parseView } from './query.ts';
@@ -11,7 +11,7 @@ import { addPage, hasOlder, pageRequest, readPage, type Results, type Step } fro
 import { LOG_EMPTY, summarize } from './summary.ts';
 import { type SearchStatus } from '../../client/search/api.ts';
 import { describeCaveat } from '../../client/display/describe-caveat.ts';
-import { type Match } from '../../search/verify/match.ts';
+import { type Match } from '../../core/search/verify/match.ts';
 import { countTimes } from './histogram/buckets.ts';
 import { seedList } from '../../../testutils/fixtures/seeds.ts';
 

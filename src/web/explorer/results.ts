@@ -3,19 +3,19 @@
 // Sorted by time, the rows are instead the first page of all matches so far, and have no window.
 import { type ReadClient } from '../../client/client.ts';
 import { isUndated } from '../../client/display/undated.ts';
-import { KIND } from '../../protocol/entry-kinds.ts';
-import { Histogram } from '../../search/folds.ts';
+import { KIND } from '../../core/protocol/entry-kinds.ts';
+import { Histogram } from '../../core/search/folds.ts';
 import {
   type SearchOptions,
   type SearchStatus,
   type TimeCounts,
   type Search,
 } from '../../client/search/api.ts';
-import { type Match } from '../../search/verify/match.ts';
-import { mergeTallies, type Note, type Tally } from '../../search/notes/note.ts';
-import { TopByTime } from '../../search/time-order.ts';
-import { isCharted } from '../../search/time.ts';
-import { type ClientVerdict } from '../../verify/checks.ts';
+import { type Match } from '../../core/search/verify/match.ts';
+import { mergeTallies, type Note, type Tally } from '../../core/search/notes/note.ts';
+import { TopByTime } from '../../core/search/time-order.ts';
+import { isCharted } from '../../core/search/time.ts';
+import { type ClientVerdict } from '../../core/verify/checks.ts';
 import { BUCKETS_MAX, countTimes, mergeTimes } from './histogram/buckets.ts';
 import { type ProvenCount } from './comparison.ts';
 import { hasRange, searchOptionsOf, type ExplorerQuery } from './query.ts';

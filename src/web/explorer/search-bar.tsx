@@ -1,15 +1,15 @@
 // The search bar. It completes the last word with unverified suggestions, and explains the syntax.
 import { type ComponentChildren, type RefObject } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { omitUndefined } from '../../base/options.ts';
+import { omitUndefined } from '../../core/base/options.ts';
 import { type FieldSummary } from '../../client/display/columns.ts';
 import { revealControls } from '../../client/display/reveal-controls.ts';
 import { Named, useSuggestions } from './names/named.tsx';
 import { completions, lastWord } from './query-text.ts';
-import { type QueryError } from '../../search/parse.ts';
+import { type QueryError } from '../../core/search/parse.ts';
 import { sentence } from '../console/format.ts';
 import { Facts } from '../console/components.tsx';
-import { sleep } from '../../base/sleep.ts';
+import { sleep } from '../../core/base/sleep.ts';
 import { useExplorer } from './context.tsx';
 import { useQuery } from '../console/hooks.tsx';
 

@@ -2,7 +2,7 @@
 import { administrators, clientOf, clientOptionsOf, postAs } from '../../../testutils/fixtures/api-client.ts';
 import { openSearch } from '../../../testutils/fixtures/explorer-run.ts';
 import { openTestApi, type TestApi } from '../../../testutils/fixtures/test-node.ts';
-import { QedError, type ErrorCode } from '../../base/errors.ts';
+import { QedError, type ErrorCode } from '../../core/base/errors.ts';
 import { type Client } from '../../client/client.ts';
 import { barsOf } from './histogram/buckets.ts';
 import { parseView } from './query.ts';

@@ -1,5 +1,5 @@
 // Drives the search of one query: passes each input to `step`, and runs the jobs that it asks for.
-import { QedError, reasonOf } from '../../base/errors.ts';
+import { QedError, reasonOf } from '../../core/base/errors.ts';
 import { type ExplorerQuery } from './query.ts';
 import { LIMITS } from './results.ts';
 import { initialState, type Request, type SearchState } from './search-state.ts';

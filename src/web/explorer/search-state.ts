@@ -6,11 +6,11 @@
 //
 // A scan that finds too few matches within its bytes continues with `rows`. The second path joins
 // `scan` if the node has no answer, or once the rows that it has sent are proven.
-import { type QedError } from '../../base/errors.ts';
-import { type Snapshot } from '../../protocol/proofs/proof.ts';
-import { parseQuery } from '../../search/parse.ts';
-import { labelClauses } from '../../search/plan.ts';
-import { type ClientVerdict } from '../../verify/checks.ts';
+import { type QedError } from '../../core/base/errors.ts';
+import { type Snapshot } from '../../core/protocol/proofs/proof.ts';
+import { parseQuery } from '../../core/search/parse.ts';
+import { labelClauses } from '../../core/search/plan.ts';
+import { type ClientVerdict } from '../../core/verify/checks.ts';
 import { type Claim, type Remark } from './comparison.ts';
 import { readQuery } from './query-text.ts';
 import { type ExplorerQuery } from './query.ts';

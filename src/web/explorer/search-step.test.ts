@@ -1,7 +1,7 @@
 // The transitions of a search, one input at a time, without a node.
-import { QedError, type ErrorCode } from '../../base/errors.ts';
-import { EMPTY_TALLY } from '../../search/notes/note.ts';
-import { type ClientVerdict } from '../../verify/checks.ts';
+import { QedError, type ErrorCode } from '../../core/base/errors.ts';
+import { EMPTY_TALLY } from '../../core/search/notes/note.ts';
+import { type ClientVerdict } from '../../core/verify/checks.ts';
 import { countTimes } from './histogram/buckets.ts';
 import { parseView } from './query.ts';
 import { LIMITS, NO_COUNTS } from './results.ts';

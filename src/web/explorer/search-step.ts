@@ -1,8 +1,8 @@
 // The transitions of a search. `step` is pure: it applies one input, decides which requests are
 // due, and returns them as actions for search-run.ts to perform.
-import { QedError } from '../../base/errors.ts';
+import { QedError } from '../../core/base/errors.ts';
 import { defaultColumns } from '../../client/display/columns.ts';
-import { type ClientVerdict } from '../../verify/checks.ts';
+import { type ClientVerdict } from '../../core/verify/checks.ts';
 import { sentence } from '../console/format.ts';
 import { claimOf, compareCounts, contradicts, rejectOmission, type Remark } from './comparison.ts';
 import { searchOptionsOf, type ExplorerQuery } from './query.ts';

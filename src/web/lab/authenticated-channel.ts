@@ -7,8 +7,8 @@
 // connections. The MAC also covers the sender's nonce, which prevents reflection.
 import { hmac } from '@noble/hashes/hmac.js';
 import { sha256 } from '@noble/hashes/sha2.js';
-import { concat, concatAll, encodeHex, encodeU64, readU64, U64_BYTES } from '../../crypto/encoding.ts';
-import { DIGEST_BYTES } from '../../crypto/hash.ts';
+import { concat, concatAll, encodeHex, encodeU64, readU64, U64_BYTES } from '../../core/crypto/encoding.ts';
+import { DIGEST_BYTES } from '../../core/crypto/hash.ts';
 
 export interface Channel {
   readonly authenticate: (content: Uint8Array) => Uint8Array;

@@ -1,10 +1,10 @@
 // Browser implementations of storage, timers, randomness and the relay connection.
-import type { Clock } from '../../base/clock.ts';
-import { encodeHex, concat } from '../../crypto/encoding.ts';
-import { QedError } from '../../base/errors.ts';
-import { createLifecycle } from '../../storage/store-lifecycle.ts';
-import { openMemoryStore } from '../../storage/memory.ts';
-import type { Store, Write } from '../../storage/store.ts';
+import type { Clock } from '../../core/base/clock.ts';
+import { encodeHex, concat } from '../../core/crypto/encoding.ts';
+import { QedError } from '../../core/base/errors.ts';
+import { createLifecycle } from '../../server/storage/store-lifecycle.ts';
+import { openMemoryStore } from '../../server/storage/memory.ts';
+import type { Store, Write } from '../../server/storage/store.ts';
 import { NONCE_BYTES } from './relay-client.ts';
 import type { RelayConnection, RelayConnectionOptions } from './tab-member.ts';
 import { createWorker } from '../console/start-worker.tsx';

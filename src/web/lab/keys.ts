@@ -2,12 +2,12 @@
 // secrets that authenticate messages.
 import { hashes, Point, sign, utils } from '@noble/ed25519';
 import { sha256, sha512 } from '@noble/hashes/sha2.js';
-import { type CheckpointSigner } from '../../protocol/proofs/sign-snapshot.ts';
-import { formatCheckpoint } from '../../crypto/checkpoint.ts';
-import { concat, encodeUtf8 } from '../../crypto/encoding.ts';
-import { checkPublicKey } from '../../crypto/ed25519.ts';
-import { formatNote } from '../../crypto/note.ts';
-import { createVerifier, LOG_KEY, type Verifier } from '../../crypto/vkey.ts';
+import { type CheckpointSigner } from '../../core/protocol/proofs/sign-snapshot.ts';
+import { formatCheckpoint } from '../../core/crypto/checkpoint.ts';
+import { concat, encodeUtf8 } from '../../core/crypto/encoding.ts';
+import { checkPublicKey } from '../../core/crypto/ed25519.ts';
+import { formatNote } from '../../core/crypto/note.ts';
+import { createVerifier, LOG_KEY, type Verifier } from '../../core/crypto/vkey.ts';
 
 export const SEED_BYTES = 32;
 

@@ -1,7 +1,7 @@
 // One member of the cluster, in this tab.
 import { useEffect, useState } from 'preact/hooks';
-import { encodeHex } from '../../crypto/encoding.ts';
-import { QedError } from '../../base/errors.ts';
+import { encodeHex } from '../../core/crypto/encoding.ts';
+import { QedError } from '../../core/base/errors.ts';
 import { asQedError, useCounter } from '../console/hooks.tsx';
 import { Note, ErrorNotice, Facts, Table } from '../console/components.tsx';
 import { formatCount } from '../console/format.ts';

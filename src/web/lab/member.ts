@@ -1,30 +1,30 @@
 // A cluster member that runs in a browser. It uses the real Raft log, admin commands, write path
 // and trees, with injected storage, network and clock. The log is never compacted, so a lagging
 // member can always catch up from its peers.
-import { decodeLogItem } from '../../state/record.ts';
-import type { Clock } from '../../base/clock.ts';
-import { encodeUtf8 } from '../../crypto/encoding.ts';
-import { canonicalJson } from '../../crypto/canonical.ts';
-import { portableHash } from '../../crypto/hash.ts';
+import { decodeLogItem } from '../../server/state/record.ts';
+import type { Clock } from '../../core/base/clock.ts';
+import { encodeUtf8 } from '../../core/crypto/encoding.ts';
+import { canonicalJson } from '../../core/crypto/canonical.ts';
+import { portableHash } from '../../core/crypto/hash.ts';
 import {
   openLog,
   type ReplicatedLog,
   type LogOptions,
   type Network,
-} from '../../consensus/embedded/replicated-log.ts';
+} from '../../server/consensus/embedded/replicated-log.ts';
 import {
   createAdminCommands,
   type AdminCommands,
   type AdminCommandsOptions,
-} from '../../consensus/embedded/admin-commands.ts';
-import { QedError } from '../../base/errors.ts';
-import { checkRequest } from '../../node/write/validate-request.ts';
-import { openPipeline } from '../../node/write/pipeline.ts';
-import { knownMembers, type MemberRecord, type NodeRecord } from '../../consensus/peers/members.ts';
-import { type StateMachine } from '../../state/state-machine.ts';
-import { openStateMachine } from '../../state/open-state-machine.ts';
-import { openMemoryStore } from '../../storage/memory.ts';
-import { TABLES } from '../../features/tables.ts';
+} from '../../server/consensus/embedded/admin-commands.ts';
+import { QedError } from '../../core/base/errors.ts';
+import { checkRequest } from '../../server/runtime/write/validate-request.ts';
+import { openPipeline } from '../../server/runtime/write/pipeline.ts';
+import { knownMembers, type MemberRecord, type NodeRecord } from '../../server/consensus/peers/members.ts';
+import { type StateMachine } from '../../server/state/state-machine.ts';
+import { openStateMachine } from '../../server/state/open-state-machine.ts';
+import { openMemoryStore } from '../../server/storage/memory.ts';
+import { TABLES } from '../../server/administration/tables.ts';
 import { createRecentEvents, type EventView } from './recent-events.ts';
 
 export interface MemberOptions extends Pick<LogOptions, 'openWal' | 'start'> {

@@ -1,6 +1,6 @@
 // The newest events of a member. Payloads are read asynchronously, but pages render synchronously.
-import { decodeUtf8 } from '../../crypto/encoding.ts';
-import { type StateReader } from '../../state/state-machine.ts';
+import { decodeUtf8 } from '../../core/crypto/encoding.ts';
+import { type StateReader } from '../../server/state/state-machine.ts';
 
 export interface EventView {
   readonly version: number;

@@ -4,7 +4,7 @@
 //
 // Message format: a one-byte kind, a u64 request id (requests and responses only), and the body.
 import * as z from 'zod';
-import type { Clock } from '../../base/clock.ts';
+import type { Clock } from '../../core/base/clock.ts';
 import {
   concat,
   decodeHex,
@@ -14,10 +14,10 @@ import {
   equalBytes,
   readU64,
   U64_BYTES,
-} from '../../crypto/encoding.ts';
-import { PUBLIC_KEY_BYTES } from '../../crypto/ed25519.ts';
-import { QedError } from '../../base/errors.ts';
-import { formatError, parseError, toQedError } from '../../consensus/peers/peer-error.ts';
+} from '../../core/crypto/encoding.ts';
+import { PUBLIC_KEY_BYTES } from '../../core/crypto/ed25519.ts';
+import { QedError } from '../../core/base/errors.ts';
+import { formatError, parseError, toQedError } from '../../server/consensus/peers/peer-error.ts';
 import { MEMBERS_MAX } from './routing.ts';
 import { createChannel, type Channel } from './authenticated-channel.ts';
 import { type MemberKey } from './keys.ts';

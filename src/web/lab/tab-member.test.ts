@@ -1,8 +1,8 @@
 // Members connected through a fake relay, on a virtual clock.
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import { virtualClock } from '../../../testutils/fakes/virtual-clock.ts';
-import { encodeHex } from '../../crypto/encoding.ts';
-import { memoryDisk, openMemoryStore } from '../../storage/memory.ts';
+import { encodeHex } from '../../core/crypto/encoding.ts';
+import { memoryDisk, openMemoryStore } from '../../server/storage/memory.ts';
 import { TabMember, type RelayConnection, type RelayConnectionOptions } from './tab-member.ts';
 import { describeAgreement, describeCluster, viewOf, type View } from './view-model.ts';
 

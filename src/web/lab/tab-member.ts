@@ -3,12 +3,12 @@
 // Member 0 bootstraps the cluster if none exists. All others join, as does member 0 if it lost its
 // log. As on a real node, joining records the member's key in the log; other keys are then rejected
 // for that member number.
-import { formatSignedSnapshot, type Snapshot } from '../../protocol/proofs/proof.ts';
-import { signSnapshot } from '../../protocol/proofs/sign-snapshot.ts';
-import type { Clock } from '../../base/clock.ts';
-import { encodeHex, encodeUtf8, equalBytes } from '../../crypto/encoding.ts';
-import { isEmpty, type BootstrapOptions } from '../../consensus/embedded/bootstrap.ts';
-import { QedError } from '../../base/errors.ts';
+import { formatSignedSnapshot, type Snapshot } from '../../core/protocol/proofs/proof.ts';
+import { signSnapshot } from '../../core/protocol/proofs/sign-snapshot.ts';
+import type { Clock } from '../../core/base/clock.ts';
+import { encodeHex, encodeUtf8, equalBytes } from '../../core/crypto/encoding.ts';
+import { isEmpty, type BootstrapOptions } from '../../server/consensus/embedded/bootstrap.ts';
+import { QedError } from '../../core/base/errors.ts';
 import {
   checkJoinResponse,
   checkNode,
@@ -17,16 +17,16 @@ import {
   type JoinResponse,
   type MemberRecord,
   type NodeRecord,
-} from '../../consensus/peers/members.ts';
-import { decodeMessage, encodeMessage } from '../../consensus/peers/message-codec.ts';
-import { toQedError } from '../../consensus/peers/peer-error.ts';
-import type { Store } from '../../storage/store.ts';
-import type { WriteAheadLog } from '../../consensus/wal/wal.ts';
-import { openStoreBackedWal } from '../../consensus/wal/store-backed-wal.ts';
+} from '../../server/consensus/peers/members.ts';
+import { decodeMessage, encodeMessage } from '../../server/consensus/peers/message-codec.ts';
+import { toQedError } from '../../server/consensus/peers/peer-error.ts';
+import type { Store } from '../../server/storage/store.ts';
+import type { WriteAheadLog } from '../../server/consensus/wal/wal.ts';
+import { openStoreBackedWal } from '../../server/consensus/wal/store-backed-wal.ts';
 import { openKey, SEED_BYTES, type MemberKey, verifierOf } from './keys.ts';
 import { numberOf, openMember, recordOf, type Member } from './member.ts';
 import { RelayClient, type RelayPeer } from './relay-client.ts';
-import { verifySignedSnapshot } from '../../protocol/proofs/verify.ts';
+import { verifySignedSnapshot } from '../../core/protocol/proofs/verify.ts';
 
 /** The relay connection. Reconnects automatically. */
 export interface RelayConnection {

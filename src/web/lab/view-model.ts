@@ -1,6 +1,6 @@
 // View model for the member page.
-import { type Snapshot } from '../../protocol/proofs/proof.ts';
-import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
+import { type Snapshot } from '../../core/protocol/proofs/proof.ts';
+import { encodeHex, equalBytes } from '../../core/crypto/encoding.ts';
 import { numberOf, type Member } from './member.ts';
 import { type TabMember } from './tab-member.ts';
 import { type EventView } from './recent-events.ts';

@@ -1,5 +1,5 @@
 // The table of events in an HTML report.
-import { type LoggedEvent } from '../../verify/logged-event.ts';
+import { type LoggedEvent } from '../../core/verify/logged-event.ts';
 import { eventTable } from '../verifier/event-table.ts';
 import { escape } from './html-page.ts';
 

@@ -1,5 +1,5 @@
 // The parts that all HTML reports share.
-import { type CheckResult, type VerdictStatus } from '../../base/verdict.ts';
+import { type CheckResult, type VerdictStatus } from '../../core/base/verdict.ts';
 import { dateOf } from '../../client/display/date-of.ts';
 
 export function escape(text: string): string {

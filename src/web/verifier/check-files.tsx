@@ -1,12 +1,12 @@
 // Reads the chosen files from the disk: one is verified, and several are compared with each other.
-import { QedError } from '../../base/errors.ts';
+import { QedError } from '../../core/base/errors.ts';
 import { compareExports } from '../../client/compare-exports.ts';
 import { type FileRequest } from '../../client/verify-file.ts';
-import { PORTABLE } from '../../protocol/proofs/verify.ts';
-import { type ExportComparison } from '../../verify/saved/exports/compare.ts';
-import { startsProof } from '../../verify/saved/format.ts';
-import { selectTrust } from '../../verify/saved/select-trust.ts';
-import { type TrustRoot } from '../../verify/trust.ts';
+import { PORTABLE } from '../../core/protocol/proofs/verify.ts';
+import { type ExportComparison } from '../../core/verify/saved/exports/compare.ts';
+import { startsProof } from '../../core/verify/saved/format.ts';
+import { selectTrust } from '../../core/verify/saved/select-trust.ts';
+import { type TrustRoot } from '../../core/verify/trust.ts';
 import { verifySavedFile, type FileReport } from './verify-file.ts';
 
 /** The page draws and takes input while it waits for each part. */

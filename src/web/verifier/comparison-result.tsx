@@ -1,6 +1,6 @@
 // The result of comparing exports: one sentence, the events that it is about, and then the files.
 import { useMemo, useState } from 'preact/hooks';
-import { type ExportComparison } from '../../verify/saved/exports/compare.ts';
+import { type ExportComparison } from '../../core/verify/saved/exports/compare.ts';
 import { Facts, Note, saveAs } from '../console/components.tsx';
 import { formatCount, qualifyTitle, sentence, VERDICT_TONES } from '../console/format.ts';
 import { useCounter, useQuery } from '../console/hooks.tsx';

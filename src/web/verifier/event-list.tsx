@@ -3,9 +3,9 @@
 import { useMemo, useState } from 'preact/hooks';
 import { messageOf } from '../../client/display/message.ts';
 import { revealControls } from '../../client/display/reveal-controls.ts';
-import { KIND } from '../../protocol/entry-kinds.ts';
-import { type LoggedEvent } from '../../verify/logged-event.ts';
-import { firstBatch } from '../../verify/saved/exports/differences.ts';
+import { KIND } from '../../core/protocol/entry-kinds.ts';
+import { type LoggedEvent } from '../../core/verify/logged-event.ts';
+import { firstBatch } from '../../core/verify/saved/exports/differences.ts';
 import { fieldOf, onSubmit } from '../console/components.tsx';
 import { Content } from '../console/content.tsx';
 import { formatNumber, sentence } from '../console/format.ts';

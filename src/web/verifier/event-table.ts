@@ -1,8 +1,8 @@
 // The events of a file in the columns of the viewer, for the offline verifier and the HTML report.
-import { KIND, kindName } from '../../protocol/entry-kinds.ts';
-import { erasureEvent } from '../../protocol/system-events/erasure.ts';
-import { SearchedEvent } from '../../search/event.ts';
-import { type LoggedEvent } from '../../verify/logged-event.ts';
+import { KIND, kindName } from '../../core/protocol/entry-kinds.ts';
+import { erasureEvent } from '../../core/protocol/system-events/erasure.ts';
+import { SearchedEvent } from '../../core/search/event.ts';
+import { type LoggedEvent } from '../../core/verify/logged-event.ts';
 import { formatNumber } from '../console/format.ts';
 import { defaultColumns, payloadFields, textOf, titleOf } from '../../client/display/columns.ts';
 import { formatJson } from '../explorer/detail/payload-tokens.ts';

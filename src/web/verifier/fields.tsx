@@ -1,7 +1,7 @@
 // The two inputs of the verifier: public keys, and files.
 import { useLayoutEffect } from 'preact/hooks';
 import { revealControls } from '../../client/display/reveal-controls.ts';
-import { needsQuorum } from '../../verify/checks.ts';
+import { needsQuorum } from '../../core/verify/checks.ts';
 import { sentence } from '../console/format.ts';
 import { type EnteredKeys } from './inputs.ts';
 

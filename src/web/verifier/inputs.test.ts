@@ -1,5 +1,5 @@
 import { signedLog } from '../../../testutils/fixtures/signed-log.ts';
-import { formatVkey } from '../../crypto/vkey.ts';
+import { formatVkey } from '../../core/crypto/vkey.ts';
 import { readKeys } from './inputs.ts';
 
 const first = signedLog([]).signer.vkey;

@@ -1,10 +1,10 @@
 // Parses what the user tells the verifier. Nothing here comes from the file.
-import { QedError, reasonOf } from '../../base/errors.ts';
+import { QedError, reasonOf } from '../../core/base/errors.ts';
 import { type FileRequest } from '../../client/verify-file.ts';
-import { decodeHex } from '../../crypto/encoding.ts';
-import { portableHash } from '../../crypto/hash.ts';
-import { checkLookupPayload, TENANT_KEY_BYTES } from '../../protocol/tenant.ts';
-import { parseTrust, type TrustRoot } from '../../verify/trust.ts';
+import { decodeHex } from '../../core/crypto/encoding.ts';
+import { portableHash } from '../../core/crypto/hash.ts';
+import { checkLookupPayload, TENANT_KEY_BYTES } from '../../core/protocol/tenant.ts';
+import { parseTrust, type TrustRoot } from '../../core/verify/trust.ts';
 
 export interface EnteredKeys {
   readonly trusts: readonly TrustRoot[];

@@ -2,9 +2,9 @@
 // has no key of its own, and never trusts the key that a file names.
 import { render } from 'preact';
 import { useState } from 'preact/hooks';
-import { type QedError } from '../../base/errors.ts';
-import { checkFromError } from '../../base/verdict.ts';
-import { encodeUtf8 } from '../../crypto/encoding.ts';
+import { type QedError } from '../../core/base/errors.ts';
+import { checkFromError } from '../../core/base/verdict.ts';
+import { encodeUtf8 } from '../../core/crypto/encoding.ts';
 import { Checks, fieldOf, Note, Facts, onSubmit } from '../console/components.tsx';
 import { sentence } from '../console/format.ts';
 import { useQuery } from '../console/hooks.tsx';

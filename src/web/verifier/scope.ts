@@ -1,10 +1,10 @@
 // States which events a verified query file covers, and which it does not.
-import { describeUncovered, type SavedLabel } from '../../verify/queries/label.ts';
-import { describeQuery } from '../../verify/queries/label-run.ts';
-import { describePeriod } from '../../verify/queries/period.ts';
-import { type FileContent } from '../../verify/saved/file.ts';
+import { describeUncovered, type SavedLabel } from '../../core/verify/queries/label.ts';
+import { describeQuery } from '../../core/verify/queries/label-run.ts';
+import { describePeriod } from '../../core/verify/queries/period.ts';
+import { type FileContent } from '../../core/verify/saved/file.ts';
 import { type FileRequest } from '../../client/verify-file.ts';
-import { encodeHex } from '../../crypto/encoding.ts';
+import { encodeHex } from '../../core/crypto/encoding.ts';
 import { formatNumber } from '../console/format.ts';
 import { formatInstant } from '../explorer/time.ts';
 import { revealControls } from '../../client/display/reveal-controls.ts';

@@ -5,13 +5,13 @@ import { openTestApi } from '../../../testutils/fixtures/test-node.ts';
 import { createClient } from '../../client/client.ts';
 import { signedLog } from '../../../testutils/fixtures/signed-log.ts';
 import { digestOf } from '../../../testutils/reference/balloon.ts';
-import { splitView } from '../../verify/evidence/evidence.ts';
-import { parseMembership } from '../../protocol/proofs/proof.ts';
-import { formatTlogProof, tlogProofOf } from '../../verify/saved/tlog-proof.ts';
-import { encodeHex } from '../../crypto/encoding.ts';
+import { splitView } from '../../core/verify/evidence/evidence.ts';
+import { parseMembership } from '../../core/protocol/proofs/proof.ts';
+import { formatTlogProof, tlogProofOf } from '../../core/verify/saved/tlog-proof.ts';
+import { encodeHex } from '../../core/crypto/encoding.ts';
 import { verifySavedFile, type FileReport } from './verify-file.ts';
 import { savedMembership } from '../../../testutils/fixtures/saved-proof.ts';
-import { continueTrust, toTrustRoot } from '../../verify/trust.ts';
+import { continueTrust, toTrustRoot } from '../../core/verify/trust.ts';
 
 const log = signedLog([[digestOf('a'), digestOf('b')], [digestOf('c')]]);
 const fork = signedLog([[digestOf('a'), digestOf('b')], [digestOf('x')]]);

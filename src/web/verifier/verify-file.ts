@@ -1,16 +1,16 @@
 // Describes a verified proof, export or evidence file.
-import { describeTenants } from '../../verify/queries/erasure.ts';
-import { hasPassed } from '../../base/verdict.ts';
+import { describeTenants } from '../../core/verify/queries/erasure.ts';
+import { hasPassed } from '../../core/base/verdict.ts';
 import { verifyFile, type FileRequest } from '../../client/verify-file.ts';
-import { type ClientVerdict } from '../../verify/checks.ts';
-import { pastOf } from '../../verify/head.ts';
-import { indexNotes } from '../../verify/index-reliance.ts';
-import { type LoggedEvent } from '../../verify/logged-event.ts';
-import { COMPLETENESS_HINT, describeAuthentic } from '../../verify/queries/matches.ts';
-import { describePeriod } from '../../verify/queries/period.ts';
-import { type CheckedFile, type FileContent } from '../../verify/saved/file.ts';
-import { type ProofFile } from '../../verify/saved/format.ts';
-import { type TrustRoot } from '../../verify/trust.ts';
+import { type ClientVerdict } from '../../core/verify/checks.ts';
+import { pastOf } from '../../core/verify/head.ts';
+import { indexNotes } from '../../core/verify/index-reliance.ts';
+import { type LoggedEvent } from '../../core/verify/logged-event.ts';
+import { COMPLETENESS_HINT, describeAuthentic } from '../../core/verify/queries/matches.ts';
+import { describePeriod } from '../../core/verify/queries/period.ts';
+import { type CheckedFile, type FileContent } from '../../core/verify/saved/file.ts';
+import { type ProofFile } from '../../core/verify/saved/format.ts';
+import { type TrustRoot } from '../../core/verify/trust.ts';
 import { sentence, formatCount, formatNumber, qualifyTitle, VERDICT_LABELS } from '../console/format.ts';
 import { formatInstant, describeLogged } from '../explorer/time.ts';
 import { scopeOf, type Fact } from './scope.ts';

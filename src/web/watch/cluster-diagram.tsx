@@ -1,5 +1,5 @@
 // Renders the cluster at one point in time.
-import { type SentType } from '../../consensus/raft/message.ts';
+import { type SentType } from '../../server/consensus/raft/message.ts';
 import { linkName, type NodeView } from './cluster-view.ts';
 import { beside, isAbove, placeNodes, pointOn, segmentBetween, type Ring } from './layout.ts';
 import { describeRole } from './describe-events.ts';

@@ -1,5 +1,5 @@
 // Cluster state at a point in time, computed by reducing trace events.
-import { type StateEvent, type TraceEvent } from '../../consensus/trace/format.ts';
+import { type StateEvent, type TraceEvent } from '../../server/consensus/trace/format.ts';
 
 export interface NodeView extends Omit<StateEvent, 'kind' | 'at' | 'node'> {
   readonly name: string;

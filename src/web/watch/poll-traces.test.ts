@@ -1,5 +1,5 @@
 // Polls a fake cluster with a manual clock.
-import { formatUnreachable, formatTrace, type TraceEvent } from '../../consensus/trace/format.ts';
+import { formatUnreachable, formatTrace, type TraceEvent } from '../../server/consensus/trace/format.ts';
 import { pollTraces } from './poll-traces.ts';
 
 const START = 1_767_225_600_000;

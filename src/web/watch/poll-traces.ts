@@ -1,6 +1,6 @@
 // Polls each node's trace and merges the events into a timeline. `qed cluster watch` serves them.
-import { parseTrace, type Trace, type TraceEvent } from '../../consensus/trace/format.ts';
-import { alignEvents } from '../../consensus/trace/merge.ts';
+import { parseTrace, type Trace, type TraceEvent } from '../../server/consensus/trace/format.ts';
+import { alignEvents } from '../../server/consensus/trace/merge.ts';
 import { Timeline } from './timeline.ts';
 
 export interface PollOptions {

@@ -2,15 +2,15 @@
 // `qed cluster watch` serves the same file with live or recorded traces.
 import { render } from 'preact';
 import { useState } from 'preact/hooks';
-import { QedError } from '../../base/errors.ts';
-import { parseTrace, type Trace } from '../../consensus/trace/format.ts';
-import { mergeTraces } from '../../consensus/trace/merge.ts';
+import { QedError } from '../../core/base/errors.ts';
+import { parseTrace, type Trace } from '../../server/consensus/trace/format.ts';
+import { mergeTraces } from '../../server/consensus/trace/merge.ts';
 import { asQedError, useQuery } from '../console/hooks.tsx';
 import { ErrorNotice } from '../console/components.tsx';
 import { Timeline } from './timeline.ts';
 import { Watch } from './watch.tsx';
 import { pollTraces } from './poll-traces.ts';
-import { sleep } from '../../base/sleep.ts';
+import { sleep } from '../../core/base/sleep.ts';
 
 const POLL_MS = 250;
 /** Scenarios last a few seconds; slow them down so that each message is visible. */

@@ -2,7 +2,12 @@
 import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { seededRandom, testSeed } from '../../../testutils/fixtures/random.ts';
-import { parseTrace, type MessageEvent, type Trace, type TraceEvent } from '../../consensus/trace/format.ts';
+import {
+  parseTrace,
+  type MessageEvent,
+  type Trace,
+  type TraceEvent,
+} from '../../server/consensus/trace/format.ts';
 import { emptyView, fold, linkName } from './cluster-view.ts';
 import { Timeline } from './timeline.ts';
 

@@ -1,10 +1,10 @@
 // Indexes a trace by time: cluster state, in-flight messages and adds. It can grow while displayed,
 // and does not depend on a clock or the DOM.
-import { MessageSpans, type MessageSpan } from '../../consensus/trace/message-spans.ts';
-import { isMessage, type Trace, type TraceEvent } from '../../consensus/trace/format.ts';
+import { MessageSpans, type MessageSpan } from '../../server/consensus/trace/message-spans.ts';
+import { isMessage, type Trace, type TraceEvent } from '../../server/consensus/trace/format.ts';
 import { emptyView, fold, type ClusterView } from './cluster-view.ts';
 import { describeEvent } from './describe-events.ts';
-import { bisect } from '../../base/bisect.ts';
+import { bisect } from '../../core/base/bisect.ts';
 
 /** An in-flight message at a point in time. */
 export interface FlightView {

@@ -1,17 +1,17 @@
 // Builds `false-batch` evidence from authentic entries, as any reader of the log could. It must be
 // conclusive only if the named tree is incorrect for those entries.
-import { falseBatch, type Evidence } from '../../../src/verify/evidence/evidence.ts';
-import { concat, equalBytes } from '../../../src/crypto/encoding.ts';
-import { nativeHash } from '../../../src/crypto/hash-node.ts';
-import { appendEntries, emptyHistory } from '../../../src/trees/history/append.ts';
-import { consistencyProof, entryAt, inclusionProof } from '../../../src/trees/history/reader.ts';
-import { HyperTree } from '../../../src/trees/hyper/tree.ts';
+import { falseBatch, type Evidence } from '../../../src/core/verify/evidence/evidence.ts';
+import { concat, equalBytes } from '../../../src/core/crypto/encoding.ts';
+import { nativeHash } from '../../../src/core/crypto/hash-node.ts';
+import { appendEntries, emptyHistory } from '../../../src/core/trees/history/append.ts';
+import { consistencyProof, entryAt, inclusionProof } from '../../../src/core/trees/history/reader.ts';
+import { HyperTree } from '../../../src/core/trees/hyper/tree.ts';
 import { type SignedLog } from '../../fixtures/signed-log.ts';
-import { indexUpdates } from '../../../src/verify/evidence/index-update.ts';
-import { decodeHeader } from '../../../src/protocol/header.ts';
-import { headerRunOf, LabelIndex } from '../../../src/state/chains/label-index.ts';
-import { versionsFrom } from '../../../src/state/payloads.ts';
-import { keysQuery } from '../../../src/trees/hyper/multiproof.ts';
+import { indexUpdates } from '../../../src/core/verify/evidence/index-update.ts';
+import { decodeHeader } from '../../../src/core/protocol/header.ts';
+import { headerRunOf, LabelIndex } from '../../../src/server/state/chains/label-index.ts';
+import { versionsFrom } from '../../../src/server/state/payloads.ts';
+import { keysQuery } from '../../../src/core/trees/hyper/multiproof.ts';
 
 /** Presents entries [from, end) as a batch, under the checkpoint for version `signedAt`. */
 export function claimFalseBatch(

@@ -1,12 +1,12 @@
 // A log whose operator bypasses admission. Everything that a forgery does not change is recomputed,
 // so the log violates only the intended rule.
-import { concatAll } from '../../../src/crypto/encoding.ts';
-import { nativeHash as hash } from '../../../src/crypto/hash-node.ts';
-import { decodeHeader, encodeHeader, type Header, type Link } from '../../../src/protocol/header.ts';
-import { headerRunOf, LabelIndex } from '../../../src/state/chains/label-index.ts';
-import { versionsFrom } from '../../../src/state/payloads.ts';
-import { encodeEntry, type Entry } from '../../../src/trees/history/entry.ts';
-import { HyperTree } from '../../../src/trees/hyper/tree.ts';
+import { concatAll } from '../../../src/core/crypto/encoding.ts';
+import { nativeHash as hash } from '../../../src/core/crypto/hash-node.ts';
+import { decodeHeader, encodeHeader, type Header, type Link } from '../../../src/core/protocol/header.ts';
+import { headerRunOf, LabelIndex } from '../../../src/server/state/chains/label-index.ts';
+import { versionsFrom } from '../../../src/server/state/payloads.ts';
+import { encodeEntry, type Entry } from '../../../src/core/trees/history/entry.ts';
+import { HyperTree } from '../../../src/core/trees/hyper/tree.ts';
 import { type SignedLog } from '../../fixtures/signed-log.ts';
 import { forgedLog } from './forged-log.ts';
 

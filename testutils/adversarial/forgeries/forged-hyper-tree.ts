@@ -1,9 +1,9 @@
 // A hyper tree that tampers with each batch before storing it. A log that uses it produces valid
 // signatures and proofs for an incorrect tree.
-import { nativeHash } from '../../../src/crypto/hash-node.ts';
-import { concat } from '../../../src/crypto/encoding.ts';
-import { DIGEST_BYTES } from '../../../src/crypto/hash.ts';
-import { HyperTree } from '../../../src/trees/hyper/tree.ts';
+import { nativeHash } from '../../../src/core/crypto/hash-node.ts';
+import { concat } from '../../../src/core/crypto/encoding.ts';
+import { DIGEST_BYTES } from '../../../src/core/crypto/hash.ts';
+import { HyperTree } from '../../../src/core/trees/hyper/tree.ts';
 
 export interface Staged {
   readonly keys: readonly Uint8Array[];

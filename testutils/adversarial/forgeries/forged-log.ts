@@ -1,12 +1,17 @@
 // A log with arbitrary entries chosen by a malicious operator. Its signatures and proofs are valid.
-import { formatIncremental, formatSignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
-import { signSnapshot } from '../../../src/protocol/proofs/sign-snapshot.ts';
-import { concat, encodeU64 } from '../../../src/crypto/encoding.ts';
-import { nativeHash } from '../../../src/crypto/hash-node.ts';
-import { QedError } from '../../../src/base/errors.ts';
-import { appendEntries, emptyHistory } from '../../../src/trees/history/append.ts';
-import { ENTRY_INDEX_AT, ENTRY_TIME_AT, decodeEntry, type Entry } from '../../../src/trees/history/entry.ts';
-import { consistencyProof, entryAt, inclusionProof, rootAt } from '../../../src/trees/history/reader.ts';
+import { formatIncremental, formatSignedSnapshot } from '../../../src/core/protocol/proofs/proof.ts';
+import { signSnapshot } from '../../../src/core/protocol/proofs/sign-snapshot.ts';
+import { concat, encodeU64 } from '../../../src/core/crypto/encoding.ts';
+import { nativeHash } from '../../../src/core/crypto/hash-node.ts';
+import { QedError } from '../../../src/core/base/errors.ts';
+import { appendEntries, emptyHistory } from '../../../src/core/trees/history/append.ts';
+import {
+  ENTRY_INDEX_AT,
+  ENTRY_TIME_AT,
+  decodeEntry,
+  type Entry,
+} from '../../../src/core/trees/history/entry.ts';
+import { consistencyProof, entryAt, inclusionProof, rootAt } from '../../../src/core/trees/history/reader.ts';
 import { memoryValues } from '../../fixtures/history-log.ts';
 import { type SignedLog } from '../../fixtures/signed-log.ts';
 

@@ -1,8 +1,8 @@
 // Edits state snapshots, as someone with the log key can. No entry changes.
-import { encodeManifest, refOf } from '../../../src/archive/manifest.ts';
-import { MANIFEST } from '../../../src/archive/object-names.ts';
-import { ByteWriter } from '../../../src/base/bytes.ts';
-import { FRAME, snapshotReader, type Frame } from '../../../src/state/snapshot/format.ts';
+import { encodeManifest, refOf } from '../../../src/server/archive/manifest.ts';
+import { MANIFEST } from '../../../src/server/archive/object-names.ts';
+import { ByteWriter } from '../../../src/core/base/bytes.ts';
+import { FRAME, snapshotReader, type Frame } from '../../../src/server/state/snapshot/format.ts';
 import { type MemoryObjectStore } from '../../fakes/memory-object-store.ts';
 import { manifestIn } from '../../fixtures/store-contents.ts';
 

@@ -2,10 +2,10 @@
 //
 // Leaves, inner nodes and 64-byte events are all hashed from 64 bytes. An attacker can therefore
 // craft an event that looks like an arbitrary subtree below its own leaf.
-import { type MembershipProof } from '../../../src/protocol/proofs/proof.ts';
-import { concat, encodeU64, equalBytes } from '../../../src/crypto/encoding.ts';
-import { nativeHash } from '../../../src/crypto/hash-node.ts';
-import { EMPTY_ROOT, keyBit, LEAF_TAG } from '../../../src/trees/hyper/verify.ts';
+import { type MembershipProof } from '../../../src/core/protocol/proofs/proof.ts';
+import { concat, encodeU64, equalBytes } from '../../../src/core/crypto/encoding.ts';
+import { nativeHash } from '../../../src/core/crypto/hash-node.ts';
+import { EMPTY_ROOT, keyBit, LEAF_TAG } from '../../../src/core/trees/hyper/verify.ts';
 
 const ALL_ONES = new Uint8Array(32).fill(0xff);
 

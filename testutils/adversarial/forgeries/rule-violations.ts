@@ -1,12 +1,12 @@
 // One small log for each rule of the format, with honest controls. Batches are one second apart.
-import { encodeUtf8 } from '../../../src/crypto/encoding.ts';
-import { nativeHash as hash } from '../../../src/crypto/hash-node.ts';
-import { type EvidenceKind } from '../../../src/verify/evidence/evidence.ts';
-import { type LabelLink } from '../../../src/protocol/header.ts';
-import { labelDigest } from '../../../src/protocol/labels.ts';
-import { recoveryEvent } from '../../../src/protocol/system-events/recovery.ts';
-import { systemRequest, type AppendRequest } from '../../../src/state/request.ts';
-import { type StoredPayload } from '../../../src/storage/segments/types.ts';
+import { encodeUtf8 } from '../../../src/core/crypto/encoding.ts';
+import { nativeHash as hash } from '../../../src/core/crypto/hash-node.ts';
+import { type EvidenceKind } from '../../../src/core/verify/evidence/evidence.ts';
+import { type LabelLink } from '../../../src/core/protocol/header.ts';
+import { labelDigest } from '../../../src/core/protocol/labels.ts';
+import { recoveryEvent } from '../../../src/core/protocol/system-events/recovery.ts';
+import { systemRequest, type AppendRequest } from '../../../src/server/state/request.ts';
+import { type StoredPayload } from '../../../src/server/storage/segments/types.ts';
 import { payloadRequest } from '../../fixtures/records.ts';
 import { erasureOf, retention, salt, secret, userRule } from '../../fixtures/replay-inputs.ts';
 import { type BatchInput } from '../../fixtures/signed-log.ts';

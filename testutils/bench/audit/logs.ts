@@ -1,9 +1,9 @@
 // The logs that the audit benchmark reads. A real node writes each, and a later run reuses it.
 import { join } from 'node:path';
 import { ALLOCATOR_ENV } from '../../../cmd/start/allocator.ts';
-import { PRESETS } from '../../../src/features/label-rules/presets.ts';
-import { RULE_LABELS_MAX } from '../../../src/protocol/label-rules/derive.ts';
-import { SEGMENT_LENGTH } from '../../../src/storage/sealed/object.ts';
+import { PRESETS } from '../../../src/server/administration/label-rules/presets.ts';
+import { RULE_LABELS_MAX } from '../../../src/core/protocol/label-rules/derive.ts';
+import { SEGMENT_LENGTH } from '../../../src/server/storage/sealed/object.ts';
 import { type Processes } from '../../e2e/harness/processes.ts';
 import { appendJsonOf, eventAt } from '../growth/events.ts';
 import { untilSettled } from '../growth/growing-log.ts';

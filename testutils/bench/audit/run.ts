@@ -10,7 +10,7 @@ import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { z } from 'zod';
-import { MEMORY_MIN, MIB } from '../../../src/base/memory/budget.ts';
+import { MEMORY_MIN, MIB } from '../../../src/core/base/memory/budget.ts';
 import { withProcesses, type Processes, type RunningProcess } from '../../e2e/harness/processes.ts';
 import { sendAll } from '../load.ts';
 import { cpuSecondsOf, describeMachine, measure, report, untilIdle } from '../machine.ts';

@@ -4,10 +4,10 @@ import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type * as Budget from '../../../src/base/memory/budget.ts';
-import type * as Hashing from '../../../src/crypto/hash-node.ts';
-import { DIGEST_BYTES } from '../../../src/crypto/hash.ts';
-import type * as Stores from '../../../src/state/hyper-disk/tree-store.ts';
+import type * as Budget from '../../../src/core/base/memory/budget.ts';
+import type * as Hashing from '../../../src/core/crypto/hash-node.ts';
+import { DIGEST_BYTES } from '../../../src/core/crypto/hash.ts';
+import type * as Stores from '../../../src/server/state/hyper-disk/tree-store.ts';
 import { seededRandom } from '../../fixtures/random.ts';
 import { threadSecondsOf } from '../machine.ts';
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ALLOCATOR_ENV } from '../../../cmd/start/allocator.ts';
 import { type Client } from '../../../src/client/client.ts';
-import { PRESETS } from '../../../src/features/label-rules/presets.ts';
+import { PRESETS } from '../../../src/server/administration/label-rules/presets.ts';
 import { type Processes } from '../../e2e/harness/processes.ts';
 import { until } from '../../fixtures/wait-until.ts';
 import { sendAll, withConnections } from '../load.ts';

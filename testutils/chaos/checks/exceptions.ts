@@ -20,7 +20,7 @@ export type Exception = {
 
 /** Cryptography, trees and the protocol. */
 const PROTOCOL: readonly Exception[] = ['brace', 'bracket'].map((end) => ({
-  file: 'src/protocol/label-rules/scanner.ts',
+  file: 'src/core/protocol/label-rules/scanner.ts',
   condition: 'at === INVALID',
   reason: `INVALID is the offset of no byte, so the check for a comma or closing ${end} returns it too.`,
 }));
@@ -28,7 +28,7 @@ const PROTOCOL: readonly Exception[] = ['brace', 'bracket'].map((end) => ({
 /** The TypeScript client. */
 const CLIENT: readonly Exception[] = [
   {
-    file: 'src/search/verify/evaluate-pages.ts',
+    file: 'src/core/search/verify/evaluate-pages.ts',
     condition: 'listsPayload(kind)',
     reason:
       'Every source requests the payloads that a node lists, so such an event has a status and returns earlier.',

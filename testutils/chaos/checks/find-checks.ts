@@ -38,7 +38,7 @@ const FINDING_NAMES = words(`INVALID INVALID_TOKEN SECRET_MISSING SUSPENDED conf
 const FINDING_TAGS = words('failed incomplete inconsistent invalid refused revoked violation withheld');
 
 /** In these files, `undefined` means that a proof or token is invalid. */
-const REFUSES_WITH_UNDEFINED = /^src\/trees\/|\/viewer-tokens\/token\.ts$/;
+const REFUSES_WITH_UNDEFINED = /^src\/core\/trees\/|\/viewer-tokens\/token\.ts$/;
 
 /** What the enclosing function returns when it refuses, besides false or a finding. */
 interface Convention {

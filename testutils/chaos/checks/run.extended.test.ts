@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { ROOT } from './scope.ts';
 
 test.each([
-  ['no-such-folder --tests src/crypto', 'Put -- before the options'],
+  ['no-such-folder --tests src/core/crypto', 'Put -- before the options'],
   ['-- no-such-folder', 'The repository has no no-such-folder.'],
   [
     '-- agents/store/conflicts.ts --workers 1 --tests agents/store/conflicts --tests no-such-test',

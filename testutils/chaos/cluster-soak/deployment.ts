@@ -2,9 +2,9 @@
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { ALLOCATOR_ENV } from '../../../cmd/start/allocator.ts';
-import { createKeyFiles } from '../../../src/crypto/keys.ts';
-import { LOG_KEY } from '../../../src/crypto/vkey.ts';
-import { PRESETS } from '../../../src/features/label-rules/presets.ts';
+import { createKeyFiles } from '../../../src/core/crypto/keys.ts';
+import { LOG_KEY } from '../../../src/core/crypto/vkey.ts';
+import { PRESETS } from '../../../src/server/administration/label-rules/presets.ts';
 import { sendAll } from '../../bench/load.ts';
 import { API_KEY, qedPost, startQed, type Qed } from '../../bench/servers.ts';
 import { waitForResponse, type Processes, type RunningProcess } from '../../e2e/harness/processes.ts';

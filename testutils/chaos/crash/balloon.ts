@@ -4,13 +4,13 @@
 //   npm run chaos crash-balloon -- --rounds 60 --seed 1
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { openLevelStore } from '../../../src/storage/level.ts';
+import { openLevelStore } from '../../../src/server/storage/level.ts';
 import { qedProcesses } from '../../e2e/harness/processes.ts';
 import { seededRandom } from '../../fixtures/random.ts';
 import { verifyStore } from '../../reference/verify-store.ts';
 import { withTempDir } from '../../fixtures/temp.ts';
-import { nodeDisk } from '../../../src/storage/disk.ts';
-import { diskFiles } from '../../../src/storage/segments/disk-files.ts';
+import { nodeDisk } from '../../../src/server/storage/disk.ts';
+import { diskFiles } from '../../../src/server/storage/segments/disk-files.ts';
 
 export interface CrashReport {
   readonly rounds: number;

@@ -1,5 +1,5 @@
 // Finds the routes for which requests.ts has no request.
-import { type App } from '../../../src/http/create-server.ts';
+import { type App } from '../../../src/server/http-toolkit/create-server.ts';
 import { ATTACKS } from './requests.ts';
 
 /** Ignores the routes that only an administrator may use, who can stop the log anyway. */

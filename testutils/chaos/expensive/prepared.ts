@@ -1,9 +1,12 @@
 // Attacks with requests that are cheap on a new log, after the attacker has logged the state that
 // makes them expensive. They run on a cluster of their own, which has an archive.
-import { CLAIMS_MAX, BOUND_RANGE_MIN } from '../../../src/features/gateway-ranges/claim-quota.ts';
-import { KIND } from '../../../src/protocol/entry-kinds.ts';
-import { RULES_MAX } from '../../../src/protocol/label-rules/rule.ts';
-import { LABELS_MAX } from '../../../src/protocol/labels.ts';
+import {
+  CLAIMS_MAX,
+  BOUND_RANGE_MIN,
+} from '../../../src/server/administration/gateway-ranges/claim-quota.ts';
+import { KIND } from '../../../src/core/protocol/entry-kinds.ts';
+import { RULES_MAX } from '../../../src/core/protocol/label-rules/rule.ts';
+import { LABELS_MAX } from '../../../src/core/protocol/labels.ts';
 import { query, times, type Attack, type HttpRequest } from './requests.ts';
 
 /** Each function sends a request that must succeed, and returns the start of the response. */

@@ -2,14 +2,14 @@
 // `audit`. Appends come first, so that the reads find large events and many labels.
 import { hash, randomBytes } from 'node:crypto';
 import { gzipSync } from 'node:zlib';
-import { MIB } from '../../../src/base/memory/budget.ts';
-import { BOUND_RANGE_MIN } from '../../../src/features/gateway-ranges/claim-quota.ts';
-import { NDJSON, OCTETS } from '../../../src/http/create-server.ts';
-import { VALUES_MAX } from '../../../src/ingest/otlp/messages.ts';
-import { writeProtobuf } from '../../../src/ingest/otlp/protobuf.ts';
-import { BATCH_EVENTS_MAX, DISTINCT_LABELS_MAX } from '../../../src/protocol/limits.ts';
-import { QUERY_CHARS_MAX } from '../../../src/search/parse.ts';
-import { BUCKETS_MAX, PAGE_EVENTS_MAX, TOP_MAX } from '../../../src/search/wire.ts';
+import { MIB } from '../../../src/core/base/memory/budget.ts';
+import { BOUND_RANGE_MIN } from '../../../src/server/administration/gateway-ranges/claim-quota.ts';
+import { NDJSON, OCTETS } from '../../../src/server/http-toolkit/create-server.ts';
+import { VALUES_MAX } from '../../../src/server/ingest/otlp/messages.ts';
+import { writeProtobuf } from '../../../src/server/ingest/otlp/protobuf.ts';
+import { BATCH_EVENTS_MAX, DISTINCT_LABELS_MAX } from '../../../src/core/protocol/limits.ts';
+import { QUERY_CHARS_MAX } from '../../../src/core/search/parse.ts';
+import { BUCKETS_MAX, PAGE_EVENTS_MAX, TOP_MAX } from '../../../src/core/search/wire.ts';
 
 export interface HttpRequest {
   /** Default: the path of the route. */

@@ -3,9 +3,9 @@ import { once } from 'node:events';
 import { mkdirSync, renameSync, symlinkSync } from 'node:fs';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { join } from 'node:path';
-import { openDirectory } from '../../../src/archive/store/directory.ts';
-import { type ObjectStore } from '../../../src/archive/store/object-store.ts';
-import { openBucket } from '../../../src/archive/store/s3.ts';
+import { openDirectory } from '../../../src/server/archive/store/directory.ts';
+import { type ObjectStore } from '../../../src/server/archive/store/object-store.ts';
+import { openBucket } from '../../../src/server/archive/store/s3.ts';
 import { noObjectStore, startObjectStore } from '../../e2e/harness/object-store.ts';
 import { objectContains } from '../../fixtures/files-containing.ts';
 

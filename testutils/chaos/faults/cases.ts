@@ -3,7 +3,7 @@
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { requestRebuild } from '../../../src/node/startup/rebuild.ts';
+import { requestRebuild } from '../../../src/server/runtime/startup/rebuild.ts';
 import { readLog } from '../../../cmd/cluster/local/verify-load.ts';
 import { dataPath, urlOf, type Cluster, type ClusterNode } from '../../../cmd/cluster/local/layout.ts';
 import {
@@ -20,7 +20,7 @@ import {
   fetchStatus,
   fetchSnapshot,
 } from '../../../cmd/cluster/local/node-status.ts';
-import { QedError } from '../../../src/base/errors.ts';
+import { QedError } from '../../../src/core/base/errors.ts';
 import { jumpClock } from './clock.ts';
 import { ETCD_CASES } from './etcd-cases.ts';
 import { detachArchive, killGateway, loseQuorum, replace } from './feature-cases.ts';
@@ -28,7 +28,7 @@ import { replaceWhileDown } from './replace-node.ts';
 import { request, tryRequest } from './requests.ts';
 import { between, bothWays, namesOf, type Cut, type Round } from './context.ts';
 import { type Random } from '../../fixtures/random.ts';
-import { equalBytes } from '../../../src/crypto/encoding.ts';
+import { equalBytes } from '../../../src/core/crypto/encoding.ts';
 
 export type CaseName = keyof typeof CASES;
 const FULL_MS = 30_000;

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { urlOf, type ClusterNode } from '../../../cmd/cluster/local/layout.ts';
 import { until } from '../../../cmd/cluster/local/node-status.ts';
 import { killNode, startNode } from '../../../cmd/cluster/local/processes.ts';
-import { writeFileAtomicSync } from '../../../src/base/atomic-file.ts';
+import { writeFileAtomicSync } from '../../../src/core/base/atomic-file.ts';
 import type { Round } from './context.ts';
 
 const DAY_MS = 86_400_000;

@@ -1,7 +1,7 @@
 // Payloads of one tenant that expire during the run, in the tail and in evicted segments.
 import { randomBytes } from 'node:crypto';
 import { urlOf, type Cluster } from '../../../cmd/cluster/local/layout.ts';
-import { SKEW_MS } from '../../../src/protocol/limits.ts';
+import { SKEW_MS } from '../../../src/core/protocol/limits.ts';
 import { request, tryRequest } from './requests.ts';
 
 const TENANT = 'expiring';

@@ -8,8 +8,8 @@ import {
   untilAgree,
   untilSettled,
 } from '../../../cmd/cluster/local/node-status.ts';
-import { parseManifest } from '../../../src/archive/manifest.ts';
-import { MANIFEST } from '../../../src/archive/object-names.ts';
+import { parseManifest } from '../../../src/server/archive/manifest.ts';
+import { MANIFEST } from '../../../src/server/archive/object-names.ts';
 import { type FaultArchive } from './archive.ts';
 import { type Gateway } from './deployment.ts';
 import { tryRequest } from './requests.ts';

@@ -1,8 +1,8 @@
 // Requests of the fault suite to nodes and to the gateway.
 import { urlOf, type Cluster, type ClusterNode } from '../../../cmd/cluster/local/layout.ts';
 import { createClient, type Client, type ClientOptions } from '../../../src/client/client.ts';
-import { nativeVerify } from '../../../src/crypto/ed25519-node.ts';
-import { nativeHash } from '../../../src/crypto/hash-node.ts';
+import { nativeVerify } from '../../../src/core/crypto/ed25519-node.ts';
+import { nativeHash } from '../../../src/core/crypto/hash-node.ts';
 
 /** A verifying client that uses only the given nodes. */
 export function clientOf(

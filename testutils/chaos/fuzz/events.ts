@@ -1,8 +1,8 @@
 // Fuzz targets for responses with headers. An accepted mutation must prove the same as the
 // original, except that payloads may be reported as withheld and label names may be absent.
-import { verifyList } from '../../../src/protocol/proofs/list-proof.ts';
-import { formatListedEntry } from '../../../src/protocol/proofs/listed-entry.ts';
-import { type VerifiedEvent } from '../../../src/protocol/proofs/payloads.ts';
+import { verifyList } from '../../../src/core/protocol/proofs/list-proof.ts';
+import { formatListedEntry } from '../../../src/core/protocol/proofs/listed-entry.ts';
+import { type VerifiedEvent } from '../../../src/core/protocol/proofs/payloads.ts';
 import { verifyReceipt } from '../../fixtures/verify-receipt.ts';
 import { NATIVE } from '../../fixtures/signed-log.ts';
 import { type Random } from '../../fixtures/random.ts';

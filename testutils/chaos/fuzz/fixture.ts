@@ -8,17 +8,17 @@ import {
   type MembershipJson,
   type SignedSnapshotJson,
   type Snapshot,
-} from '../../../src/protocol/proofs/proof.ts';
+} from '../../../src/core/protocol/proofs/proof.ts';
 import {
   type MembershipQuery,
   type Trust,
   type VerifiedMembership,
-} from '../../../src/protocol/proofs/verify.ts';
-import { openCheckpoint, type Cosignature } from '../../../src/crypto/checkpoint.ts';
-import { encodeHex } from '../../../src/crypto/encoding.ts';
-import { addSignatures } from '../../../src/crypto/note.ts';
-import { thresholdPolicy } from '../../../src/crypto/policy.ts';
-import { type Verifier } from '../../../src/crypto/vkey.ts';
+} from '../../../src/core/protocol/proofs/verify.ts';
+import { openCheckpoint, type Cosignature } from '../../../src/core/crypto/checkpoint.ts';
+import { encodeHex } from '../../../src/core/crypto/encoding.ts';
+import { addSignatures } from '../../../src/core/crypto/note.ts';
+import { thresholdPolicy } from '../../../src/core/crypto/policy.ts';
+import { type Verifier } from '../../../src/core/crypto/vkey.ts';
 import { deniedBelowLeaf, leafAsEvent, nodeAsEvent } from '../../adversarial/forgeries/path-below-leaf.ts';
 import { type Random } from '../../fixtures/random.ts';
 import {

@@ -1,8 +1,8 @@
 // Compares the label rule evaluator with its reference on generated and corrupted payloads.
-import { nativeHash } from '../../../src/crypto/hash-node.ts';
-import { deriveLabels } from '../../../src/protocol/label-rules/derive.ts';
-import { RULE_TYPES, type LabelRule } from '../../../src/protocol/label-rules/rule.ts';
-import { labelDigest } from '../../../src/protocol/labels.ts';
+import { nativeHash } from '../../../src/core/crypto/hash-node.ts';
+import { deriveLabels } from '../../../src/core/protocol/label-rules/derive.ts';
+import { RULE_TYPES, type LabelRule } from '../../../src/core/protocol/label-rules/rule.ts';
+import { labelDigest } from '../../../src/core/protocol/labels.ts';
 import { type Random } from '../../fixtures/random.ts';
 import { referenceLabels } from '../../reference/label-rules.ts';
 

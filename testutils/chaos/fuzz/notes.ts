@@ -1,9 +1,9 @@
 // Fuzz targets for the signed note and key parsers.
 import { isDeepStrictEqual } from 'node:util';
-import { openCheckpoint, openCosignatures } from '../../../src/crypto/checkpoint.ts';
-import { encodeHex } from '../../../src/crypto/encoding.ts';
-import { openNote } from '../../../src/crypto/note.ts';
-import { formatVkey, parseVkey } from '../../../src/crypto/vkey.ts';
+import { openCheckpoint, openCosignatures } from '../../../src/core/crypto/checkpoint.ts';
+import { encodeHex } from '../../../src/core/crypto/encoding.ts';
+import { openNote } from '../../../src/core/crypto/note.ts';
+import { formatVkey, parseVkey } from '../../../src/core/crypto/vkey.ts';
 import { type Random } from '../../fixtures/random.ts';
 import { NATIVE } from '../../fixtures/signed-log.ts';
 import { assertSound, type Target } from './target.ts';

@@ -1,14 +1,14 @@
 // Fuzz targets for bulk membership proofs.
 import { isDeepStrictEqual, types } from 'node:util';
-import { formatTree, parseMemberships, readTree } from '../../../src/protocol/proofs/multiproof.ts';
+import { formatTree, parseMemberships, readTree } from '../../../src/core/protocol/proofs/multiproof.ts';
 import { labelledLog } from '../../fixtures/labelled-log.ts';
 import { type Random } from '../../fixtures/random.ts';
 import { digestNear, NATIVE, signedLog } from '../../fixtures/signed-log.ts';
 import { input, parserTarget, assertSound, withoutSignatures, type Target } from './target.ts';
-import { membershipsQuery } from '../../../src/verify/queries/membership.ts';
+import { membershipsQuery } from '../../../src/core/verify/queries/membership.ts';
 import { runOnResponse } from '../../fixtures/run-query.ts';
 import { formatMemberships } from '../../fixtures/responses.ts';
-import { guarded } from '../../../src/protocol/proofs/proof.ts';
+import { guarded } from '../../../src/core/protocol/proofs/proof.ts';
 
 /**
  * Uses two sizes of one log, so that mutations can splice stale

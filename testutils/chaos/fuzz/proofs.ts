@@ -1,7 +1,12 @@
 // Fuzz targets for single proofs, saved proofs and evidence.
 import { isDeepStrictEqual } from 'node:util';
-import { verifyEvidence } from '../../../src/verify/evidence/verify.ts';
-import { falseTime, inconsistent, splitView, type Evidence } from '../../../src/verify/evidence/evidence.ts';
+import { verifyEvidence } from '../../../src/core/verify/evidence/verify.ts';
+import {
+  falseTime,
+  inconsistent,
+  splitView,
+  type Evidence,
+} from '../../../src/core/verify/evidence/evidence.ts';
 import {
   formatIncremental,
   formatMembership,
@@ -9,16 +14,16 @@ import {
   parseIncremental,
   parseMembership,
   parseSignedSnapshot,
-} from '../../../src/protocol/proofs/proof.ts';
+} from '../../../src/core/protocol/proofs/proof.ts';
 import {
   verifyIncremental,
   verifyMembership,
   verifySignedSnapshot,
-} from '../../../src/protocol/proofs/verify.ts';
-import { openCosignatures } from '../../../src/crypto/checkpoint.ts';
-import { readHeader } from '../../../src/verify/saved/replay.ts';
-import { formatTlogProof, tlogProofOf } from '../../../src/verify/saved/tlog-proof.ts';
-import { consistencyProof, entryAt, inclusionProof, rootAt } from '../../../src/trees/history/reader.ts';
+} from '../../../src/core/protocol/proofs/verify.ts';
+import { openCosignatures } from '../../../src/core/crypto/checkpoint.ts';
+import { readHeader } from '../../../src/core/verify/saved/replay.ts';
+import { formatTlogProof, tlogProofOf } from '../../../src/core/verify/saved/tlog-proof.ts';
+import { consistencyProof, entryAt, inclusionProof, rootAt } from '../../../src/core/trees/history/reader.ts';
 import { claimFalseBatch } from '../../adversarial/forgeries/false-batch-claim.ts';
 import { NATIVE } from '../../fixtures/signed-log.ts';
 import { input, assertSound, type Target } from './target.ts';

@@ -9,10 +9,10 @@ import {
   parseMembership,
   parseSignedSnapshot,
   parseSnapshot,
-} from '../../../src/protocol/proofs/proof.ts';
-import { checkEvents, decodeRecord, encodeRecord, NONCE_BYTES } from '../../../src/state/record.ts';
-import { concat, equalBytes } from '../../../src/crypto/encoding.ts';
-import { QedError } from '../../../src/base/errors.ts';
+} from '../../../src/core/protocol/proofs/proof.ts';
+import { checkEvents, decodeRecord, encodeRecord, NONCE_BYTES } from '../../../src/server/state/record.ts';
+import { concat, equalBytes } from '../../../src/core/crypto/encoding.ts';
+import { QedError } from '../../../src/core/base/errors.ts';
 import { seededRandom, type Random } from '../../fixtures/random.ts';
 import { recordBytes } from '../../fixtures/records.ts';
 import { NATIVE } from '../../fixtures/signed-log.ts';

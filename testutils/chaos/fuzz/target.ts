@@ -1,6 +1,6 @@
 // The fuzz target interface and input generation.
 import { isDeepStrictEqual } from 'node:util';
-import { type ErrorKind } from '../../../src/base/errors.ts';
+import { type ErrorKind } from '../../../src/core/base/errors.ts';
 import { type Random } from '../../fixtures/random.ts';
 import { unstableProxy, mutated, randomValue } from './values.ts';
 

@@ -3,8 +3,8 @@
 import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import { z } from 'zod';
-import { createKeyFiles } from '../../../src/crypto/keys.ts';
-import { LOG_KEY } from '../../../src/crypto/vkey.ts';
+import { createKeyFiles } from '../../../src/core/crypto/keys.ts';
+import { LOG_KEY } from '../../../src/core/crypto/vkey.ts';
 import {
   waitForResponse,
   withProcesses,

@@ -2,10 +2,10 @@
 // is valid, so only a scan by version finds the event, and every other result must name the index.
 import { text as readText } from 'node:stream/consumers';
 import { verifyFile, type Client, type Match, type SearchOptions } from '../../../src/client/index.ts';
-import { formatBoundCredential } from '../../../src/verify/live/bound-credential.ts';
-import { decodeHeader, encodeHeader } from '../../../src/protocol/header.ts';
-import { headerRunOf, LabelIndex } from '../../../src/state/chains/label-index.ts';
-import { ENTRY_BYTES } from '../../../src/trees/history/entry.ts';
+import { formatBoundCredential } from '../../../src/core/verify/live/bound-credential.ts';
+import { decodeHeader, encodeHeader } from '../../../src/core/protocol/header.ts';
+import { headerRunOf, LabelIndex } from '../../../src/server/state/chains/label-index.ts';
+import { ENTRY_BYTES } from '../../../src/core/trees/history/entry.ts';
 import { administrators, clientOf, postAs } from '../../fixtures/api-client.ts';
 import { openTestApi, type TestApi } from '../../fixtures/test-node.ts';
 

@@ -1,16 +1,16 @@
 // Tests the client over HTTP against a server that omits or injects a labelled event. The attacker
 // holds the log key and adjusts the rest of the response to match.
 import { createClient } from '../../../src/client/client.ts';
-import { concat, encodeU64, encodeHex } from '../../../src/crypto/encoding.ts';
-import { type ErrorCode } from '../../../src/base/errors.ts';
+import { concat, encodeU64, encodeHex } from '../../../src/core/crypto/encoding.ts';
+import { type ErrorCode } from '../../../src/core/base/errors.ts';
 import { codeOfPromise } from '../../fixtures/error-code.ts';
 import { NATIVE, signedLog, type SignedLog } from '../../fixtures/signed-log.ts';
 import { digestOf } from '../../reference/balloon.ts';
 import { startMaliciousServer, type MaliciousServer } from './malicious-server.ts';
-import { chainRequest } from '../../../src/protocol/proofs/chain-verify.ts';
-import { QueryRun } from '../../../src/verify/queries/label-run.ts';
-import { LEAF_TAG } from '../../../src/trees/hyper/verify.ts';
-import { inclusionsProof } from '../../../src/trees/history/reader.ts';
+import { chainRequest } from '../../../src/core/protocol/proofs/chain-verify.ts';
+import { QueryRun } from '../../../src/core/verify/queries/label-run.ts';
+import { LEAF_TAG } from '../../../src/core/trees/hyper/verify.ts';
+import { inclusionsProof } from '../../../src/core/trees/history/reader.ts';
 import { type ChainJson } from '../../fixtures/responses.ts';
 
 /** A log with one event per batch. Even versions are alice's, except `hidden`. */

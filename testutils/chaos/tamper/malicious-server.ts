@@ -9,18 +9,18 @@ import {
   parseIncremental,
   parseMembership,
   parseSignedSnapshot,
-} from '../../../src/protocol/proofs/proof.ts';
-import { parseList } from '../../../src/protocol/proofs/list-proof.ts';
-import { parseMemberships } from '../../../src/protocol/proofs/multiproof.ts';
-import { formatVkey } from '../../../src/crypto/vkey.ts';
-import { PEER_VERSION } from '../../../src/base/versions.ts';
-import { QedError } from '../../../src/base/errors.ts';
-import { tileBytes } from '../../../src/trees/history/tlog-tiles.ts';
-import { buildApi } from '../../../src/server/api.ts';
-import { createMetrics } from '../../../src/http/metrics.ts';
-import { type Node } from '../../../src/node/node.ts';
-import { signedOf, type Signed } from '../../../src/node/read/snapshot-signer.ts';
-import { createJoinMac } from '../../../src/node/startup/join-mac.ts';
+} from '../../../src/core/protocol/proofs/proof.ts';
+import { parseList } from '../../../src/core/protocol/proofs/list-proof.ts';
+import { parseMemberships } from '../../../src/core/protocol/proofs/multiproof.ts';
+import { formatVkey } from '../../../src/core/crypto/vkey.ts';
+import { PEER_VERSION } from '../../../src/core/base/versions.ts';
+import { QedError } from '../../../src/core/base/errors.ts';
+import { tileBytes } from '../../../src/core/trees/history/tlog-tiles.ts';
+import { buildApi } from '../../../src/server/api/api.ts';
+import { createMetrics } from '../../../src/server/http-toolkit/metrics.ts';
+import { type Node } from '../../../src/server/runtime/node.ts';
+import { signedOf, type Signed } from '../../../src/server/runtime/read/snapshot-signer.ts';
+import { createJoinMac } from '../../../src/server/runtime/startup/join-mac.ts';
 import { seededRandom } from '../../fixtures/random.ts';
 import { keyOfSeed, signedLog, witness, type SignedLog } from '../../fixtures/signed-log.ts';
 import { forgeries as mapLies, ForgedHyperTree } from '../../adversarial/forgeries/forged-hyper-tree.ts';
@@ -28,10 +28,10 @@ import { withTime, forgedLog } from '../../adversarial/forgeries/forged-log.ts';
 import { silent } from '../../fixtures/silent-logger.ts';
 import { forgedEvents, type EventForgery } from '../../adversarial/forgeries/forged-events.ts';
 import { payloadRequest } from '../../fixtures/records.ts';
-import { parseChain } from '../../../src/protocol/proofs/chain-proof.ts';
-import { EMPTY_VIEW } from '../../../src/protocol/system-events/index.ts';
-import { versionsFrom } from '../../../src/state/payloads.ts';
-import { createLogSigner } from '../../../src/crypto/signer.ts';
+import { parseChain } from '../../../src/core/protocol/proofs/chain-proof.ts';
+import { EMPTY_VIEW } from '../../../src/core/protocol/system-events/index.ts';
+import { versionsFrom } from '../../../src/server/state/payloads.ts';
+import { createLogSigner } from '../../../src/core/crypto/signer.ts';
 
 /** The state served to clients. */
 export interface ServedState {

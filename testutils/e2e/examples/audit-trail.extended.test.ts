@@ -2,8 +2,8 @@
 // unbound one.
 import { join } from 'node:path';
 import { type Page } from 'playwright-core';
-import { singleKey } from '../../../src/http/auth.ts';
-import { startServer } from '../../../src/server/server.ts';
+import { singleKey } from '../../../src/server/http-toolkit/auth.ts';
+import { startServer } from '../../../src/server/api/server.ts';
 import { runQed } from '../../fixtures/run-client.ts';
 import { anyPort, serverOptions } from '../../fixtures/servers.ts';
 import { freePort } from '../../fixtures/temp.ts';

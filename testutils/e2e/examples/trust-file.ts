@@ -2,7 +2,7 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { createLogSigner } from '../../../src/crypto/signer.ts';
+import { createLogSigner } from '../../../src/core/crypto/signer.ts';
 
 /** Returns the path of the new file. */
 export function writeTrustFile(directory: string, vkey: string): string {

@@ -2,16 +2,16 @@
 // acknowledgement. The hyper tree has a tiny memory budget and writes images often, so most kills
 // interrupt a write. Arguments: directory, seed, maximum batch size.
 import { join } from 'node:path';
-import { nativeHash } from '../../../src/crypto/hash-node.ts';
-import { encodeHex } from '../../../src/crypto/encoding.ts';
-import { openStateMachine } from '../../../src/state/open-state-machine.ts';
-import { openLevelStore } from '../../../src/storage/level.ts';
-import { hyperOnDisk } from '../../../src/state/hyper-disk/open-hyper.ts';
+import { nativeHash } from '../../../src/core/crypto/hash-node.ts';
+import { encodeHex } from '../../../src/core/crypto/encoding.ts';
+import { openStateMachine } from '../../../src/server/state/open-state-machine.ts';
+import { openLevelStore } from '../../../src/server/storage/level.ts';
+import { hyperOnDisk } from '../../../src/server/state/hyper-disk/open-hyper.ts';
 import { seededRandom } from '../../fixtures/random.ts';
 import { applyRecord, payloadRequest } from '../../fixtures/records.ts';
-import { TABLES } from '../../../src/features/tables.ts';
-import { nodeDisk } from '../../../src/storage/disk.ts';
-import { diskFiles } from '../../../src/storage/segments/disk-files.ts';
+import { TABLES } from '../../../src/server/administration/tables.ts';
+import { nodeDisk } from '../../../src/server/storage/disk.ts';
+import { diskFiles } from '../../../src/server/storage/segments/disk-files.ts';
 import { erasureRequest } from '../../fixtures/test-state.ts';
 
 const [directory, seed, eventsMax] = process.argv.slice(2);

@@ -13,7 +13,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { fieldOf } from '../../../src/base/json.ts';
+import { fieldOf } from '../../../src/core/base/json.ts';
 import { withTempDir } from '../../fixtures/temp.ts';
 import { ROOT } from '../../project/sources.ts';
 import { DEPLOY } from './deployment.ts';

@@ -3,9 +3,9 @@
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { createClient } from '../../../src/client/client.ts';
-import { encodeHex } from '../../../src/crypto/encoding.ts';
-import { nativeVerify } from '../../../src/crypto/ed25519-node.ts';
-import { nativeDigest, nativeHash } from '../../../src/crypto/hash-node.ts';
+import { encodeHex } from '../../../src/core/crypto/encoding.ts';
+import { nativeVerify } from '../../../src/core/crypto/ed25519-node.ts';
+import { nativeDigest, nativeHash } from '../../../src/core/crypto/hash-node.ts';
 import { freePort } from '../../fixtures/temp.ts';
 import { until } from '../../fixtures/wait-until.ts';
 import { waitForResponse, withProcesses, type RunningProcess } from './processes.ts';

@@ -6,7 +6,7 @@
 //   what happened as JSON
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { QedError } from '../../../src/base/errors.ts';
+import { QedError } from '../../../src/core/base/errors.ts';
 import { appendSingleNode, openSingleNode, readAll } from '../../fixtures/engine-cluster.ts';
 
 /** A deterministic payload per index, so that the parent can verify it. */

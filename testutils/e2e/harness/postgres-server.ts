@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { chmodSync, chownSync, existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
-import { Cleanup } from '../../../src/base/cleanup.ts';
+import { Cleanup } from '../../../src/core/base/cleanup.ts';
 import { freePort } from '../../fixtures/temp.ts';
 import { until } from '../../fixtures/wait-until.ts';
 import { findProgram } from './find-program.ts';

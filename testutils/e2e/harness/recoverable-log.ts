@@ -1,8 +1,8 @@
 // Three nodes, a gateway and the agents, as processes, with the steps of the recovery guide.
 import { copyFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { createKeyFiles } from '../../../src/crypto/keys.ts';
-import { LOG_KEY } from '../../../src/crypto/vkey.ts';
+import { createKeyFiles } from '../../../src/core/crypto/keys.ts';
+import { LOG_KEY } from '../../../src/core/crypto/vkey.ts';
 import { runQed, type RunResult } from '../../fixtures/run-client.ts';
 import { freePort } from '../../fixtures/temp.ts';
 import { type TestEtcd } from './etcd.ts';

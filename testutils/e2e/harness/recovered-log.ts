@@ -1,6 +1,6 @@
 // A log that lost its last event and continues under a new key, while the old node still runs.
 import { text } from 'node:stream/consumers';
-import { continueTrust } from '../../../src/verify/trust.ts';
+import { continueTrust } from '../../../src/core/verify/trust.ts';
 import { clientOf } from '../../fixtures/api-client.ts';
 import { seededRandom } from '../../fixtures/random.ts';
 import { keyOfSeed } from '../../fixtures/signed-log.ts';

@@ -10,10 +10,10 @@
 import { rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { QedError } from '../../../src/base/errors.ts';
-import { openGuarded } from '../../../src/storage/disk.ts';
-import { openLevelStore } from '../../../src/storage/level.ts';
-import { type Store, type Write } from '../../../src/storage/store.ts';
+import { QedError } from '../../../src/core/base/errors.ts';
+import { openGuarded } from '../../../src/server/storage/disk.ts';
+import { openLevelStore } from '../../../src/server/storage/level.ts';
+import { type Store, type Write } from '../../../src/server/storage/store.ts';
 import { seededRandom } from '../../fixtures/random.ts';
 
 const NOBODY = 65_534;

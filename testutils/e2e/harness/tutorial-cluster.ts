@@ -1,7 +1,7 @@
 // Nodes and agents as processes, with the flags of the tutorial.
 import { join } from 'node:path';
-import { createKeyFiles } from '../../../src/crypto/keys.ts';
-import { LOG_KEY } from '../../../src/crypto/vkey.ts';
+import { createKeyFiles } from '../../../src/core/crypto/keys.ts';
+import { LOG_KEY } from '../../../src/core/crypto/vkey.ts';
 import { runClient } from '../../fixtures/run-client.ts';
 import { freePort } from '../../fixtures/temp.ts';
 import { type Processes } from './processes.ts';

@@ -3,9 +3,9 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { Cleanup } from '../../../src/base/cleanup.ts';
-import { sleep } from '../../../src/base/sleep.ts';
-import { shellQuote } from '../../../src/crypto/shell-quote.ts';
+import { Cleanup } from '../../../src/core/base/cleanup.ts';
+import { sleep } from '../../../src/core/base/sleep.ts';
+import { shellQuote } from '../../../src/core/crypto/shell-quote.ts';
 import { describeUnless } from '../../fixtures/prerequisites.ts';
 import { runQed } from '../../fixtures/run-client.ts';
 import { freePort } from '../../fixtures/temp.ts';

@@ -1,5 +1,5 @@
 // Each outage of the machine fails its health URL, and the remedy in the response ends that.
-import { openBucket } from '../../../src/archive/store/s3.ts';
+import { openBucket } from '../../../src/server/archive/store/s3.ts';
 import { SERVICES, type Service } from './local-compose.ts';
 import {
   describeMachine,

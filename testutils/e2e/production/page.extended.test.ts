@@ -1,8 +1,8 @@
 // Follows "Run qed in production" as written, from a bucket to the loss of the whole machine.
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { createS3Client } from '../../../src/archive/store/s3-client.ts';
-import { repeat, sleep } from '../../../src/base/sleep.ts';
+import { createS3Client } from '../../../src/server/archive/store/s3-client.ts';
+import { repeat, sleep } from '../../../src/core/base/sleep.ts';
 import { startBrowser } from '../browser.ts';
 import { describeInBrowser } from '../pages.ts';
 import { DEADLINE_MS } from './local-compose.ts';

@@ -2,7 +2,7 @@
 import { type FastifyInstance } from 'fastify';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { createClient, type Client } from '../../../src/client/client.ts';
-import { type Server, type ServerOptions } from '../../../src/server/server.ts';
+import { type Server, type ServerOptions } from '../../../src/server/api/server.ts';
 import { anyPort, OPERATOR_KEY, withTestCluster, type TestCluster } from '../../fixtures/servers.ts';
 import { freePort } from '../../fixtures/temp.ts';
 import { withProcesses, type Processes } from '../harness/processes.ts';

@@ -7,8 +7,8 @@ import { createServer, type RequestListener, type ServerResponse } from 'node:ht
 import { resolve } from 'node:path';
 import pino from 'pino';
 import type * as child from '../../../cmd/cli/every/child.ts';
-import { Cleanup } from '../../../src/base/cleanup.ts';
-import { repeat, sleep } from '../../../src/base/sleep.ts';
+import { Cleanup } from '../../../src/core/base/cleanup.ts';
+import { repeat, sleep } from '../../../src/core/base/sleep.ts';
 import { replaceMethod } from '../../fakes/replace-method.ts';
 import { installSkippingClock } from '../../fakes/skipping-clock.ts';
 import { captureOutput } from '../../fixtures/capture-output.ts';

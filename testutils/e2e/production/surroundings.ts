@@ -5,7 +5,7 @@ import { type AddressInfo } from 'node:net';
 import { pipeline } from 'node:stream/promises';
 import { text } from 'node:stream/consumers';
 import pg from 'pg';
-import { type Cleanup } from '../../../src/base/cleanup.ts';
+import { type Cleanup } from '../../../src/core/base/cleanup.ts';
 import { seaweedFs, startObjectStore, type S3Server } from '../harness/object-store.ts';
 import { findPostgres, startPostgres, type PostgresServer } from '../harness/postgres-server.ts';
 import { readPolicies } from './instructions.ts';

@@ -1,7 +1,7 @@
 // Databases for the tests of the relay, with the users and grants of the guide. No user is a
 // superuser.
 import { readFileSync } from 'node:fs';
-import { SCHEMA } from '../../../src/relay/schema.ts';
+import { SCHEMA } from '../../../src/delivery/relay/schema.ts';
 import { describeUnless } from '../../fixtures/prerequisites.ts';
 import { findPostgres, psql, startPostgres, type PostgresServer } from '../harness/postgres-server.ts';
 

@@ -1,18 +1,18 @@
 // Relay processes between real PostgreSQL and a node: every committed event is logged exactly once.
-// The cases that need control of the clock are in src/relay/delivery.suite.ts.
+// The cases that need control of the clock are in src/delivery/relay/delivery.suite.ts.
 import { once } from 'node:events';
 import { copyFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { connect, createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream';
 import pg from 'pg';
-import { Cleanup } from '../../../src/base/cleanup.ts';
+import { Cleanup } from '../../../src/core/base/cleanup.ts';
 import { createClient } from '../../../src/client/index-node.ts';
-import { createKeyFiles } from '../../../src/crypto/keys.ts';
-import { LOG_KEY } from '../../../src/crypto/vkey.ts';
-import { EVENT_BYTES_MAX } from '../../../src/protocol/limits.ts';
-import { actionsIn } from '../../../src/relay/delivery.suite.ts';
-import { SCHEMA } from '../../../src/relay/schema.ts';
+import { createKeyFiles } from '../../../src/core/crypto/keys.ts';
+import { LOG_KEY } from '../../../src/core/crypto/vkey.ts';
+import { EVENT_BYTES_MAX } from '../../../src/core/protocol/limits.ts';
+import { actionsIn } from '../../../src/delivery/relay/delivery.suite.ts';
+import { SCHEMA } from '../../../src/delivery/relay/schema.ts';
 import { itUnless } from '../../fixtures/prerequisites.ts';
 import { freePort } from '../../fixtures/temp.ts';
 import { API_KEY, withTestServer } from '../../fixtures/test-server.ts';

@@ -5,7 +5,7 @@ import { administrators, clientOf, postAs } from '../../../../testutils/fixtures
 import { createBoundKey } from '../../../../testutils/fixtures/bound-key.ts';
 import { refusalOf } from '../../../../testutils/fixtures/refusal.ts';
 import { openTestApi, type TestApi } from '../../../../testutils/fixtures/test-node.ts';
-import { LANGUAGE_VERSION, NOTHING_UNSEARCHED, SEARCH_PATH } from '../../../search/wire.ts';
+import { LANGUAGE_VERSION, NOTHING_UNSEARCHED, SEARCH_PATH } from '../../../core/search/wire.ts';
 import { type Client, type ClientOptions, type Match, type QuickSearchOptions } from '../../index.ts';
 
 type Body = Record<string, unknown>;

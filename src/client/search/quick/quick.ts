@@ -1,16 +1,16 @@
 // A quick search lets the node answer, and verifies each match but not that there are no others. It
 // is not a `Source`, so erasures, feeds and saved proofs cannot build on the node's answer.
-import { QedError } from '../../../base/errors.ts';
-import { isSize } from '../../../crypto/encoding.ts';
-import { rejectUnknownOptions, SWITCH, type OptionNames } from '../../../base/options.ts';
-import { BUCKETS_MAX, BY_FIELDS_MAX, TOP_MAX, type StatsOptions } from '../../../search/wire.ts';
+import { QedError } from '../../../core/base/errors.ts';
+import { isSize } from '../../../core/crypto/encoding.ts';
+import { rejectUnknownOptions, SWITCH, type OptionNames } from '../../../core/base/options.ts';
+import { BUCKETS_MAX, BY_FIELDS_MAX, TOP_MAX, type StatsOptions } from '../../../core/search/wire.ts';
 import { type Session } from '../../session.ts';
-import { selectTenant } from '../../../verify/live/session.ts';
+import { selectTenant } from '../../../core/verify/live/session.ts';
 import { type QuickSearch, type QuickSearchOptions } from '../api.ts';
 import { readRequest } from '../request.ts';
-import { parseCursor } from '../../../search/verify/quick/cursor.ts';
-import { NodeRun } from '../../../search/verify/quick/node-run.ts';
-import { type QuickRequest } from '../../../search/verify/quick/request.ts';
+import { parseCursor } from '../../../core/search/verify/quick/cursor.ts';
+import { NodeRun } from '../../../core/search/verify/quick/node-run.ts';
+import { type QuickRequest } from '../../../core/search/verify/quick/request.ts';
 import { quickStatusOf } from './status.ts';
 
 const STATS: OptionNames<StatsOptions> = { by: true, top: true, buckets: true, fields: SWITCH };

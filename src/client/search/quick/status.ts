@@ -1,8 +1,8 @@
-// Describes the status of a quick search. Its verdict comes from src/search/verify/quick.
-import { describeRules } from '../../../search/explain.ts';
-import { EMPTY_LOG } from '../../../search/verify/empty-log.ts';
-import { type NodeResult } from '../../../search/verify/quick/node-progress.ts';
-import { type ProvenScope } from '../../../search/verify/source.ts';
+// Describes the status of a quick search. Its verdict comes from src/core/search/verify/quick.
+import { describeRules } from '../../../core/search/explain.ts';
+import { EMPTY_LOG } from '../../../core/search/verify/empty-log.ts';
+import { type NodeResult } from '../../../core/search/verify/quick/node-progress.ts';
+import { type ProvenScope } from '../../../core/search/verify/source.ts';
 import { type QuickStatus } from '../api.ts';
 import { describeUnsearched } from '../unsearched.ts';
 

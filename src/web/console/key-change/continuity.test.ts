@@ -1,8 +1,8 @@
 import { signedLog, type SignedLog } from '../../../../testutils/fixtures/signed-log.ts';
 import { digestOf } from '../../../../testutils/reference/balloon.ts';
 import { openSession } from '../../../client/client.ts';
-import { decodeJson } from '../../../crypto/encoding.ts';
-import { type LogCaller } from '../../../verify/live/caller.ts';
+import { decodeJson } from '../../../core/crypto/encoding.ts';
+import { type LogCaller } from '../../../core/verify/live/caller.ts';
 import { continuesVisits } from './continuity.ts';
 import { createTemporaryHeadStore } from '../trust.ts';
 

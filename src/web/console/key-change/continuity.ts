@@ -1,12 +1,12 @@
 // Decides whether the log under a viewer link's new key continues what the browser saw under
 // earlier keys. See "Comparing checkpoints" in the specification. A link has no trust file, so only
 // a consistency proof counts. No proof says who holds the new key.
-import { parseSignedSnapshot } from '../../../protocol/proofs/proof.ts';
-import { headSource, latest } from '../../../verify/live/accept-snapshot.ts';
-import { deadline, type VerifierSession } from '../../../verify/live/session.ts';
-import { ONE_KEY, relateByProof } from '../../../verify/relate.ts';
-import { headOf, openSnapshot } from '../../../verify/snapshot-head.ts';
-import { parseTrust } from '../../../verify/trust.ts';
+import { parseSignedSnapshot } from '../../../core/protocol/proofs/proof.ts';
+import { headSource, latest } from '../../../core/verify/live/accept-snapshot.ts';
+import { deadline, type VerifierSession } from '../../../core/verify/live/session.ts';
+import { ONE_KEY, relateByProof } from '../../../core/verify/relate.ts';
+import { headOf, openSnapshot } from '../../../core/verify/snapshot-head.ts';
+import { parseTrust } from '../../../core/verify/trust.ts';
 import { type EarlierVisit } from '../trust.ts';
 
 /**

@@ -1,10 +1,10 @@
 // One event in full: its payload, labels and proof.
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { type ComponentChildren } from 'preact';
-import { type QedError } from '../../../base/errors.ts';
-import { lacksLabels } from '../../../protocol/proofs/payloads.ts';
-import { encodeHex } from '../../../crypto/encoding.ts';
-import { KIND, kindName } from '../../../protocol/entry-kinds.ts';
+import { type QedError } from '../../../core/base/errors.ts';
+import { lacksLabels } from '../../../core/protocol/proofs/payloads.ts';
+import { encodeHex } from '../../../core/crypto/encoding.ts';
+import { KIND, kindName } from '../../../core/protocol/entry-kinds.ts';
 import { Checks, ErrorNotice, saveAs, Facts, Tabs } from '../../console/components.tsx';
 import { formatNumber, INCOMPLETE } from '../../console/format.ts';
 import { useQuery } from '../../console/hooks.tsx';
@@ -17,7 +17,7 @@ import { Surrounding } from './surrounding.tsx';
 import { payloadFields } from '../../../client/display/columns.ts';
 import { Value } from '../fields/value.tsx';
 import { isGap } from '../results.ts';
-import { type Match } from '../../../search/verify/match.ts';
+import { type Match } from '../../../core/search/verify/match.ts';
 import { useExplorer } from '../context.tsx';
 
 export const FIELDS_MAX = 300;

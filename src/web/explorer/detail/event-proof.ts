@@ -1,16 +1,16 @@
 // Fetches what the detail panel shows beyond a row. It uses only queries, because tenant keys and
 // viewer tokens may not request other proofs.
-import { omitUndefined } from '../../../base/options.ts';
-import { QedError } from '../../../base/errors.ts';
-import { type ClientVerdict } from '../../../verify/checks.ts';
+import { omitUndefined } from '../../../core/base/options.ts';
+import { QedError } from '../../../core/base/errors.ts';
+import { type ClientVerdict } from '../../../core/verify/checks.ts';
 import { type ReadClient } from '../../../client/client.ts';
 import { tenantOrAll } from '../../../client/read-scope.ts';
-import { type LoggedEvent } from '../../../verify/logged-event.ts';
+import { type LoggedEvent } from '../../../core/verify/logged-event.ts';
 import { verifyFile } from '../../../client/verify-file.ts';
-import { type Snapshot } from '../../../protocol/proofs/proof.ts';
+import { type Snapshot } from '../../../core/protocol/proofs/proof.ts';
 import { type ExplorerQuery } from '../query.ts';
-import { type Match } from '../../../search/verify/match.ts';
-import { KIND, kindName, kindOfChainName } from '../../../protocol/entry-kinds.ts';
+import { type Match } from '../../../core/search/verify/match.ts';
+import { KIND, kindName, kindOfChainName } from '../../../core/protocol/entry-kinds.ts';
 
 export interface EventProof {
   /** The event as it is now. It may have been erased since the row was loaded. */

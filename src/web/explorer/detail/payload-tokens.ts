@@ -1,6 +1,6 @@
 // Indents JSON without parsing it into values, which would round large numbers and hide duplicate
 // keys. Only whitespace between tokens changes.
-import { decodeJson } from '../../../crypto/encoding.ts';
+import { decodeJson } from '../../../core/crypto/encoding.ts';
 
 /** Larger payloads are shown as they are. */
 const FORMATTED_CHARS_MAX = 64 * 1024;

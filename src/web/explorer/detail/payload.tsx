@@ -1,7 +1,7 @@
 // The payload of an event, or who removed it, when and why.
 import { useMemo } from 'preact/hooks';
-import { type LoggedEvent } from '../../../verify/logged-event.ts';
-import { encodeHex } from '../../../crypto/encoding.ts';
+import { type LoggedEvent } from '../../../core/verify/logged-event.ts';
+import { encodeHex } from '../../../core/crypto/encoding.ts';
 import { ErrorNotice, Facts } from '../../console/components.tsx';
 import { formatCount, formatNumber } from '../../console/format.ts';
 import { useQuery } from '../../console/hooks.tsx';

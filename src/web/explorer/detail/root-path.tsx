@@ -1,5 +1,5 @@
 // Draws the path in the history tree from an event to the signed root.
-import { inclusionSpans } from '../../../trees/history/position.ts';
+import { inclusionSpans } from '../../../core/trees/history/position.ts';
 import { formatCount, formatNumber } from '../../console/format.ts';
 
 const START = 24;

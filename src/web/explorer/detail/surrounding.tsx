@@ -1,7 +1,7 @@
 // The events that were logged just before and after one event, whether or not they match.
 import { type ComponentType } from 'preact';
 import { tenantOrAll } from '../../../client/read-scope.ts';
-import { type Match } from '../../../search/verify/match.ts';
+import { type Match } from '../../../core/search/verify/match.ts';
 import { ErrorNotice } from '../../console/components.tsx';
 import { useQuery } from '../../console/hooks.tsx';
 import { textOf } from '../../../client/display/columns.ts';

@@ -1,6 +1,6 @@
 // Exports the current query. An incomplete file is saved only after a confirmation.
 import { useState } from 'preact/hooks';
-import { formatVkey } from '../../../crypto/vkey.ts';
+import { formatVkey } from '../../../core/crypto/vkey.ts';
 import { ErrorNotice, KeepEvidenceLink, Note, saveAs } from '../../console/components.tsx';
 import { downloadName } from '../../console/download-name.ts';
 import { sentence, formatCount } from '../../console/format.ts';

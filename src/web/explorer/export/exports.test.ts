@@ -3,7 +3,7 @@ import { injectTransport } from '../../../../testutils/fakes/inject-transport.ts
 import { openTestApi, type TestApi } from '../../../../testutils/fixtures/test-node.ts';
 import { createClient } from '../../../client/client.ts';
 import { verifyFile } from '../../../client/verify-file.ts';
-import { decodeUtf8, encodeUtf8 } from '../../../crypto/encoding.ts';
+import { decodeUtf8, encodeUtf8 } from '../../../core/crypto/encoding.ts';
 import { proveEvent } from '../detail/event-proof.ts';
 import { parseView } from '../query.ts';
 import { exportCsv, exportVerifiable, widenedPeriod } from './exports.ts';

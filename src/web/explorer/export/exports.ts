@@ -1,15 +1,15 @@
 // Builds the exports of a query. A failed check throws, so it yields no file. An incomplete result
 // says so in its name and in its content.
-import { QedError } from '../../../base/errors.ts';
-import { hasPassed } from '../../../base/verdict.ts';
-import { type ClientVerdict } from '../../../verify/checks.ts';
+import { QedError } from '../../../core/base/errors.ts';
+import { hasPassed } from '../../../core/base/verdict.ts';
+import { type ClientVerdict } from '../../../core/verify/checks.ts';
 import { type ReadClient } from '../../../client/client.ts';
-import { CSV_TIMES, formatCsvRow } from '../../../search/csv.ts';
-import { parseQuery } from '../../../search/parse.ts';
-import { labelClauses } from '../../../search/plan.ts';
-import { isWholeDays, widenToDays } from '../../../search/time.ts';
-import { lacksLabels } from '../../../protocol/proofs/payloads.ts';
-import { encodeBase64, encodeHex } from '../../../crypto/encoding.ts';
+import { CSV_TIMES, formatCsvRow } from '../../../core/search/csv.ts';
+import { parseQuery } from '../../../core/search/parse.ts';
+import { labelClauses } from '../../../core/search/plan.ts';
+import { isWholeDays, widenToDays } from '../../../core/search/time.ts';
+import { lacksLabels } from '../../../core/protocol/proofs/payloads.ts';
+import { encodeBase64, encodeHex } from '../../../core/crypto/encoding.ts';
 import { readQuery } from '../query-text.ts';
 import { searchOptionsOf, type ExplorerQuery } from '../query.ts';
 import { type SearchOptions, type SearchStatus } from '../../../client/search/api.ts';

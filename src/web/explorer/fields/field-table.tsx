@@ -1,7 +1,7 @@
 // The explorer's columns: time, tenant, the chosen fields, and a message made of the others.
 import { useMemo } from 'preact/hooks';
-import { KIND } from '../../../protocol/entry-kinds.ts';
-import { lacksLabels } from '../../../protocol/proofs/payloads.ts';
+import { KIND } from '../../../core/protocol/entry-kinds.ts';
+import { lacksLabels } from '../../../core/protocol/proofs/payloads.ts';
 import { MISSING } from '../../console/content.tsx';
 import { cellFields, isUnknown, titleOf, widthOf } from '../../../client/display/columns.ts';
 import { useExplorer } from '../context.tsx';

@@ -1,7 +1,7 @@
 // One line that describes an event.
 import { useMemo } from 'preact/hooks';
-import { KIND } from '../../../protocol/entry-kinds.ts';
-import { type LoggedEvent } from '../../../verify/logged-event.ts';
+import { KIND } from '../../../core/protocol/entry-kinds.ts';
+import { type LoggedEvent } from '../../../core/verify/logged-event.ts';
 import { Content } from '../../console/content.tsx';
 import { payloadFields } from '../../../client/display/columns.ts';
 import { revealControls } from '../../../client/display/reveal-controls.ts';

@@ -1,6 +1,6 @@
 // Combines the time counts of a search's steps into the bars of the histogram.
 import { type TimeCounts } from '../../../client/search/api.ts';
-import { bucketWidth, Histogram } from '../../../search/folds.ts';
+import { bucketWidth, Histogram } from '../../../core/search/folds.ts';
 import { type ExplorerQuery } from '../query.ts';
 import { UNITS } from '../../console/format.ts';
 

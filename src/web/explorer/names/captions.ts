@@ -1,5 +1,5 @@
 // Finds the people and actions that typed text may mean, by the host's names and titles.
-import { fieldTerm } from '../../../search/print.ts';
+import { fieldTerm } from '../../../core/search/print.ts';
 import { personTerm } from '../trail/filters.ts';
 import { type Names } from './names.ts';
 

@@ -1,5 +1,5 @@
 import { type Question } from '../../../client/viewer/messages.ts';
-import { parseQuery, termsOf } from '../../../search/parse.ts';
+import { parseQuery, termsOf } from '../../../core/search/parse.ts';
 import { GAPS, hasWords, searchNames, VALUES_MAX } from './name-search.ts';
 import { Names } from './names.ts';
 

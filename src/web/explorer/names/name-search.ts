@@ -2,7 +2,7 @@
 // words is extended with the identifiers and actions that are shown with that word.
 // The names and the node's list of identifiers are unverified, so the page shows what was added.
 import { type Field } from '../../../client/display/message.ts';
-import { testOf } from '../../../search/evaluate.ts';
+import { testOf } from '../../../core/search/evaluate.ts';
 import {
   mapTerms,
   parseQuery,
@@ -10,8 +10,8 @@ import {
   termsOf,
   type Query,
   type Term,
-} from '../../../search/parse.ts';
-import { formatQuery } from '../../../search/print.ts';
+} from '../../../core/search/parse.ts';
+import { formatQuery } from '../../../core/search/print.ts';
 import { readQuery } from '../query-text.ts';
 import { ACTION_FIELDS, ACTOR_FIELDS, inWords, PERSON_FIELDS } from '../trail/activity.ts';
 import { CHANGES_FIELD } from '../trail/changes.ts';

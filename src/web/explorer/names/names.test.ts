@@ -1,8 +1,8 @@
 import { setImmediate as settle } from 'node:timers/promises';
 import { type Question } from '../../../client/viewer/messages.ts';
-import { portableHash } from '../../../crypto/hash.ts';
-import { labelDigest } from '../../../protocol/labels.ts';
-import { parseQuery } from '../../../search/parse.ts';
+import { portableHash } from '../../../core/crypto/hash.ts';
+import { labelDigest } from '../../../core/protocol/labels.ts';
+import { parseQuery } from '../../../core/search/parse.ts';
 import { suggestByName } from './captions.ts';
 import { Names } from './names.ts';
 

@@ -1,12 +1,12 @@
 // The names of identifiers and the titles of actions, from the page that embeds the viewer.
 // Names and titles are unproven, and kept apart from the events: no proof contains them.
-import { itemsOf } from '../../../base/json.ts';
+import { itemsOf } from '../../../core/base/json.ts';
 import { IDS_MAX, QUESTION_CHARS_MAX, type Caption, type Question } from '../../../client/viewer/messages.ts';
-import { encodeHex } from '../../../crypto/encoding.ts';
-import { portableHash } from '../../../crypto/hash.ts';
-import { labelDigest } from '../../../protocol/labels.ts';
-import { type TenantKey } from '../../../protocol/tenant.ts';
-import { type LoggedEvent } from '../../../verify/logged-event.ts';
+import { encodeHex } from '../../../core/crypto/encoding.ts';
+import { portableHash } from '../../../core/crypto/hash.ts';
+import { labelDigest } from '../../../core/protocol/labels.ts';
+import { type TenantKey } from '../../../core/protocol/tenant.ts';
+import { type LoggedEvent } from '../../../core/verify/logged-event.ts';
 import { revealControls } from '../../../client/display/reveal-controls.ts';
 
 const CAPTION_CHARS = 100;

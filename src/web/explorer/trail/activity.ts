@@ -1,7 +1,7 @@
 // Reads who did what to what from an event: the standard one, or another common audit format.
-import { fieldOf, fieldsOf } from '../../../base/json.ts';
-import { decodeJson } from '../../../crypto/encoding.ts';
-import { type LoggedEvent } from '../../../verify/logged-event.ts';
+import { fieldOf, fieldsOf } from '../../../core/base/json.ts';
+import { decodeJson } from '../../../core/crypto/encoding.ts';
+import { type LoggedEvent } from '../../../core/verify/logged-event.ts';
 import { labelField, payloadFields, ROLES } from '../../../client/display/columns.ts';
 import { revealControls } from '../../../client/display/reveal-controls.ts';
 import { type Field } from '../../../client/display/message.ts';

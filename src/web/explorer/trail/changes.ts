@@ -1,6 +1,6 @@
 // Reads `metadata.changes`, which by convention is `{ field: { from, to } }`.
 import { type Field } from '../../../client/display/message.ts';
-import { parseDocument, type JsonDocument } from '../../../search/document.ts';
+import { parseDocument, type JsonDocument } from '../../../core/search/document.ts';
 
 export interface Change {
   readonly field: string;

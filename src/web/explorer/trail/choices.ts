@@ -1,5 +1,5 @@
 // What the person and action menus offer. A choice only starts a search, so none needs a proof.
-import { type LoggedEvent } from '../../../verify/logged-event.ts';
+import { type LoggedEvent } from '../../../core/verify/logged-event.ts';
 import { revealControls } from '../../../client/display/reveal-controls.ts';
 import { type Names } from '../names/names.ts';
 import { activityOf, asPerson, inWords, type Party } from './activity.ts';

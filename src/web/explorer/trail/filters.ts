@@ -1,6 +1,6 @@
 // The viewer's menus and search box are views of one query, so they always show what was searched.
-import { parseQuery, type Query } from '../../../search/parse.ts';
-import { fieldTerm, formatQuery } from '../../../search/print.ts';
+import { parseQuery, type Query } from '../../../core/search/parse.ts';
+import { fieldTerm, formatQuery } from '../../../core/search/print.ts';
 import { type Field } from '../../../client/display/message.ts';
 import { readQuery } from '../query-text.ts';
 import {

@@ -2,7 +2,7 @@ import { injectTransport } from '../../../../testutils/fakes/inject-transport.ts
 import { administrators, clientOf, postAs, withApi } from '../../../../testutils/fixtures/api-client.ts';
 import { type TestApi } from '../../../../testutils/fixtures/test-node.ts';
 import { createClient, openSession } from '../../../client/client.ts';
-import { PRESETS } from '../../../features/label-rules/presets.ts';
+import { PRESETS } from '../../../server/administration/label-rules/presets.ts';
 import { personTerm } from './filters.ts';
 import { narrowPerson } from './person-search.ts';
 

@@ -1,12 +1,12 @@
 // Keeps the Person menu on the index in a trail whose rules have not always had `onBehalfOf.id`.
 // A search for that field would read all events without the rule, and could not decide the erased
 // ones. So the menu then searches for the rule's label, and the page says what that leaves out.
-import { rulesCover } from '../../../search/event.ts';
-import { fieldTerm } from '../../../search/print.ts';
-import { rulesAt, versionsWithoutRule } from '../../../search/rule-history.ts';
-import { Heads, ruleChains } from '../../../search/verify/heads.ts';
-import { withRecord } from '../../../verify/live/recorded-session.ts';
-import { type VerifierSession } from '../../../verify/live/session.ts';
+import { rulesCover } from '../../../core/search/event.ts';
+import { fieldTerm } from '../../../core/search/print.ts';
+import { rulesAt, versionsWithoutRule } from '../../../core/search/rule-history.ts';
+import { Heads, ruleChains } from '../../../core/search/verify/heads.ts';
+import { withRecord } from '../../../core/verify/live/recorded-session.ts';
+import { type VerifierSession } from '../../../core/verify/live/session.ts';
 import { type ExplorerQuery } from '../query.ts';
 import { ON_BEHALF_FIELD } from './activity.ts';
 import { formatFilters, parseFilters } from './filters.ts';

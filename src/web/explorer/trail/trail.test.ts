@@ -1,6 +1,6 @@
-import { type Match } from '../../../search/verify/match.ts';
-import { encodeUtf8 } from '../../../crypto/encoding.ts';
-import { parseQuery } from '../../../search/parse.ts';
+import { type Match } from '../../../core/search/verify/match.ts';
+import { encodeUtf8 } from '../../../core/crypto/encoding.ts';
+import { parseQuery } from '../../../core/search/parse.ts';
 import { isUndated } from '../../../client/display/undated.ts';
 import { activityOf, labelOf, OUTCOME_FIELDS, outcomeFieldOf } from './activity.ts';
 import { changesOf, formatChange } from './changes.ts';

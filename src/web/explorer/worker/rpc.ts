@@ -1,5 +1,5 @@
 // Function calls in both directions over a message port. Arguments and results are plain data.
-import { QedError, reasonOf, type ErrorCode } from '../../../base/errors.ts';
+import { QedError, reasonOf, type ErrorCode } from '../../../core/base/errors.ts';
 
 type Functions = Record<string, (...args: never[]) => unknown>;
 

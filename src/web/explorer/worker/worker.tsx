@@ -2,12 +2,12 @@
 //
 // Each job has its own client, which uses the page's transport and head store. It therefore sends
 // renewed tokens, and accepts only snapshots that extend what the page has verified.
-import { QedError } from '../../../base/errors.ts';
+import { QedError } from '../../../core/base/errors.ts';
 import { type ClientOptions } from '../../../client/client.ts';
 import { fetchTransport, type Transport } from '../../../client/transport/transport.ts';
-import { checkUnchanged, type HeadStore } from '../../../verify/live/verified-head.ts';
-import { type SignedSnapshotJson } from '../../../protocol/proofs/proof.ts';
-import { type Evidence } from '../../../verify/evidence/evidence.ts';
+import { checkUnchanged, type HeadStore } from '../../../core/verify/live/verified-head.ts';
+import { type SignedSnapshotJson } from '../../../core/protocol/proofs/proof.ts';
+import { type Evidence } from '../../../core/verify/evidence/evidence.ts';
 import { jobRunnerOf, type JobControl, type JobName, type Progress, type RunJob } from './jobs.ts';
 import { connectPort } from './rpc.ts';
 import { createWorker } from '../../console/start-worker.tsx';

@@ -1,7 +1,7 @@
 // A comparison of exports as one HTML page, for a third party. The page proves nothing: it says how
 // to repeat the comparison from the files and the keys.
-import { shellQuote } from '../../../crypto/shell-quote.ts';
-import { type ExportComparison } from '../../../verify/saved/exports/compare.ts';
+import { shellQuote } from '../../../core/crypto/shell-quote.ts';
+import { type ExportComparison } from '../../../core/verify/saved/exports/compare.ts';
 import { formatNumber, qualifyTitle, VERDICT_LABELS } from '../../console/format.ts';
 import { dateOf } from '../../../client/display/date-of.ts';
 import { eventsSection } from '../../report/html-events.ts';

@@ -1,4 +1,0 @@
-import { walCrashSuite } from './wal-crash.suite.ts';
-import { seedList } from '../../../testutils/fixtures/seeds.ts';
-
-walCrashSuite(29, seedList(1));

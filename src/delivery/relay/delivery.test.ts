@@ -1,0 +1,4 @@
+import { memoryOutbox } from '../../../testutils/fakes/memory-outbox.ts';
+import { describeDelivery } from './delivery.suite.ts';
+
+describeDelivery(memoryOutbox);

@@ -1,0 +1,122 @@
+// The relay's client for the log, under one version of the trust file.
+import { z } from 'zod';
+import { hasCode, QedError } from '../../core/base/errors.ts';
+import { addWithReport } from '../../client/append/append.ts';
+import { createCoalescer } from '../../client/append/coalesce.ts';
+import { type IndexReport } from '../../client/append/send.ts';
+import { openSession } from '../../client/client.ts';
+import { withOrigin, type Session } from '../../client/session.ts';
+import { deadline, tenantName } from '../../core/verify/live/session.ts';
+import { get } from '../../core/verify/live/caller.ts';
+import { type Caller } from '../../client/transport/request-retry.ts';
+import { type Transport } from '../../client/transport/transport.ts';
+import { rememberValid } from '../../core/crypto/ed25519.ts';
+import { nativeVerify } from '../../core/crypto/ed25519-node.ts';
+import { nativeHash } from '../../core/crypto/hash-node.ts';
+import { lookUp, type Lookup } from './lookup.ts';
+import { type LogPosition, type OutboxRow } from './outbox.ts';
+
+export interface Connection {
+  readonly endpoints: readonly string[];
+  readonly apiKey: string | undefined;
+  readonly discover: boolean;
+  readonly transport: Transport;
+  /** Unix milliseconds. */
+  readonly now: () => number;
+}
+
+/** Every position is proven, and all are in one history. */
+export interface LogClient {
+  /** The tenant of a bound API key. */
+  readonly tenant: string | undefined;
+  /** A lower bound of the archived entries, by the node's word. Infinity without an archive. */
+  readonly archivedSize: () => Promise<number>;
+  readonly lookUp: (rows: readonly OutboxRow[]) => Promise<readonly Lookup[]>;
+  /** With `ifAbsent`, rejects with `digest-present` if the log has the event's digest by then. */
+  readonly append: (
+    row: OutboxRow,
+    condition: { readonly ifAbsent: boolean },
+  ) => Promise<LogPosition & IndexReport>;
+}
+
+const REQUEST_MS = 10_000;
+/** Less than the shortest Retry-After. */
+const RETRY_MS = 900;
+
+const nodeInfo = z.object({ vkey: z.string(), keepsEvents: z.boolean() });
+const archiveStatus = z.object({ archivedSize: z.int().nullable() });
+
+function payloadsNotStored(): QedError {
+  return new QedError('payload-not-stored', 'the log does not store payloads', {
+    hint: 'The relay deletes delivered events from the database, so run every node with --store-payloads. Then restart the relay.',
+  });
+}
+
+/** Returns a check that a node responds and stores payloads. It yields the unverified vkey. */
+export function createNodeCheck(connection: Connection): () => Promise<string> {
+  const session = openSession({ ...connection, trust: 'none', readFrom: 'leader', timeoutMs: REQUEST_MS });
+  return async () => {
+    const { data } = nodeInfo.safeParse(await session.caller.callJson(get('/info'), deadline(session)));
+    if (!data) throw new QedError('server-failed', 'invalid response from the log for /info');
+    if (!data.keepsEvents) throw payloadsNotStored();
+    return data.vkey;
+  };
+}
+
+export function createLogClient(connection: Connection, trust: string): LogClient {
+  const session = withBriefRetries(
+    openSession({
+      ...connection,
+      trust,
+      primitives: { hash: nativeHash, verify: rememberValid(nativeVerify) },
+      defer: setImmediate,
+      readFrom: 'leader',
+      timeoutMs: REQUEST_MS,
+    }),
+  );
+  const coalesce = createCoalescer(session);
+  return {
+    tenant: tenantName(session.tenant),
+    archivedSize: () => readArchivedSize(session),
+    lookUp: (rows) => lookUp(session, rows),
+    async append({ tenant, salt, payload }, { ifAbsent }) {
+      const options = { tenant, idempotencyKey: Buffer.from(salt, 'hex'), ifAbsent };
+      const { version, time, verdict, unindexed } = await addWithReport(
+        session,
+        coalesce,
+        Buffer.from(payload),
+        options,
+      );
+      // A wrong log time also makes a receipt incomplete, but appending again would not correct it.
+      if (verdict.checks.some(({ code }) => code === 'payload-not-stored')) throw payloadsNotStored();
+      return { version, time, unindexed };
+    },
+  };
+}
+
+async function readArchivedSize(session: Session): Promise<number> {
+  const until = deadline(session);
+  let json: unknown;
+  try {
+    json = await withOrigin(session, until, (headers) =>
+      session.caller.callJson({ ...get('/archive'), headers }, until),
+    );
+  } catch (error) {
+    // A node of peer version 4 lacks the route. Delivery continues, and every row is kept.
+    if (hasCode(error, 'not-found')) return 0;
+    throw error;
+  }
+  const { data } = archiveStatus.safeParse(json);
+  if (!data) throw new QedError('server-failed', 'the log returned an invalid archive size');
+  return data.archivedSize ?? Infinity;
+}
+
+/** Makes appends fail instead of waiting out a rate limit, which would delay all other tenants. */
+function withBriefRetries(session: Session): Session {
+  const { caller, now } = session;
+  const callJson: Caller['callJson'] = (request, until) =>
+    request.isWrite
+      ? caller.callJson({ ...request, waitMs: REQUEST_MS }, now() + RETRY_MS)
+      : caller.callJson(request, until);
+  return { ...session, caller: { ...caller, callJson } };
+}

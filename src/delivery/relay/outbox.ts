@@ -1,0 +1,69 @@
+// The outbox as the relay sees it: committed events that the log has not archived yet.
+import { QedError } from '../../core/base/errors.ts';
+
+/** A failure of the database, as opposed to the log. Its hint quotes nothing. */
+export class OutboxError extends QedError {}
+
+/** Identifies an entry of the log. A version alone does not, because a recovery reuses versions. */
+export interface LogPosition {
+  readonly version: number;
+  /** Unix milliseconds, by the log's clock. */
+  readonly time: number;
+}
+
+export interface OutboxRow {
+  /** Identifies the row only together with `salt`, because a database failover can reuse ids. */
+  readonly id: string;
+  readonly tenant: string;
+  /** 32 random hex digits. They are also in the payload, which makes its digest unique. */
+  readonly salt: string;
+  readonly payload: string;
+  /** How often the row was claimed, including this time. */
+  readonly attempts: number;
+  /** Where an earlier attempt has proven the event to be. A recovery may have lost it since. */
+  readonly position: LogPosition | undefined;
+}
+
+export interface Claim {
+  /** How long no other claim returns the same rows. */
+  readonly leaseMs: number;
+  /** The only tenant whose rows are wanted. Undefined for all. */
+  readonly tenant: string | undefined;
+  readonly excludedTenants: readonly string[];
+}
+
+/** The new state of a claimed row that stays in the outbox. */
+export interface Postponement {
+  readonly row: OutboxRow;
+  readonly delayMs: number;
+  readonly position: LogPosition | undefined;
+  readonly error: string | undefined;
+}
+
+/** Begins the error of a row that the log will not accept as it is. */
+export const REJECTED = 'rejected: ';
+
+export interface Backlog {
+  /** Rows that are not known to be in the log. */
+  readonly waiting: number;
+  /** The age of the oldest of those; 0 if there is none. */
+  readonly oldestSeconds: number;
+  /** The waiting rows whose last attempt the log has rejected. */
+  readonly rejected: number;
+  /** Rows that are in the log, and wait for the archive. */
+  readonly retained: number;
+}
+
+/** Each call is atomic, and holds no lock afterwards. A call that rejects may have taken effect. */
+export interface Outbox {
+  /** Leases the rows that have been due longest, at most as many as one membership proof covers. */
+  readonly claim: (claim: Claim) => Promise<readonly OutboxRow[]>;
+  /**
+   * Makes rows due again later. Skips rows that were claimed again, so that a late relay cannot end
+   * the lease of another.
+   */
+  readonly postpone: (postponements: readonly Postponement[]) => Promise<void>;
+  readonly remove: (rows: readonly OutboxRow[]) => Promise<void>;
+  readonly backlog: () => Promise<Backlog>;
+  readonly close: () => Promise<void>;
+}

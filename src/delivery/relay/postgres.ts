@@ -1,0 +1,115 @@
+// The outbox in PostgreSQL. Each call is one statement without session state, so it also works
+// through a connection pooler in transaction mode.
+import pg from 'pg';
+import { reasonOf } from '../../core/base/errors.ts';
+import { fieldOf } from '../../core/base/json.ts';
+import { MEMBERSHIPS_MAX } from '../../core/protocol/proofs/multiproof.ts';
+import {
+  OutboxError,
+  REJECTED,
+  type Backlog,
+  type LogPosition,
+  type Outbox,
+  type OutboxRow,
+} from './outbox.ts';
+
+/** A claim ends with the row that reaches this size. */
+const CLAIM_BYTES = 8 * 1024 * 1024;
+const CONNECT_MS = 5_000;
+const QUERY_MS = 20_000;
+
+// The statistics of a queue are usually wrong. `id = ANY` keeps the plans independent of them.
+const CLAIM = `
+  WITH locked AS (
+    SELECT id, octet_length(payload) AS bytes FROM qed.outbox
+    WHERE due <= now() AND ($2::text IS NULL OR tenant = $2) AND tenant <> ALL($3)
+    ORDER BY due LIMIT ${MEMBERSHIPS_MAX} FOR UPDATE SKIP LOCKED
+  ), sized AS (
+    SELECT id, sum(bytes) OVER (ORDER BY id) - bytes AS bytes_before FROM locked
+  ), claimed AS (
+    UPDATE qed.outbox SET due = now() + $1 * interval '1 ms', attempts = attempts + 1
+    WHERE id = ANY(ARRAY(SELECT id FROM sized WHERE bytes_before < ${CLAIM_BYTES})) RETURNING *
+  )
+  SELECT id, tenant, replace(salt::text, '-', '') AS salt, payload, attempts,
+    CASE WHEN version IS NOT NULL THEN json_build_object('version', version, 'time', log_time) END AS position
+  FROM claimed ORDER BY id`;
+
+const POSTPONE = `
+  UPDATE qed.outbox o
+  SET due = now() + p.delay * interval '1 ms', version = p.version, log_time = p.time, error = p.error
+  FROM json_to_recordset($2) AS p(salt uuid, attempts int, delay float8, version bigint, time bigint, error text)
+  WHERE o.id = ANY($1) AND o.salt = p.salt AND o.attempts = p.attempts`;
+
+const REMOVE = 'DELETE FROM qed.outbox WHERE id = ANY($1) AND salt = ANY($2)';
+
+const BACKLOG = `
+  SELECT (count(*) - count(version))::float8 AS waiting, count(version)::float8 AS retained,
+    (count(*) FILTER (WHERE error LIKE '${REJECTED}%'))::float8 AS rejected,
+    greatest(extract(epoch FROM now() - min(created_at) FILTER (WHERE version IS NULL)), 0)::float8 AS "oldestSeconds"
+  FROM qed.outbox`;
+
+const TRUST_CA = "Add sslrootcert=FILE to DATABASE_URL, with the certificate of the database's CA.";
+
+/** Remedies by SQLSTATE, or by the code of a TLS error. */
+const HINTS: Readonly<Record<string, string>> = {
+  '42P01': 'Create it: qed relay --print-schema | psql "$DATABASE_URL"',
+  '42501': "Grant the relay's user USAGE on the schema qed, and SELECT, UPDATE and DELETE on qed.outbox.",
+  '25006': 'Connect to the primary, not to a standby.',
+  DEPTH_ZERO_SELF_SIGNED_CERT: TRUST_CA,
+  SELF_SIGNED_CERT_IN_CHAIN: TRUST_CA,
+  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: TRUST_CA,
+  UNABLE_TO_VERIFY_LEAF_SIGNATURE: TRUST_CA,
+};
+
+type ClaimedRow = Omit<OutboxRow, 'position'> & { readonly position: LogPosition | null };
+
+/** Connects on demand. Any error discards the connection, so the next call finds a new primary. */
+export function openPostgresOutbox(url: string): Outbox {
+  const pool = new pg.Pool({
+    connectionString: url,
+    fallback_application_name: 'qed relay',
+    max: 2,
+    connectionTimeoutMillis: CONNECT_MS,
+    query_timeout: QUERY_MS,
+  });
+  // An idle connection has closed. If the database is down, the next query reports it.
+  pool.on('error', () => undefined);
+
+  async function query<Row extends object>(text: string, ...values: unknown[]): Promise<Row[]> {
+    try {
+      return (await pool.query<Row>(text, values)).rows;
+    } catch (cause) {
+      const hint =
+        HINTS[String(fieldOf(cause, 'code'))] ?? 'Check DATABASE_URL, and that PostgreSQL is running.';
+      throw new OutboxError('store-failed', `cannot use the table qed.outbox: ${reasonOf(cause)}`, {
+        hint,
+        cause,
+      });
+    }
+  }
+
+  return {
+    async claim({ leaseMs, tenant, excludedTenants }) {
+      const rows = await query<ClaimedRow>(CLAIM, leaseMs, tenant, excludedTenants);
+      return rows.map((row) => ({ ...row, position: row.position ?? undefined }));
+    },
+    async postpone(postponements) {
+      const ids = postponements.map(({ row }) => row.id);
+      const changes = postponements.map(({ row: { salt, attempts }, delayMs, position, error }) => ({
+        salt,
+        attempts,
+        delay: delayMs,
+        ...position,
+        error: error?.toWellFormed(),
+      }));
+      if (ids.length > 0) await query(POSTPONE, ids, JSON.stringify(changes));
+    },
+    async remove(rows) {
+      const ids = rows.map(({ id }) => id);
+      const salts = rows.map(({ salt }) => salt);
+      if (ids.length > 0) await query(REMOVE, ids, salts);
+    },
+    backlog: async () => (await query<Backlog>(BACKLOG))[0]!,
+    close: () => pool.end(),
+  };
+}

@@ -1,4 +1,0 @@
-import { memoryOutbox } from '../../testutils/fakes/memory-outbox.ts';
-import { describeDelivery } from './delivery.suite.ts';
-
-describeDelivery(memoryOutbox);

@@ -1,0 +1,102 @@
+// The routes that log a retention policy and resume expiry. Readers verify policies by their chain.
+import { z } from 'zod';
+import { checkTenantAccess } from '../../http-toolkit/auth.ts';
+import { sendJson, type App } from '../../http-toolkit/create-server.ts';
+import { jsonBody } from '../../http-toolkit/request-body.ts';
+import { systemEventResponse, tenant } from '../../http-toolkit/schemas.ts';
+import { type Node } from '../../runtime/node.ts';
+import { withSnapshot } from '../../runtime/read/snapshot-signer.ts';
+import { nonceQuery, saltFor } from '../change-nonce.ts';
+import { setRetention } from './service.ts';
+
+const policy = z.strictObject({
+  lifetimeMs: z
+    .int()
+    .min(0)
+    .describe(
+      'after which new payloads expire; 0 for never. A longer one also keeps the earlier payloads that have not expired',
+    ),
+  minimumAgeMs: z.int().min(0).describe('for erasure and expiry; a lower value applies after seven days'),
+  hold: z
+    .boolean()
+    .describe('suspends erasure and deletion, also for earlier events; log-wide without a tenant'),
+});
+
+const retentionBody = policy
+  .partial()
+  .extend({
+    tenant,
+    confirmDeletion: z
+      .boolean()
+      .optional()
+      .describe('lets lifetimeMs shorten keepUntil, but not below the minimum age'),
+  })
+  .meta({ id: 'Retention', examples: [{ lifetimeMs: 31_536_000_000 }] });
+
+export const retentionResponse = systemEventResponse
+  .extend({
+    policy: policy.extend({
+      keepUntil: z
+        .int()
+        .optional()
+        .describe(
+          'after a longer lifetime: earlier payloads are kept at least until this time; 2^53 - 1 for ever',
+        ),
+    }),
+    previousKeepUntil: z
+      .int()
+      .optional()
+      .describe('the keepUntil that a shorter lifetime has reduced or removed'),
+    unaffectedTenants: z
+      .array(z.string())
+      .describe('for the default tenant: the tenants with their own lifetime and minimum age'),
+  })
+  .meta({ id: 'RetentionSet' });
+
+const clockBody = z
+  .strictObject({ time: z.int().min(0).describe('milliseconds since 1970') })
+  .meta({ id: 'ClockTime', examples: [{ time: Date.UTC(2026, 2, 1) }] });
+
+export function retentionRoutes(app: App, node: Node): void {
+  app.post(
+    '/retention/confirm-clock',
+    {
+      config: { scope: 'admin' },
+      schema: {
+        tags: ['node'],
+        operationId: 'confirmClock',
+        summary: 'Confirm the clock after a jump, which resumes expiry',
+        description: "Send your own time, which must be within five minutes of the node's.",
+        body: clockBody,
+        response: { 200: clockBody },
+      },
+    },
+    async (request) => {
+      await node.clock.confirm(jsonBody(clockBody, request).time);
+      request.log.warn({ credential: request.credential.name }, 'an administrator confirmed the clock');
+      return { time: node.clock.now() };
+    },
+  );
+  app.post(
+    '/retention',
+    {
+      config: { scope: 'admin' },
+      schema: {
+        tags: ['add'],
+        operationId: 'setRetention',
+        summary: 'Log a retention policy',
+        description:
+          'Omitted settings keep their current values. A lifetime that would shorten keepUntil needs confirmDeletion, or fails with 409 confirmation-required. POST /proofs/label with kind 5 proves the policies.',
+        querystring: nonceQuery,
+        body: retentionBody,
+        response: { 201: retentionResponse },
+      },
+    },
+    async (request, reply) => {
+      const change = jsonBody(retentionBody, request);
+      if (change.tenant !== undefined) checkTenantAccess(request.credential);
+      const logged = await setRetention(node, { ...change, salt: saltFor(request) }, request.credential.name);
+      return sendJson(reply.code(201), withSnapshot(logged, node.reader.signed(logged.version)));
+    },
+  );
+}

@@ -1,0 +1,148 @@
+// Changes a retention policy by appending a system event.
+import { nativeHash } from '../../../core/crypto/hash-node.ts';
+import { type Node } from '../../runtime/node.ts';
+import {
+  effectivePolicy,
+  minimumAgeAt,
+  retentionEvent,
+} from '../../../core/protocol/system-events/retention.ts';
+import { DEFAULT_TENANT_ID, tenantFromSecret } from '../../../core/protocol/tenant.ts';
+import { randomSeed } from '../../state/request.ts';
+import { hasCode, QedError } from '../../../core/base/errors.ts';
+import { sleep } from '../../../core/base/sleep.ts';
+import { SINCE_VERSION } from '../../../core/base/versions.ts';
+import { type LoggedPolicy } from '../../../core/protocol/system-events/log-view.ts';
+import { extensionAfter, shorterPeriods } from './extension.ts';
+
+const LINEARIZE_MS = 10_000;
+const ATTEMPTS_MAX = 16;
+/** How many policies are searched for an event, before the next one is assumed to have one. */
+const SEARCHES_MAX = 32;
+/** How long to wait for the cluster version, which a new cluster raises just after its start. */
+const VERSION_WAIT_MS = 3_000;
+const VERSION_POLL_MS = 50;
+
+/** Omitted settings keep the values of the tenant's effective policy. */
+export interface RetentionChange {
+  readonly lifetimeMs?: number | undefined;
+  readonly minimumAgeMs?: number | undefined;
+  readonly hold?: boolean | undefined;
+  /** Lets `lifetimeMs` shorten an extension. */
+  readonly confirmDeletion?: boolean | undefined;
+  readonly tenant?: string | undefined;
+  readonly salt?: Uint8Array;
+}
+
+/** Logs a policy. On return, its lifetime covers every earlier event that had not expired. */
+export async function setRetention(node: Node, change: RetentionChange, credential?: string) {
+  await node.reader.linearize(AbortSignal.timeout(LINEARIZE_MS));
+  const logged = await mergePolicy(node, change, credential);
+  // The old policy may have got its first event while the new one was being committed. No more can
+  // follow now, so one repetition covers it. A concurrent lifetime has done so itself.
+  const current = policyOf(node, change.tenant);
+  if (current?.lifetimeMs !== change.lifetimeMs) return logged;
+  const { keptUntil, keepUntil } = await planExtension(node, change, current);
+  return keepUntil > keptUntil ? mergePolicy(node, change, credential) : logged;
+}
+
+/** Retries if another policy is logged first, so that concurrent changes are merged. */
+async function mergePolicy(node: Node, change: RetentionChange, credential?: string) {
+  for (let attempt = 1; ; attempt++) {
+    const { policies } = node.reader.view;
+    try {
+      return await compareAndSet(node, change, credential);
+    } catch (error) {
+      const isConflict = hasCode(error, 'system-event-rejected') && node.reader.view.policies !== policies;
+      if (!isConflict || attempt === ATTEMPTS_MAX) throw error;
+    }
+  }
+}
+
+function policyOf({ reader }: Node, tenant: string | undefined): LoggedPolicy | undefined {
+  const { tenantSecret } = reader.view;
+  const tenantId =
+    tenantSecret && tenant !== undefined
+      ? tenantFromSecret(nativeHash, tenantSecret, tenant).id
+      : DEFAULT_TENANT_ID;
+  return effectivePolicy(reader.view, tenantId);
+}
+
+/** The end of the extension before and after a change. 0 stands for none. */
+async function planExtension(node: Node, change: RetentionChange, current: LoggedPolicy | undefined) {
+  const { tenant, lifetimeMs, minimumAgeMs = 0, confirmDeletion = false } = change;
+  const now = Math.max(node.clock.now(), current?.time ?? 0);
+  const keptUntil = current?.keepUntil !== undefined && current.keepUntil > now ? current.keepUntil : 0;
+  if (!current || lifetimeMs === undefined) return { keptUntil, keepUntil: keptUntil };
+
+  async function whenAllReach(ageMs: number): Promise<number> {
+    let searches = 0;
+    for (const { from, to, keepUntil } of shorterPeriods(current, ageMs, now))
+      if (++searches > SEARCHES_MAX || (await node.reader.mayHaveExpiringEvents({ tenant, from, to })))
+        return keepUntil;
+    return 0;
+  }
+  // The default's extension has kept nothing for a tenant that began later. A concurrent append
+  // cannot change this, so the client can check it too.
+  const isNewTenant =
+    keptUntil > 0 && tenant !== undefined && !(await node.reader.hasEventsUpTo(tenant, current.version));
+  const toMs = lifetimeMs || Infinity;
+  const keepUntil = extensionAfter({
+    fromMs: current.lifetimeMs || Infinity,
+    toMs,
+    isConfirmed: confirmDeletion || isNewTenant,
+    keptUntil,
+    lifetimeReached: await whenAllReach(toMs),
+    minimumAgeReached: await whenAllReach(Math.max(minimumAgeAt(current, now), minimumAgeMs)),
+  });
+  return { keptUntil, keepUntil };
+}
+
+/** The log rejects the policy unless the one that it was derived from is still in effect. */
+async function compareAndSet(node: Node, change: RetentionChange, credential?: string) {
+  const { reader, writer } = node;
+  const { tenant, lifetimeMs, salt = randomSeed() } = change;
+  const current = policyOf(node, tenant);
+  const { keptUntil, keepUntil } = await planExtension(node, change, current);
+  if (keepUntil > 0 && current?.keepUntil === undefined) await requireKeepUntil(node);
+  const policy = {
+    lifetimeMs: lifetimeMs ?? current?.lifetimeMs ?? 0,
+    minimumAgeMs: change.minimumAgeMs ?? current?.minimumAgeMs ?? 0,
+    // A copy of the log-wide hold would remain after that is lifted.
+    hold: change.hold ?? (current?.tenant === (tenant ?? null) && current.hold),
+    ...(keepUntil > 0 && { keepUntil }),
+  };
+  const added = await writer.addSystemEvent(
+    retentionEvent,
+    { ...policy, tenant: tenant ?? null, salt },
+    credential,
+    tenant,
+    (current?.version ?? -1) + 1,
+  );
+  const unaffectedTenants =
+    tenant === undefined ? reader.view.policies.values().flatMap((own) => own.tenant ?? []) : [];
+  return {
+    version: added.versionFirst,
+    policy,
+    unaffectedTenants,
+    ...(keepUntil < keptUntil && { previousKeepUntil: keptUntil }),
+  };
+}
+
+/**
+ * Throws unless every member can apply `keepUntil`. Logging the longer lifetime without it would
+ * let the earlier events expire, which the caller does not expect and cannot undo. The refusal is
+ * not `upgrade-required`: clients and proxies would retry that on an older node, which accepts it.
+ */
+async function requireKeepUntil({ cluster }: Node): Promise<void> {
+  for (let waited = 0; cluster.version() < SINCE_VERSION.keepUntil; waited += VERSION_POLL_MS) {
+    if (waited >= VERSION_WAIT_MS)
+      throw new QedError(
+        'system-event-rejected',
+        `cannot set the lifetime: keeping earlier events longer needs cluster version ${SINCE_VERSION.keepUntil}, which the log has not reached`,
+        {
+          hint: 'Upgrade and start every node, then repeat this. Until then, qed retention set --hold keeps all events.',
+        },
+      );
+    await sleep(VERSION_POLL_MS);
+  }
+}

@@ -1,0 +1,87 @@
+// Both sides of a join authenticate each other and their settings.
+import { join } from 'node:path';
+import { type ServerOptions } from './server.ts';
+import { createKeyFiles } from '../../core/crypto/keys.ts';
+import { LOG_KEY } from '../../core/crypto/vkey.ts';
+import { codeOfPromise } from '../../../testutils/fixtures/error-code.ts';
+import { joining, OPERATOR_KEY as KEY } from '../../../testutils/fixtures/servers.ts';
+import Fastify from 'fastify';
+import { withNodes, send, add } from './cluster.suite.ts';
+
+it('rejects a join with a wrong log key, a wrong node key or no API key', () =>
+  withNodes(async (cluster) => {
+    const a = await cluster.start('a');
+    const b = await cluster.start('b', joining(a));
+    const otherKey = join(cluster.path, 'other_key.pem');
+    createKeyFiles(otherKey, { name: 'other', type: LOG_KEY });
+    const rows: [string, Partial<ServerOptions>, string][] = [
+      ['c', { logKeyPath: otherKey }, 'node-mismatch'],
+      ['c', { logKeyPath: undefined }, 'key-missing'],
+      ['d', { origin: 'example.org/other' }, 'node-mismatch'],
+      ['e', { nodeId: 'b' }, 'node-mismatch'],
+      ['c', { join: { ...joining(a).join!, apiKey: 'wrong' } }, 'unauthorized'],
+      ['g', { join: { ...joining(a).join!, apiKey: undefined } }, 'unauthorized'],
+    ];
+    for (const [name, more, code] of rows)
+      expect([name, more, await codeOfPromise(cluster.start(name, { ...joining(a), ...more }))]).toEqual([
+        name,
+        more,
+        code,
+      ]);
+    // A node with the data of another log.
+    const alone = await cluster.start('h', { logKeyPath: otherKey });
+    await add(alone, 'x');
+    await cluster.stopGracefully(alone);
+    expect(
+      await codeOfPromise(cluster.start('h', { ...joining(a), raftPath: join(cluster.path, 'new') })),
+    ).toBe('node-mismatch');
+    // A rejected join must not block later joins.
+    await cluster.start('c', joining(b));
+    await cluster.start('e', { ...joining(b), nodeId: 'e' });
+    expect(b.node.cluster.members().map(({ nodeId }) => nodeId)).toEqual(['a', 'b', 'c', 'e']);
+  }));
+
+it('does not join a server that cannot prove it has the log key', () =>
+  withNodes(async (cluster) => {
+    const a = await cluster.start('a');
+    const { vkey } = a.node.identity.signer;
+    const liar = Fastify();
+    liar.get('/info', () => ({ vkey, keepsEvents: false, origin: a.node.identity.origin }));
+    liar.post('/join', () => ({ id: 2, members: [], vkey, mac: '00'.repeat(32) }));
+    const address = await liar.listen({ host: '127.0.0.1', port: 0 });
+    const joins = { addresses: [address], apiKey: KEY, isTls: false };
+    expect(await codeOfPromise(cluster.start('b', { join: joins }))).toBe('node-mismatch');
+    await liar.close();
+  }));
+
+describe('a proxy that changes whether the cluster stores payloads', () => {
+  it.each([
+    ['off', true, {}, 'node-mismatch'],
+    ['on', false, {}, 'node-mismatch'],
+    ['off, for a rebuild', true, { isRebuilt: true }, 'node-mismatch'],
+  ])('cannot turn it %s', (_name, storePayloads, options, code) =>
+    withNodes(async (cluster) => {
+      const a = await cluster.start('a', { storePayloads });
+      const { origin, signer } = a.node.identity;
+      const proxy = Fastify();
+      proxy.get('/info', () => ({ origin, vkey: signer.vkey, keepsEvents: !storePayloads }));
+      proxy.post('/join', async ({ body }, reply) => {
+        const { status, json } = await send(a.addresses.mgmtAddr, '/join', body);
+        return reply.code(status).send(json);
+      });
+      const address = await proxy.listen({ host: '127.0.0.1', port: 0 });
+      const joins = { addresses: [address], apiKey: KEY, isTls: false };
+      const joined = cluster.start('b', { ...options, storePayloads: undefined, join: joins });
+      expect(await codeOfPromise(joined).finally(() => proxy.close())).toBe(code);
+      expect(a.node.cluster.members()).toHaveLength(1);
+    }),
+  );
+
+  it('leaves inheritance and explicit settings intact', () =>
+    withNodes(async (cluster) => {
+      const a = await cluster.start('a', { storePayloads: false });
+      const b = await cluster.start('b', { ...joining(a), storePayloads: undefined });
+      const c = await cluster.start('c', { ...joining(a), storePayloads: true });
+      expect([b, c].map(({ node }) => node.identity.keepsEvents)).toEqual([false, true]);
+    }));
+});

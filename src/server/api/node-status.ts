@@ -1,0 +1,109 @@
+// What a node reports about itself for qed status. It needs no leader.
+import { z } from 'zod';
+import { PEER_VERSION } from '../../core/base/versions.ts';
+import { keysExpiringSoon } from '../administration/credentials/expiry.ts';
+import { damageWarning, incompatibilityWarning, type Warning } from '../runtime/health.ts';
+import { type Node, type ArchiveProgress } from '../runtime/node.ts';
+import { type AcceptedLoss } from '../runtime/maintenance/repair/losses.ts';
+import { EXPIRES_AT_MAX } from '../../core/protocol/system-events/credential.ts';
+import { mergeGaps } from '../storage/sealed/gaps.ts';
+
+const problem = z.object({ code: z.string(), message: z.string(), hint: z.string().optional() });
+
+const ranges = z.array(z.object({ first: z.int(), end: z.int() }));
+
+export const nodeStatus = z.object({
+  software: z.string(),
+  peerVersion: z.int().describe('the highest cluster version that this node supports'),
+  clusterVersion: z.int(),
+  events: z.int(),
+  isCatchingUp: z.boolean(),
+  disk: z.object({ free: z.number(), total: z.number() }).nullable().describe('in bytes'),
+  archivedEvents: z.int().nullable().describe('null without an archive'),
+  error: problem.nullable().describe('why the node is not ready'),
+  warnings: z.array(problem),
+  expiringKeys: z
+    .array(z.object({ name: z.string(), expiresAt: z.int().min(1).max(EXPIRES_AT_MAX) }))
+    .optional()
+    .describe('the unrevoked API keys that have expired or expire within 14 days, at most 10'),
+  strangers: z
+    .array(z.object({ address: z.string(), wasAdmitted: z.boolean().describe('for an election') }))
+    .readonly()
+    .optional()
+    .describe('peers of the last hour that hold the log key, but never joined'),
+  lost: z
+    .object({ entries: ranges, payloads: ranges.describe('each lacks some payloads') })
+    .optional()
+    .describe('accepted losses, on the disk or in the archive; `end` is exclusive'),
+});
+
+export type NodeStatus = z.output<typeof nodeStatus>;
+
+export const repairStatus = z.object({
+  id: z.string(),
+  isDone: z.boolean(),
+  total: z.int(),
+  checked: z.int(),
+  repaired: z.int(),
+  checkpoints: z.int(),
+  lost: z.int(),
+  gaps: ranges.readonly(),
+  incomplete: ranges.readonly(),
+  isManifestRebuilt: z.boolean(),
+  isArchiveCreated: z.boolean(),
+  error: problem.optional(),
+});
+
+export interface StatusOptions extends ArchiveProgress {
+  readonly software: string;
+  readonly archiveWarning?: ((graceMs?: number) => Warning | undefined) | undefined;
+  readonly archiveLoss?: (() => AcceptedLoss) | undefined;
+}
+
+export async function statusOf(node: Node, options: StatusOptions): Promise<NodeStatus> {
+  // A failed database must not fail the report.
+  const { firstMissing: withheld, accepted } = (await node.losses?.().catch(() => undefined)) ?? {};
+  const lostOf = (kind: keyof AcceptedLoss) => [
+    ...mergeGaps([accepted, options.archiveLoss?.()].flatMap((loss) => loss?.[kind] ?? [])),
+  ];
+  const lost = { entries: lostOf('entries'), payloads: lostOf('payloads') };
+  const etcdFailures = (await node.cluster.checkEtcd?.()) ?? [];
+  const { error, warning, damage } = node.health.status();
+  const damaged = damageWarning(damage);
+  const clockError = node.clock.error();
+  const archiveWarning = options.archiveWarning?.();
+  const warnings = clockError ? [problem.parse(clockError)] : [];
+  if (warning !== undefined) warnings.push({ code: 'record-malformed', message: warning });
+  if (damaged !== undefined) warnings.push({ code: 'block-damaged', message: damaged });
+  if (archiveWarning) warnings.push(archiveWarning);
+  const incompatibility = incompatibilityWarning(node.cluster.members());
+  if (incompatibility) warnings.push(incompatibility);
+  for (const message of etcdFailures)
+    warnings.push({
+      code: 'etcd-unhealthy',
+      message,
+      hint: 'Restore this etcd member before you stop another. If it was removed, correct --etcd-endpoints.',
+    });
+  if (withheld !== undefined && !node.isCatchingUp?.())
+    warnings.push({
+      code: 'payload-withheld',
+      message: `payloads are missing, the first at version ${withheld}`,
+      hint: 'Start the other nodes, or run qed archive repair, with --from if you have a backup.',
+    });
+  const expiringKeys = keysExpiringSoon(node);
+  const strangers = node.cluster.strangers?.() ?? [];
+  return {
+    software: options.software,
+    peerVersion: PEER_VERSION,
+    clusterVersion: node.cluster.version(),
+    events: (node.reader.version ?? -1) + 1,
+    isCatchingUp: node.isCatchingUp?.() ?? false,
+    disk: node.diskSpace?.() ?? null,
+    archivedEvents: options.archivedSize?.() ?? null,
+    error: error ? problem.parse(error) : null,
+    warnings,
+    ...(expiringKeys.length > 0 && { expiringKeys }),
+    ...(strangers.length > 0 && { strangers }),
+    ...(lost.entries.length + lost.payloads.length > 0 && { lost }),
+  };
+}

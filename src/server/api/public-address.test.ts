@@ -1,0 +1,81 @@
+// The node's part of the public address. testutils/e2e/production tests it with the real proxy.
+import { administrators, postAs } from '../../../testutils/fixtures/api-client.ts';
+import { openTestApi, type TestApi } from '../../../testutils/fixtures/test-node.ts';
+import { until } from '../../../testutils/fixtures/wait-until.ts';
+import { type HttpLimits } from '../http-toolkit/create-server.ts';
+
+const STRANGER = { 'qed-public-client': '203.0.113.1' };
+const CUSTOMER = { 'qed-public-client': '203.0.113.2' };
+
+let api: TestApi;
+afterEach(() => api.close());
+
+async function open(limits: Partial<HttpLimits> = {}): Promise<void> {
+  api = await openTestApi({ api: { access: administrators('root'), limits } });
+  for (const event of ['a', 'b']) await postAs(api, 'root', '/events', { event });
+}
+
+async function statusOf(url: string, headers: Record<string, string>, remoteAddress = '127.0.0.1') {
+  return (await api.app.inject({ url, headers, remoteAddress })).statusCode;
+}
+
+it('requires a valid credential for what is open on the private address', async () => {
+  await open();
+  for (const url of ['/snapshots', '/snapshots/1', '/events', '/checkpoint']) {
+    const senders = [{}, STRANGER, { ...STRANGER, 'api-key': 'bogus' }, { ...STRANGER, 'api-key': 'root' }];
+    const refusals = await Promise.all(senders.map(async (one) => (await statusOf(url, one)) === 401));
+    expect([url, refusals]).toEqual([url, [false, true, true, false]]);
+  }
+  expect(await statusOf('/snapshots', { 'qed-public-client': '' }, '203.0.113.9')).toBe(401);
+  const refused = await api.app.inject({ url: '/snapshots', headers: { ...STRANGER, 'api-key': 'bogus' } });
+  expect(refused.json()).toMatchObject({ message: 'invalid API key' });
+});
+
+it('lets anyone compare a file with the log, and describes the log but not the node', async () => {
+  await open();
+  for (const url of ['/snapshots/0', '/snapshots/latest?stale=true'])
+    expect(await statusOf(url, STRANGER)).toBe(200);
+  const proof = { url: '/proofs/incremental', headers: STRANGER, payload: { start: 0, end: 1 } };
+  expect((await api.app.inject({ method: 'POST', ...proof })).statusCode).toBe(200);
+  const info = (await api.app.inject({ url: '/info', headers: STRANGER })).json<object>();
+  expect(Object.keys(info)).toEqual(['origin', 'vkey', 'version', 'embedOrigins']);
+});
+
+it("does not count a stranger's failed authentications against others", async () => {
+  await open({ authFailuresMax: 1 });
+  const statuses = [];
+  for (const sender of [STRANGER, STRANGER, CUSTOMER, {}])
+    statuses.push(await statusOf('/snapshots/1', { ...sender, 'api-key': 'expired' }));
+  expect(statuses).toEqual([401, 429, 401, 200]);
+  expect(await statusOf('/search', { 'api-key': 'expired' })).toBe(401);
+  expect(await statusOf('/snapshots/1', { ...STRANGER, 'api-key': 'root' })).toBe(200);
+});
+
+describe('--rate-limit', () => {
+  const exhaust = (send: () => Promise<number>) =>
+    until('the limit is reached', async () =>
+      (await Promise.all(Array.from({ length: 20 }, send))).includes(429),
+    );
+
+  it.each(['127.0.0.1', '::1', '::ffff:172.18.0.3'])(
+    'tells apart the clients of a proxy at %s',
+    async (proxy) => {
+      await open({ rateMax: 5 });
+      await exhaust(() => statusOf('/info', STRANGER, proxy));
+      for (const sender of [CUSTOMER, { 'api-key': 'root' }])
+        expect(await statusOf('/info', sender, proxy)).toBe(200);
+    },
+  );
+
+  it.each([
+    ['from the internet', '203.0.113.9', {}, (n: number) => `2001:${n}::1`],
+    ['with an API key', '127.0.0.1', { 'api-key': 'root' }, (n: number) => `2001:${n}::1`],
+    ['within one IPv6 network', '127.0.0.1', {}, (n: number) => `2001:db8::${n}`],
+    ['that are malformed', '127.0.0.1', {}, (n: number) => `client ${n}`],
+  ])('is not evaded by changing addresses %s', async (_name, peer, key, addressOf) => {
+    await open({ rateMax: 5 });
+    const send = (_: unknown, n: number) =>
+      statusOf('/info', { ...key, 'qed-public-client': addressOf(n) }, peer);
+    expect(await Promise.all(Array.from({ length: 50 }, send))).toContain(429);
+  });
+});

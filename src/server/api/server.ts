@@ -1,0 +1,278 @@
+// The server behind `qed start`: a node and its three listeners. A failed start stops the
+// components already started. Shutdown stops accepting connections, finishes in-flight requests,
+// then closes the node.
+import { type Server as HttpServer } from 'node:http';
+import { type FastifyBaseLogger } from 'fastify';
+import { buildApi, type ApiOptions } from './api.ts';
+import { type App, type HttpLimits, type Tls } from '../http-toolkit/create-server.ts';
+import { type Addresses } from './info-routes.ts';
+import {
+  formatAddress,
+  listen,
+  reserve,
+  setCertificate,
+  type Address,
+  type ReservedPort,
+  type ListenConfig,
+} from '../http-toolkit/listen.ts';
+import { createStartingServer } from '../http-toolkit/starting-server.ts';
+import { registerHostMetrics } from './host-metrics.ts';
+import { reopenable, type Reopenable } from './reopenable.ts';
+import { buildManagement, buildMetrics } from './management.ts';
+import { createMetrics, registerProcessMetrics } from '../http-toolkit/metrics.ts';
+import { type Node } from '../runtime/node.ts';
+import { initialize } from '../runtime/startup/initialize.ts';
+import { openNode, type OpenNodeOptions } from '../runtime/startup/open-node.ts';
+import { openPublishing, type Publishing, type PublishingOptions } from '../runtime/publish/publishing.ts';
+import { type StatusOptions } from './node-status.ts';
+import { reportRoute } from './status/routes.ts';
+import { startAccessLog } from '../administration/usage/access-log.ts';
+import { registerExpiryMetric } from '../administration/credentials/expiry.ts';
+import { TABLES } from '../administration/tables.ts';
+import { logThrottled } from '../../core/base/logger.ts';
+import { Cleanup } from '../../core/base/cleanup.ts';
+import { Mutex } from '../../core/base/mutex.ts';
+
+export interface ServerOptions
+  extends
+    Omit<OpenNodeOptions, 'peerRoutes' | 'tables' | 'metrics' | 'listeners'>,
+    Pick<PublishingOptions, 'gossip' | 'witnesses' | 'publishIntervalMs' | 'mirrors'>,
+    Pick<
+      ApiOptions,
+      'access' | 'tls' | 'corsOrigins' | 'embedOrigins' | 'allowedHosts' | 'console' | 'logsRequests'
+    > {
+  readonly http: ListenConfig;
+  readonly management: ListenConfig;
+  readonly metrics: ListenConfig;
+  /** The listener for other nodes. By default any free port on loopback. */
+  readonly raft?: ListenConfig | undefined;
+  readonly httpLimits?: Partial<HttpLimits>;
+  /** Logs reads, exports and denied requests. */
+  readonly logsAccess?: boolean | undefined;
+  /** Enables network fault injection through the management API. */
+  readonly hasDrills?: boolean | undefined;
+  readonly logger: FastifyBaseLogger;
+  readonly software: string;
+}
+
+export interface Server {
+  /** Replaced when the server recovers from a write to a full disk. */
+  readonly node: Node;
+  readonly addresses: Addresses;
+  /** Uses a renewed certificate for new connections. */
+  readonly renewTls: (tls: Tls) => void;
+  /** Closes the server. In-flight requests get `drainMs`, or `graceMs` if that is less. */
+  readonly close: (graceMs?: number) => Promise<void>;
+}
+
+type Listener = 'httpAddr' | 'mgmtAddr' | 'metricsAddr';
+type Ports = Readonly<Record<'http' | 'management' | 'metrics' | 'raft', ReservedPort>>;
+
+const anyPort: ListenConfig = {
+  address: { host: '127.0.0.1', port: 0 },
+  flag: '--raft-addr',
+  allowPortFallback: true,
+};
+
+export async function startServer(options: ServerOptions): Promise<Server> {
+  let { tls } = options;
+  let running: Reopenable<Server> | undefined = undefined;
+  const closeFiles = () => Promise.all([options.archive?.store.close(), options.bootstrapFrom?.close()]);
+  function onReopenDue(): void {
+    logThrottled(options.logger, 'warn', 'the disk has space again; reopening the data directory');
+    running?.reopen();
+  }
+  const first = await openServer({ ...options, onReopenDue }).catch(async (error: unknown) => {
+    await closeFiles();
+    throw error;
+  });
+  const { addresses } = first;
+  running = reopenable(
+    first,
+    (signal) =>
+      openServer({ ...onSamePorts(options, addresses), onReopenDue, tls, signal, isRebuilt: false }),
+    (error) => options.logger.error({ err: error }, 'cannot reopen the data directory; retrying'),
+  );
+  const { current, close } = running;
+  return {
+    get node() {
+      return current().node;
+    },
+    addresses,
+    renewTls(renewed) {
+      tls = renewed;
+      current().renewTls(renewed);
+    },
+    close: (graceMs) => close(graceMs).finally(closeFiles),
+  };
+}
+
+function onSamePorts(options: ServerOptions, addresses: Addresses): ServerOptions {
+  function pin<Config extends ListenConfig>(config: Config, used: string | null): Config {
+    const port = Number(used?.split(':').at(-1));
+    return { ...config, address: { ...config.address, port }, allowPortFallback: false };
+  }
+  return {
+    ...options,
+    http: pin(options.http, addresses.httpAddr),
+    management: pin(options.management, addresses.mgmtAddr),
+    metrics: pin(options.metrics, addresses.metricsAddr),
+    raft: pin(options.raft ?? anyPort, addresses.raftAddr),
+    gossip: options.gossip && pin(options.gossip, addresses.gossipAddr),
+  };
+}
+
+/** If one part cannot be opened, those opened before it are closed again. */
+async function openServer(options: ServerOptions): Promise<Server> {
+  const cleanup = new Cleanup();
+  try {
+    return await composeServer(options, cleanup);
+  } catch (error) {
+    await cleanup.close();
+    throw error;
+  }
+}
+
+async function composeServer(options: ServerOptions, { defer, close }: Cleanup): Promise<Server> {
+  let certificate = options.tls?.cert;
+  const { path, logger, tls } = options;
+  const metrics = createMetrics();
+  // Two late bindings remain, because a node applies records and answers peers as soon as it is
+  // open: the outbox needs the open node, and the report needs the archive's state.
+  let publishing: Publishing | undefined = undefined;
+  let reported: { readonly node: Node; readonly options: StatusOptions } | undefined = undefined;
+  const ports = await reservePorts(options, defer);
+  const { node, archive, repair, startArchiving, unconfigured } = await openNode({
+    tables: TABLES,
+    ...options,
+    peerRoutes: [reportRoute(() => reported)],
+    metrics,
+    listeners: {
+      raft: ports.raft,
+      http: ports.http.config.address,
+      management: ports.management.config.address,
+    },
+    onApplied: () => publishing?.outbox.notify(),
+    published: async (from) => publishing?.outbox.recent(from) ?? [],
+  });
+  defer(() => node.close());
+  const apps: App[] = [];
+  const closeApps = () => Promise.all(apps.map((app) => app.close()));
+  let addresses: Addresses = {
+    httpAddr: null,
+    mgmtAddr: null,
+    raftAddr: null,
+    metricsAddr: null,
+    gossipAddr: null,
+  };
+  const shared = {
+    ...options,
+    corsOrigins: undefined,
+    metrics,
+    limits: options.httpLimits ?? {},
+    addresses: () => addresses,
+    archivedSize: archive ? () => archive.pollProgress().size : unconfigured?.progress,
+    archivePurged: archive ? () => archive.pollProgress().purged : unconfigured?.progress,
+    archivePurgeProgress: archive?.purgeProgress,
+    archiveLastErasure: archive?.lastErasure,
+    archiveLocks: archive?.locks,
+    archiveWarning: (archive ?? unconfigured)?.warning,
+    archiveLoss: archive?.acceptedLoss,
+    gossipView: () => publishing?.gossipView(),
+  };
+  reported = { node, options: shared };
+  registerProcessMetrics(metrics.registry);
+  registerExpiryMetric(metrics.registry, node);
+  registerHostMetrics(metrics.registry, { ...options, certificate: () => certificate });
+
+  const { witnesses, gossip, publishIntervalMs } = options;
+  const mirrors = [...(options.mirrors ?? []), ...(archive ? [archive.mirror] : [])];
+  publishing = await openPublishing({
+    node,
+    path,
+    metrics,
+    logger,
+    witnesses,
+    gossip,
+    publishIntervalMs,
+    mirrors,
+  });
+  defer(publishing.close);
+  const { outbox } = publishing;
+  // After the rollback check has begun, so that the node does not sign while it waits.
+  await archive?.checkLocation();
+  if (options.initialSettings) defer((await initialize(node, options.initialSettings, logger)).close);
+  defer(startArchiving(() => outbox.newest()?.checkpoint).close);
+  const accessLog = options.logsAccess ? startAccessLog(node, node.clock.now, logger) : undefined;
+  defer(() => accessLog?.close());
+  defer(closeApps);
+
+  async function start(name: Listener, app: App, { config, release }: ReservedPort): Promise<Address> {
+    apps.push(app);
+    accessLog?.watch(app);
+    await app.ready();
+    await release();
+    const address = await listen(app, config);
+    recordAddress(name, address);
+    return address;
+  }
+
+  function recordAddress(name: keyof Addresses, address: Address): void {
+    addresses = { ...addresses, [name]: formatAddress(address) };
+  }
+
+  const api = await buildApi(node, { ...shared, outbox, corsOrigins: options.corsOrigins });
+  recordAddress('raftAddr', ports.raft.config.address);
+  const httpAddress = await start('httpAddr', api, ports.http);
+  await start('mgmtAddr', await buildManagement(node, { ...shared, repair }), ports.management);
+  await start(
+    'metricsAddr',
+    await buildMetrics(node, { ...shared, tls: undefined, logsRequests: false }),
+    ports.metrics,
+  );
+  if (gossip) {
+    const gossipAddress = await publishing.join(gossip, httpAddress, tls ? 'https' : 'http');
+    warnPortFallback(gossip, gossipAddress, logger);
+    recordAddress('gossipAddr', gossipAddress);
+  }
+
+  // A second caller must wait, rather than close the node under the archive.
+  const closing = new Mutex();
+  return {
+    node,
+    addresses,
+    renewTls(renewed) {
+      certificate = renewed.cert;
+      for (const { server } of apps) setCertificate(server, renewed);
+    },
+    async close(graceMs) {
+      const disconnect = (): void => apps.forEach(({ server }) => server.closeAllConnections());
+      const timer = graceMs === undefined ? undefined : setTimeout(disconnect, graceMs);
+      await closeApps();
+      clearTimeout(timer);
+      await closing.run(close);
+    },
+  };
+}
+
+/**
+ * Reserves all ports before opening the node, to advertise the actual ports and to fail early on
+ * invalid settings. The HTTP ports respond to probes from then on.
+ */
+async function reservePorts(options: ServerOptions, defer: Cleanup['defer']): Promise<Ports> {
+  async function reservePort(config: ListenConfig, placeholder?: HttpServer): Promise<ReservedPort> {
+    const reserved = await reserve(config, placeholder);
+    defer(reserved.release);
+    warnPortFallback(config, reserved.config.address, options.logger);
+    return reserved;
+  }
+  const http = await reservePort(options.http, createStartingServer(options.tls));
+  const management = await reservePort(options.management, createStartingServer(options.tls));
+  const metrics = await reservePort(options.metrics, createStartingServer(undefined));
+  return { http, management, metrics, raft: await reservePort(options.raft ?? anyPort) };
+}
+
+function warnPortFallback({ address, flag }: ListenConfig, used: Address, logger: FastifyBaseLogger): void {
+  if (used.port === address.port || address.port === 0) return;
+  logger.warn(`${flag}: ${formatAddress(address)} is in use; listening on ${formatAddress(used)}`);
+}

@@ -1,0 +1,84 @@
+import { memoryObjectStore } from '../../../../testutils/fakes/memory-object-store.ts';
+import { withApi } from '../../../../testutils/fixtures/api-client.ts';
+import { add, withTestCluster } from '../../../../testutils/fixtures/servers.ts';
+import { manifestIn } from '../../../../testutils/fixtures/store-contents.ts';
+import { withTempDir } from '../../../../testutils/fixtures/temp.ts';
+import { until } from '../../../../testutils/fixtures/wait-until.ts';
+import { QedError } from '../../../core/base/errors.ts';
+import { healthReport } from '../../http-toolkit/monitoring-routes.ts';
+import { openDiskReserve } from '../../storage/disk-reserve.ts';
+
+const MIB = 1024 * 1024;
+
+const codesOf = (json: unknown): string =>
+  healthReport
+    .parse(json)
+    .problems.map(({ code }) => code)
+    .join();
+
+it('fails for a nearly full disk while the node is still ready, until there is space', () =>
+  withTempDir(async (path) => {
+    let free = 99 * MIB;
+    const reserve = await openDiskReserve(path, () => ({ free, total: 1_000 * MIB }), MIB);
+    await withApi({ reserve }, async ({ app }) => {
+      const health = await app.inject('/health?t=1');
+      expect([health.statusCode, codesOf(health.json())]).toEqual([503, 'disk-low']);
+      expect(health.body).toContain('Enlarge the disk');
+      expect((await app.inject('/readyz')).statusCode).toBe(200);
+      free = 100 * MIB;
+      await until(
+        'it is healthy',
+        async () => (await app.inject({ method: 'HEAD', url: '/health' })).statusCode === 200,
+      );
+    });
+  }));
+
+it('fails if the node cannot serve, without quoting the error, and diagnoses a flood once', () =>
+  withApi({}, async ({ app, node }) => {
+    node.health.reportWriteFailure(new QedError('store-failed', 'cannot write the events of acme'));
+    const reads = jest.spyOn(node, 'losses');
+    const [health] = await Promise.all([1, 2, 3].map(() => app.inject('/health')));
+    expect(health!.json()).toMatchObject({
+      problems: [{ code: 'store-failed', message: 'the node cannot serve' }],
+    });
+    expect(health!.body).not.toContain('acme');
+    expect(reads).toHaveBeenCalledTimes(1);
+  }));
+
+it('fails for a lasting outage or delay of the archive, but not for a brief one or an idle log', () =>
+  withTestCluster(async ({ start }) => {
+    const store = memoryObjectStore();
+    let ahead = 0;
+    const clocks = { now: () => Date.now() + ahead, monotonic: () => performance.now() + ahead };
+    const server = await start('a', { ...clocks, archive: { store, everyMs: 20 } });
+    const { httpAddr, mgmtAddr } = server.addresses;
+    // Each port reuses its own response, so the first request to one is current.
+    const codes = async (address = httpAddr) =>
+      codesOf(await (await fetch(`http://${address}/health`)).json());
+    const reports = (wanted: string) =>
+      until(`it reports "${wanted}"`, async () => (await codes()) === wanted, 10_000);
+    await add(server, 'one');
+    await until('it is archived', () => manifestIn(store)?.size === 1);
+    ahead += 3_600_000;
+    expect(await codes(mgmtAddr)).toBe('');
+
+    let failures = 0;
+    store.onCall = () => (failures++, 'lost');
+    await add(server, 'two');
+    await until('several attempts have failed', () => failures > 6);
+    expect(await codes()).toBe('');
+    ahead += 60_000;
+    await reports('archive-failing');
+    store.onCall = undefined;
+    await reports('');
+
+    let resume = (): void => undefined;
+    const hang = new Promise<undefined>((resolve) => (resume = () => resolve(undefined)));
+    let hasHung = false;
+    store.onCall = ({ method }) => (method === 'swap' ? ((hasHung = true), hang) : undefined);
+    await add(server, 'three');
+    await until('the upload hangs', () => hasHung);
+    ahead += 16 * 60_000;
+    await reports('archive-behind').finally(resume);
+    await reports('');
+  }));

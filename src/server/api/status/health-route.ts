@@ -1,0 +1,46 @@
+// GET /health of a node: the problems that qed status finds with it, without their details.
+import { type App } from '../../http-toolkit/create-server.ts';
+import { HEALTH_GRACE_MS, healthRoute, type HealthProblem } from '../../http-toolkit/monitoring-routes.ts';
+import { type Node } from '../../runtime/node.ts';
+import { describeMembers } from '../members-route.ts';
+import { type StatusOptions } from '../node-status.ts';
+import { diagnoseNode, reportSchema } from './diagnose.ts';
+
+/** Anyone may ask, and a report reads the database, so requests share one for this long. */
+const REUSE_MS = 500;
+
+const MESSAGES: Readonly<Record<string, string>> = {
+  'disk-low': 'the disk is nearly full',
+  'store-full': 'the disk is full, so appends have stopped',
+  'archive-behind': 'the archive is behind the log',
+  'archive-failing': 'the archive cannot be written, or is damaged',
+  'archive-incomplete': 'the archive lacks payloads',
+  'archive-unconfigured': 'the node runs without the archive of its log',
+  'block-damaged': 'a file of the log is missing or corrupt',
+  'payload-withheld': 'payloads are missing',
+  'catching-up': 'the node is catching up',
+  'no-leader': 'the node is waiting for a leader',
+};
+
+export function nodeHealthRoute(app: App, node: Node, options: StatusOptions): void {
+  const lasting = { ...options, archiveWarning: () => options.archiveWarning?.(HEALTH_GRACE_MS) };
+  let latest: Promise<readonly HealthProblem[]> | undefined;
+  let staleAt = 0;
+
+  async function findProblems(): Promise<readonly HealthProblem[]> {
+    const report = reportSchema.parse(await describeMembers(node, lasting));
+    return diagnoseNode(report).map(({ code, next }) => ({
+      code,
+      message:
+        MESSAGES[code] ??
+        (code === report.status.error?.code ? 'the node cannot serve' : 'the node is degraded'),
+      remedy: `${next} For details, run qed status.`,
+    }));
+  }
+
+  healthRoute(app, () => {
+    if (latest && performance.now() < staleAt) return latest;
+    staleAt = Infinity;
+    return (latest = findProblems().finally(() => (staleAt = performance.now() + REUSE_MS)));
+  });
+}

@@ -1,0 +1,70 @@
+// Decides whether a log may write to a location. The key owns the archive.
+import { QedError, type ErrorCode } from '../../../core/base/errors.ts';
+import { nativeHash } from '../../../core/crypto/hash-node.ts';
+import { parseNote } from '../../../core/crypto/note.ts';
+import { type LogSigner } from '../../../core/crypto/signer.ts';
+import { type Verifier } from '../../../core/crypto/vkey.ts';
+import { emptyRoot } from '../../../core/trees/history/merkle.ts';
+import { openManifest, type Manifest } from '../manifest.ts';
+
+export const REPAIR_HINT = 'Check the location. If it is correct, run qed archive repair.';
+
+/** Throws `archive-foreign` for the manifest of another key, and `archive-damaged` if corrupt. */
+export function openOwnManifest(bytes: Uint8Array, keys: readonly Verifier[], location: string): Manifest {
+  try {
+    return openManifest(bytes, keys);
+  } catch (cause) {
+    if (!(cause instanceof QedError)) throw cause;
+    if (cause.code === 'note-unsigned') {
+      const { name } = parseNote(bytes).signatures[0]!;
+      throw new QedError('archive-foreign', `${location} is the archive of another log or key (${name})`, {
+        hint: 'Use another directory or prefix. Or, if the node has not run since a recovery, repeat the same qed recover command with this location as --archive.',
+      });
+    }
+    throw new QedError('archive-damaged', `the manifest of ${location} is corrupt`, {
+      cause,
+      hint: REPAIR_HINT,
+    });
+  }
+}
+
+export function emptyManifest(signer: LogSigner, sequence: number): Manifest {
+  const checkpoint = signer.signCheckpoint({ size: 0, root: emptyRoot(nativeHash) });
+  return {
+    sequence,
+    epoch: 0,
+    floor: 0,
+    checkpoint,
+    size: 0,
+    purged: 0,
+    catalog: [],
+    tail: [],
+    lost: [],
+    snapshots: [],
+  };
+}
+
+/** Erasures would miss the real archive if a second one were started here. */
+export class EmptyLocationError extends QedError {
+  constructor(location: string, code: ErrorCode, next: string, detail = '') {
+    super(code, `${location} is empty, but this log already has an archive${detail}`, {
+      hint: `Check --archive, and that its volume is mounted. Only if the archive is lost or given up, ${next}.`,
+    });
+  }
+}
+
+export function copyError(location: string): QedError {
+  return new QedError('archive-foreign', `${location} is a copy of an archive`, {
+    hint: 'Nodes never write to a backup. Use another location, or continue from the copy with qed recover.',
+  });
+}
+
+export function notPrefixError(location: string, size: number): QedError {
+  return new QedError(
+    'archive-foreign',
+    `${location} has a checkpoint of size ${size} that this log does not extend`,
+    {
+      hint: 'Keep the archive: it has events that this node lacks. See docs/guides/recovery.md.',
+    },
+  );
+}

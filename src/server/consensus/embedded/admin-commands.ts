@@ -1,0 +1,315 @@
+// Admin commands: join, remove, transfer leadership and update addresses. The leader executes them;
+// other members forward them at most one hop. Commands are idempotent and complete once the leader
+// has applied the change.
+import * as z from 'zod';
+import { equalBytes } from '../../../core/crypto/encoding.ts';
+import { QedError, hasCode } from '../../../core/base/errors.ts';
+import { type Change, type ConfChange } from '../raft/membership.ts';
+import { NONE, noBytes } from '../raft/message.ts';
+import {
+  checkJoinResponse,
+  checkMemberConflict,
+  checkNode,
+  formatJson,
+  formatMember,
+  memberByKey,
+  MEMBERS_MAX,
+  sameRecord,
+  type JoinResponse,
+  type MemberRecord,
+  type NodeRecord,
+  type MembershipSnapshot,
+} from '../peers/members.ts';
+import { type RaftDriver } from './raft-driver.ts';
+
+export interface AdminCommandsOptions {
+  readonly driver: RaftDriver;
+  readonly memberState: () => MembershipSnapshot;
+  readonly electionTicks: number;
+  /** Forwards a command to another member. */
+  readonly forward: (to: MemberRecord, command: unknown, signal: AbortSignal | undefined) => Promise<unknown>;
+  readonly isConnected: (id: number) => boolean;
+}
+
+/** Commands are idempotent, and resolve once the leader has applied the change. */
+export interface AdminCommands {
+  /** Adds a learner. It replaces a member with the same key, under a new id. */
+  readonly join: (record: NodeRecord, signal?: AbortSignal) => Promise<JoinResponse>;
+  readonly checkRemoval: (nodeId: string) => Promise<void>;
+  readonly remove: (nodeId: string, signal?: AbortSignal) => Promise<void>;
+  /** Transfers leadership to the given or most up-to-date member and waits for completion. */
+  readonly transfer: (nodeId?: string, signal?: AbortSignal) => Promise<void>;
+  /**
+   * Announces this node's new addresses. Contacts every member, because the leader may be unable to
+   * reach this node.
+   */
+  readonly update: (record: NodeRecord, members: readonly MemberRecord[]) => Promise<void>;
+  /** Executes a forwarded command. */
+  readonly execute: (from: number, command: unknown, signal: AbortSignal) => Promise<unknown>;
+  readonly promote: () => void;
+}
+
+const text = z.string().max(64);
+const commandSchema = z.discriminatedUnion('kind', [
+  z.strictObject({ kind: z.literal('join'), record: z.unknown() }),
+  z.strictObject({ kind: z.literal('remove'), nodeId: text }),
+  z.strictObject({ kind: z.literal('transfer'), nodeId: text.optional() }),
+  z.strictObject({ kind: z.literal('update'), record: z.unknown() }),
+]);
+type AdminCommand = z.output<typeof commandSchema>;
+
+/** Maximum lag, in entries, at which a learner is promoted. */
+const PROMOTION_LAG = 100;
+const TIMEOUT_ELECTIONS = 4;
+
+export function createAdminCommands(options: AdminCommandsOptions): AdminCommands {
+  const { driver, memberState, electionTicks } = options;
+  const asLeader = new LeaderCommands({ ...options, run });
+
+  /** Executes the command as leader or forwards it. Waits for an election in progress. */
+  async function run(command: AdminCommand, signal?: AbortSignal): Promise<unknown> {
+    const leader = await waitForLeader(signal);
+    const json = toJson(command);
+    if (leader === memberState().id) return execute(leader, json, signal);
+    return options.forward(recordOf(memberState(), leader), json, signal);
+  }
+
+  function waitForLeader(signal?: AbortSignal): Promise<number> {
+    const check = (): number | undefined =>
+      driver.leader === NONE || !findRecord(memberState(), driver.leader) ? undefined : driver.leader;
+    return driver.until(check, TIMEOUT_ELECTIONS * electionTicks, signal).catch((error: unknown) => {
+      if (hasCode(error, 'busy'))
+        throw new QedError('no-leader', 'the cluster has no leader', { hint: 'Try again soon.' });
+      throw error;
+    });
+  }
+
+  async function execute(from: number, given: unknown, signal?: AbortSignal): Promise<unknown> {
+    const parsed = commandSchema.safeParse(given);
+    if (!parsed.success)
+      throw new QedError('bad-request', `invalid admin command: ${z.prettifyError(parsed.error)}`);
+    if (!driver.isLeader)
+      throw new QedError('no-leader', 'cannot run the command: the leader changed', { hint: 'Try again.' });
+    const command = parsed.data;
+    if (command.kind === 'join') return toJson(await asLeader.join(checkNode(command.record), signal));
+    if (command.kind === 'remove') return asLeader.remove(command.nodeId, signal);
+    if (command.kind === 'transfer') return asLeader.transfer(command.nodeId, signal);
+    return asLeader.update(from, checkNode(command.record));
+  }
+
+  return {
+    join: async (record: NodeRecord, signal?: AbortSignal) =>
+      checkJoinResponse(await run({ kind: 'join', record }, signal)),
+    checkRemoval: async (nodeId: string) => {
+      await waitForLeader();
+      const member = memberNamed(memberState(), nodeId);
+      if (member) asLeader.checkRemoval(member);
+    },
+    remove: async (nodeId: string, signal?: AbortSignal) => {
+      await run({ kind: 'remove', nodeId }, signal);
+    },
+    transfer: async (nodeId?: string, signal?: AbortSignal) => {
+      await run({ kind: 'transfer', nodeId }, signal);
+    },
+    update: async (record: NodeRecord, members: readonly MemberRecord[]) => {
+      if (driver.isLeader) {
+        await asLeader.update(memberState().id, record);
+        return;
+      }
+      const command = toJson({ kind: 'update', record });
+      const others = members.filter(({ id }) => id !== memberState().id);
+      await Promise.any(others.map((member) => options.forward(member, command, undefined)));
+    },
+    execute: async (from: number, command: unknown, signal: AbortSignal) =>
+      (await execute(from, command, signal)) ?? null,
+    promote: () => asLeader.promote(),
+  };
+}
+
+interface LeaderOptions extends AdminCommandsOptions {
+  /** Runs a command on whichever member leads by then. */
+  readonly run: (command: AdminCommand, signal?: AbortSignal) => Promise<unknown>;
+}
+
+/** The leader's side of the commands: it checks each change of membership, and proposes it. */
+class LeaderCommands {
+  readonly #options: LeaderOptions;
+  /** The last proposed promotion. It blocks others until it is applied or times out. */
+  #promotion = { id: 0, timesOutAt: 0 };
+
+  constructor(options: LeaderOptions) {
+    this.#options = options;
+  }
+
+  async join(record: NodeRecord, signal?: AbortSignal): Promise<JoinResponse> {
+    const { memberState } = this.#options;
+    const before = memberByKey(memberState().table, record.nodeKey);
+    const oldId = before?.id ?? 0;
+    if (before) this.checkRemoval(before);
+    const joined = (): MemberRecord | undefined => {
+      const member = memberByKey(memberState().table, record.nodeKey);
+      return member && member.id !== oldId ? member : undefined;
+    };
+    const { id } = await this.#change(joined, () => this.#additionOf(record, before), signal);
+    return { id, members: memberState().table.members };
+  }
+
+  #additionOf(record: NodeRecord, before: MemberRecord | undefined): ConfChange {
+    const { table } = this.#options.memberState();
+    checkMemberConflict(table, record);
+    if (table.members.length >= MEMBERS_MAX)
+      throw new QedError('bad-request', `a cluster has at most ${MEMBERS_MAX} members`);
+    const id = table.nextId;
+    const leaving: readonly Change[] = before ? [{ type: 'remove', id: before.id }] : [];
+    return {
+      transition: 'auto',
+      changes: [...leaving, { type: 'learner', id }],
+      context: formatMember({ ...record, id }),
+    };
+  }
+
+  async update(id: number, record: NodeRecord): Promise<void> {
+    const { memberState } = this.#options;
+    const known = recordOf(memberState(), id);
+    if (!equalBytes(known.nodeKey, record.nodeKey) || known.nodeId !== record.nodeId)
+      throw new QedError('node-mismatch', `cannot update member ${known.nodeId}: key or id mismatch`);
+    const isKnown = (): true | undefined =>
+      sameRecord(recordOf(memberState(), id), record) ? true : undefined;
+    await this.#change(isKnown, () => {
+      checkMemberConflict(memberState().table, record);
+      return {
+        transition: 'auto',
+        changes: [{ type: 'update', id }],
+        context: formatMember({ ...record, id }),
+      };
+    });
+  }
+
+  async remove(nodeId: string, signal?: AbortSignal): Promise<void> {
+    const { memberState, run } = this.#options;
+    const member = memberNamed(memberState(), nodeId);
+    if (!member) return;
+    this.checkRemoval(member);
+    if (member.id === memberState().id) {
+      // A leader cannot complete its own removal, so its successor executes it.
+      await this.transfer(undefined, signal);
+      await run({ kind: 'remove', nodeId }, signal);
+      return;
+    }
+    const isGone = (): true | undefined => (findRecord(memberState(), member.id) ? undefined : true);
+    await this.#change(
+      isGone,
+      () => ({ transition: 'auto', changes: [{ type: 'remove', id: member.id }], context: noBytes }),
+      signal,
+    );
+  }
+
+  /**
+   * Requires a connected quorum of the remaining voters: without one, a committed removal cannot be
+   * undone.
+   */
+  checkRemoval({ id, nodeId }: MemberRecord): void {
+    const { memberState, isConnected } = this.#options;
+    const { voters } = memberState().membership;
+    if (!voters.includes(id)) return;
+    const rest = voters.filter((voter) => voter !== id);
+    if (rest.length === 0)
+      throw new QedError('bad-request', `${nodeId} is the last voter and cannot be removed`, {
+        hint: 'Let another node join first.',
+      });
+    const alive = rest.filter((voter) => voter === memberState().id || isConnected(voter)).length;
+    if (alive * 2 > rest.length) return;
+    throw new QedError(
+      'bad-request',
+      `cannot remove ${nodeId}: no majority, only ${alive} of ${rest.length} remaining voters are connected`,
+      {
+        hint: 'Restart or remove the unreachable members first.',
+      },
+    );
+  }
+
+  async transfer(nodeId: string | undefined, signal?: AbortSignal): Promise<void> {
+    const { driver, memberState, electionTicks } = this.#options;
+    const own = memberState().id;
+    const to = nodeId === undefined ? this.#bestTransferee() : memberNamed(memberState(), nodeId)?.id;
+    if (to === own) return;
+    if (to === undefined || !memberState().membership.voters.includes(to))
+      throw new QedError(
+        'bad-request',
+        `cannot transfer leadership: ${nodeId === undefined ? 'there is no other voter' : `${nodeId} is not a voter`}`,
+      );
+    driver.withNode((node) => node.transferLeadership(to));
+    await driver.until(() => (driver.leader === to ? true : undefined), 2 * electionTicks, signal);
+  }
+
+  /** The voter with the longest log, among the connected ones if there are any. */
+  #bestTransferee(): number | undefined {
+    const { driver, isConnected } = this.#options;
+    const { id: own, progress, membership } = driver.status;
+    const rank = (id: number): number => (isConnected(id) ? 2 ** 52 : 0) + (progress.get(id)?.match ?? 0);
+    const others = membership.voters.filter((id) => id !== own);
+    return others.sort((a, b) => rank(b) - rank(a))[0];
+  }
+
+  /** Promotes learners that have caught up. Call after every tick. */
+  promote(): void {
+    const { driver, electionTicks } = this.#options;
+    if (!driver.isLeader) return;
+    const { membership, progress, hardState } = driver.status;
+    if (membership.learners.includes(this.#promotion.id) && driver.ticks < this.#promotion.timesOutAt) return;
+    const ready = membership.learners.find((id) => {
+      const member = progress.get(id);
+      return (
+        member?.state === 'replicate' &&
+        member.recentActive &&
+        member.match + PROMOTION_LAG >= hardState.commit
+      );
+    });
+    if (ready === undefined) return;
+    this.#promotion = { id: ready, timesOutAt: driver.ticks + electionTicks };
+    driver.proposeChange({ transition: 'auto', changes: [{ type: 'voter', id: ready }], context: noBytes });
+  }
+
+  /**
+   * Retries a proposal until `check` returns a value. Retries are safe: the core replaces a change
+   * with an empty entry while another is pending.
+   */
+  #change<Found>(
+    check: () => Found | undefined,
+    propose: () => ConfChange,
+    signal?: AbortSignal,
+  ): Promise<Found> {
+    const { driver, electionTicks } = this.#options;
+    let due = 0;
+    return driver.until(
+      () => {
+        const found = check();
+        if (found !== undefined) return found;
+        if (!driver.isLeader)
+          throw new QedError('no-leader', 'cannot change membership: leadership was lost', {
+            hint: 'Try again.',
+          });
+        if (driver.ticks >= due) {
+          due = driver.ticks + electionTicks;
+          driver.proposeChange(propose());
+        }
+        return undefined;
+      },
+      TIMEOUT_ELECTIONS * electionTicks,
+      signal,
+    );
+  }
+}
+
+const toJson = (value: unknown): unknown => JSON.parse(formatJson(value));
+
+const memberNamed = ({ table }: MembershipSnapshot, name: string) =>
+  table.members.find(({ nodeId }) => nodeId === name);
+
+const findRecord = ({ table }: MembershipSnapshot, id: number) => table.members.find((one) => one.id === id);
+
+function recordOf(state: MembershipSnapshot, id: number): MemberRecord {
+  const record = findRecord(state, id);
+  if (!record) throw new QedError('no-leader', 'the leader is no longer a member');
+  return record;
+}

@@ -1,0 +1,82 @@
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { type AddressInfo } from 'node:net';
+import { nodeClock, type Clock } from '../../../core/base/clock.ts';
+import { openEtcdClient, txnResponse } from './client.ts';
+
+it('reports a rejected client certificate, and not an outage', async () => {
+  // The response of etcd with authentication enabled. It is not JSON.
+  const server = createServer((_request, response) =>
+    response.writeHead(400).end('CommonName of client sending a request against gateway will be ignored'),
+  );
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const endpoints = [`http://127.0.0.1:${(server.address() as AddressInfo).port}`];
+  const client = openEtcdClient({ endpoints }, nodeClock);
+  try {
+    await expect(client.call('kv/txn', {}, txnResponse)).rejects.toMatchObject({ code: 'etcd-refused' });
+  } finally {
+    await client.close();
+    server.close();
+  }
+});
+
+it('reports a user as refused if etcd has authentication disabled', async () => {
+  const body = JSON.stringify({ message: 'etcdserver: authentication is not enabled', code: 9 });
+  const server = createServer((_request, response) => response.writeHead(412).end(body));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const endpoints = [`http://127.0.0.1:${(server.address() as AddressInfo).port}`];
+  const client = openEtcdClient({ endpoints, user: 'qed', password: 'secret' }, nodeClock);
+  try {
+    await expect(client.call('kv/txn', {}, txnResponse)).rejects.toMatchObject({ code: 'etcd-refused' });
+  } finally {
+    await client.close();
+    server.close();
+  }
+});
+
+it('doubles the timeout once every endpoint has timed out, until a response is fast', async () => {
+  let latencyMs = Infinity;
+  const server = createServer((_request, response) => {
+    if (latencyMs !== Infinity) response.end('{"header":{}}');
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const seconds: number[] = [];
+  let now = 0;
+  const clock: Clock = {
+    ...nodeClock,
+    now: () => now,
+    after(ms, run) {
+      seconds.push(Math.round(ms / 1000));
+      now += Math.min(ms, latencyMs);
+      return latencyMs > ms ? nodeClock.after(0, run) : () => undefined;
+    },
+  };
+  const client = openEtcdClient({ endpoints: [url, url, url] }, clock);
+  try {
+    for (let count = 0; count < 7; count++)
+      await expect(client.txn({})).rejects.toMatchObject({ code: 'unreachable' });
+    expect(seconds.splice(0)).toEqual([1, 1, 1, 2, 2, 2, 4]);
+    for (latencyMs of [1_500, 10, 10]) await client.txn({});
+    expect(seconds).toEqual([4, 4, 1]);
+  } finally {
+    await client.close();
+    server.close().closeAllConnections();
+  }
+});
+
+it('checks the health of every endpoint, without a failover', async () => {
+  const server = createServer(({ url }, response) => response.writeHead(url === '/health' ? 200 : 503).end());
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const client = openEtcdClient({ endpoints: [url, `${url}/ill`, 'http://127.0.0.1:1'] }, nodeClock);
+  try {
+    expect((await client.checkEndpoints()).join('\n')).toMatch(
+      /^.*ill is unhealthy.*\n.*:1 is unreachable.*$/,
+    );
+    expect(client.generation).toBe(0);
+  } finally {
+    await client.close();
+    server.close().closeAllConnections();
+  }
+});

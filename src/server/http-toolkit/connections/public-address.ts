@@ -1,0 +1,61 @@
+// Restricts the requests that a proxy has marked as coming from the public address.
+//
+// The proxy (deploy/Caddyfile) chooses the routes, but only the node can tell whether a credential
+// is valid. The mark grants no access, so it needs no secret.
+import { normalizeIP } from '@fastify/rate-limit';
+import { type FastifyRequest } from 'fastify';
+import { BlockList, isIP, isIPv6 } from 'node:net';
+import { QedError } from '../../../core/base/errors.ts';
+import { hasValidKey, type Permission } from '../auth.ts';
+
+/** The mark, whose value is the IP address of the proxy's client. */
+const CLIENT_HEADER = 'qed-public-client';
+
+/**
+ * The requests that compare a kept file with the log, which a former customer must be able to do.
+ * Other snapshots would show how many events the log had at each moment.
+ */
+const COMPARISON_PATHS = new Set(['/snapshots/latest', '/snapshots/0', '/proofs/incremental']);
+
+/** The loopback and private networks, where a proxy can be. */
+const PROXY_NETWORKS = new BlockList();
+PROXY_NETWORKS.addSubnet('127.0.0.0', 8);
+PROXY_NETWORKS.addSubnet('10.0.0.0', 8);
+PROXY_NETWORKS.addSubnet('172.16.0.0', 12);
+PROXY_NETWORKS.addSubnet('192.168.0.0', 16);
+PROXY_NETWORKS.addSubnet('fc00::', 7, 'ipv6');
+PROXY_NETWORKS.addAddress('::1', 'ipv6');
+
+export function isFromPublicAddress({ headers }: Pick<FastifyRequest, 'headers'>): boolean {
+  return headers[CLIENT_HEADER] !== undefined;
+}
+
+/** Throws if the request needs a credential because it came through the public address. */
+export function checkPublicAccess(request: FastifyRequest, permission: Permission): void {
+  const { credential, url } = request;
+  if (!isFromPublicAddress(request) || hasValidKey(credential)) return;
+  if (permission === 'anyone' || COMPARISON_PATHS.has(url.split('?', 1)[0]!)) return;
+  if (credential.rejection) throw credential.rejection();
+  throw new QedError(
+    'unauthorized',
+    'on the public address, this request needs an API key or a viewer token',
+    {
+      hint: 'Pass it with -k or QED_API_KEY; over HTTP, in the Api-Key or Authorization: Bearer header.',
+    },
+  );
+}
+
+/**
+ * Names a proxy's client that has no valid credential, so that a stranger uses up nobody else's
+ * limits. Undefined for all other senders, who could evade their limits by inventing addresses.
+ */
+export function proxiedStrangerOf({ headers, credential, socket }: FastifyRequest): string | undefined {
+  const client = headers[CLIENT_HEADER];
+  if (typeof client !== 'string' || hasValidKey(credential)) return undefined;
+  // A closed socket has no address.
+  const { remoteAddress: proxy = '' } = socket;
+  if (!PROXY_NETWORKS.check(proxy, isIPv6(proxy) ? 'ipv6' : 'ipv4')) return undefined;
+  // The zone of an IPv6 address is arbitrary text, which must not reach the process log.
+  const address = client.split('%', 1)[0]!;
+  return `${isIP(address) ? normalizeIP(address) : 'an unknown address'} via ${proxy}`;
+}

@@ -1,0 +1,151 @@
+// What the archive allows a recovery to do. A cut declares every later event lost, and relays and
+// gateways have deleted what was archived. So the cut is never below the archive, and consent to
+// data loss changes nothing here. The archive also outlives the disk, and so shows which signing
+// keys are spent. See "Trust files" and "Archive manifest" in docs/reference/spec.md.
+import { openManifest, parseManifest } from '../archive/manifest.ts';
+import { CHECKPOINTS, MANIFEST, parseCheckpointName } from '../archive/object-names.ts';
+import { endOfEntries } from '../archive/repair/discover.ts';
+import { type ObjectStore } from '../archive/store/object-store.ts';
+import { ifValid, QedError, usage } from '../../core/base/errors.ts';
+import { parseNote } from '../../core/crypto/note.ts';
+import { type Verifier } from '../../core/crypto/vkey.ts';
+import { keysOf, type TrustRoot } from '../../core/verify/trust.ts';
+
+export type ArchiveState =
+  /** No `--archive` is given, which may be an oversight. */
+  | { readonly kind: 'omitted' }
+  /** `--archive none`. */
+  | { readonly kind: 'disabled' }
+  | ({ readonly name: string } & Found);
+
+type Found =
+  /** An archive of this log. A new location has size 0. */
+  | { readonly kind: 'readable'; readonly size: number }
+  | { readonly kind: 'unreadable'; readonly error: QedError }
+  /** The manifest is signed by a key that the trust file cannot account for. */
+  | { readonly kind: 'foreign'; readonly origin: string };
+
+/** What the new key has signed there: only the manifest, in a takeover, or also events. */
+type KeyUse = { readonly kind: 'taken-over'; readonly size: number } | { readonly kind: 'continued' };
+
+interface Keys {
+  readonly trustRoot: TrustRoot;
+  /** The new key. */
+  readonly key: Verifier;
+}
+
+/** Throws if the new key is spent. A `resumed` recovery may find its own takeover. */
+export async function inspectArchive(
+  store: ObjectStore,
+  keys: Keys,
+  run: 'first' | 'resumed',
+): Promise<ArchiveState> {
+  const { name } = store;
+  const found = await read(store, keys);
+  if (found.kind === 'taken-over' && run === 'resumed') return { name, kind: 'readable', size: found.size };
+  if (found.kind === 'taken-over' || found.kind === 'continued')
+    throw spentKey(keys.key, `the archive ${name}`);
+  return { name, ...found };
+}
+
+async function read(store: ObjectStore, keys: Keys): Promise<Found | KeyUse> {
+  try {
+    const stored = await store.get(MANIFEST);
+    return stored ? classifyManifest(stored.bytes, keys) : await inspectObjects(store, keys);
+  } catch (error) {
+    if (!(error instanceof QedError)) throw error;
+    return { kind: 'unreadable', error };
+  }
+}
+
+function classifyManifest(bytes: Uint8Array, { trustRoot, key }: Keys): Found | KeyUse {
+  const { size, checkpoint } = parseManifest(bytes);
+  const { name: origin, id } = parseNote(bytes).signatures[0]!;
+  const hasPublished = size > 0 && checkpoint.startsWith(`${origin}\n`);
+  // The public key decides, so that another --origin does not disguise a spent key.
+  if (ifValid(() => openManifest(bytes, [{ ...key, name: origin, id }])))
+    return hasPublished ? { kind: 'continued' } : { kind: 'taken-over', size };
+  // Until the standby key has published its recovery event, only a newer trust file has its cut.
+  const owners = keysOf(hasPublished ? trustRoot : { ...trustRoot, next: undefined });
+  if (!owners.some((owner) => owner.name === origin && owner.id === id)) return { kind: 'foreign', origin };
+  openManifest(bytes, owners);
+  return { kind: 'readable', size };
+}
+
+/** An archive that has lost its manifest must not pass for a new location. */
+async function inspectObjects(store: ObjectStore, { key }: Keys): Promise<Found | KeyUse> {
+  let size = 0;
+  for await (const name of store.list(CHECKPOINTS)) {
+    const checkpoint = parseCheckpointName(name);
+    if (checkpoint?.keyId === key.id) return { kind: 'continued' };
+    size = Math.max(size, checkpoint?.size ?? 0);
+  }
+  size = Math.max(size, await endOfEntries(store));
+  return { kind: 'readable', size };
+}
+
+/** A key that signs two recoveries signs two histories, which is proof of tampering. */
+function spentKey({ name }: Verifier, where: string): QedError {
+  return usage(`cannot recover: the key of ${name} has already signed ${where}, and cannot be reused`, {
+    hint: 'If the node of that recovery still has its data, start it. Otherwise use the newest trust file and its standby key, or create a key with qed generate keypair --origin NEW_ORIGIN -o FILE, and pass it as --private-key.',
+  });
+}
+
+/** Where the data ends. */
+export interface Extent {
+  readonly size: number;
+  /** True if the data records that a node has published it to an archive. */
+  readonly wasArchived: boolean;
+}
+
+interface Request {
+  readonly archiveState: ArchiveState;
+  readonly head?: string | undefined;
+  readonly isRevoked?: boolean | undefined;
+}
+
+/** Throws unless the log may be cut at the end of the data that `subject` names. */
+export function checkCut(subject: string, { size, wasArchived }: Extent, request: Request): void {
+  const { archiveState: archive, head, isRevoked } = request;
+  const refusal = (reason: string, hint: string) => usage(`cannot recover ${subject}: ${reason}`, { hint });
+  if (archive.kind === 'disabled') return;
+  // An empty log is what a start on a new disk leaves, and says nothing about the real one.
+  if (size === 0)
+    throw refusal(
+      'it has no entries, so every event would be declared lost',
+      `Use --from with an archive or a backup. If no copy of the log is left, start a new one with the new key and an empty --path.`,
+    );
+  // A thief can extend or destroy the archive, which must not prevent the recovery.
+  if (head !== undefined || isRevoked) return;
+  switch (archive.kind) {
+    case 'omitted':
+      if (!wasArchived) return;
+      throw refusal(
+        'its log has an archive, which may have later events',
+        'Pass it as --archive. Only if it is lost or given up, pass a new location or --archive none.',
+      );
+    case 'unreadable':
+      throw new QedError(
+        archive.error.code,
+        `cannot recover without reading ${archive.name}: ${archive.error.message}`,
+        {
+          cause: archive.error,
+          hint: 'Check --archive and its credentials, and repeat the command once it responds. Only if it is lost or corrupt, pass a new location as --archive.',
+        },
+      );
+    case 'foreign':
+      throw new QedError(
+        'trust-outdated',
+        `cannot recover: ${archive.name} belongs to ${archive.origin}, for which --trust has no log or past line`,
+        {
+          hint: 'Check --archive, and pass the newest trust file of this log. Only if that is lost, pass a new location as --archive.',
+        },
+      );
+    case 'readable':
+      if (archive.size <= size) return;
+      throw refusal(
+        `it has ${size} entries, but the archive has ${archive.size}`,
+        `Run qed recover --from ${archive.name} with an empty --path. Only if that archive is damaged, give up its later events with a new location as --archive.`,
+      );
+  }
+}

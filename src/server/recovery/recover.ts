@@ -1,0 +1,553 @@
+// Offline recovery: continues the tree of a stopped node or an archive under a new key and origin.
+//
+// It first determines the cut and saves a plan. Every later step is idempotent, so an interrupted
+// run resumes from that plan. The result belongs to no engine, and bootstraps a new cluster.
+//
+// A node that does not open is left as it is, and recovered into a new directory: see
+// damaged/copy-intact.ts.
+import { randomBytes } from 'node:crypto';
+import { rm } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
+import { MANIFEST } from '../archive/object-names.ts';
+import { archiveFiles, isArchiveFiles } from '../archive/open-archive.ts';
+import { checkEvicted, handOverArchive } from '../archive/publish/hand-over.ts';
+import { discoverArchive } from '../archive/repair/discover.ts';
+import { type ObjectStore } from '../archive/store/object-store.ts';
+import { writeFileAtomic } from '../../core/base/atomic-file.ts';
+import { assert, hasCode, QedError, usage } from '../../core/base/errors.ts';
+import { readStoppedWal, type StoppedWal } from '../consensus/embedded/recovery.ts';
+import { type EtcdConfig } from '../consensus/etcd/etcd-engine.ts';
+import { openWal } from '../consensus/wal/wal.ts';
+import { equalBytes } from '../../core/crypto/encoding.ts';
+import { nativeHash as hash } from '../../core/crypto/hash-node.ts';
+import { type LogSigner } from '../../core/crypto/signer.ts';
+import { formatVkey, parseVkey, type Verifier } from '../../core/crypto/vkey.ts';
+import { TABLES } from '../administration/tables.ts';
+import {
+  checkArchiveGiven,
+  checkOnlyWal,
+  checkOwner,
+  engineOf,
+  etcdFolder,
+  hasWal,
+  readRegistration,
+  removeWal,
+} from '../runtime/startup/data-directory.ts';
+import {
+  checkRestoreFinished,
+  readState,
+  stateOf,
+  writeState,
+  type RecoveryPlan,
+} from '../runtime/startup/directory-state.ts';
+import { changeLogKey, readIdentity } from '../runtime/startup/identity.ts';
+import { setAside } from '../runtime/startup/rebuild.ts';
+import { credentialEvent, suspensionOf } from '../../core/protocol/system-events/credential.ts';
+import { recoveryEvent } from '../../core/protocol/system-events/recovery.ts';
+import { type AppendRequest } from '../state/record.ts';
+import { randomSeed, systemRequest } from '../state/request.ts';
+import { type StateMachine } from '../state/state-machine.ts';
+import { type Files } from '../storage/archive-files.ts';
+import { nodeDisk, type Disk } from '../storage/disk.ts';
+import { openHead } from '../../core/verify/head.ts';
+import { continueTrust, keysOf, parseTrust, type TrustRoot } from '../../core/verify/trust.ts';
+import { checkCut, inspectArchive, type ArchiveState, type Extent } from './archive-limit.ts';
+import {
+  checkEarlierKeys,
+  checkEtcd,
+  checkHeads,
+  checkLineage,
+  fetchHeads,
+  followStandby,
+  lineOf,
+  treeOf,
+  type HeadSources,
+} from './checks.ts';
+import {
+  openState,
+  copyIntact,
+  discardCopy,
+  findDamage,
+  isDamage,
+  type Copied,
+  type DamagedSource,
+} from './damaged/copy-intact.ts';
+import { repeatErasures } from './damaged/dropped-changes.ts';
+import { applyRecord } from './damaged/wal-tail.ts';
+import { readCheckpoint, restoreForRecovery, type RestoreOptions } from './restore.ts';
+import { scanData } from './scan-data.ts';
+import { withScratchCopy, type ScratchCopy } from './scratch-copy.ts';
+import { type Gaps } from '../storage/sealed/gaps.ts';
+
+export interface RecoverOptions
+  extends
+    Omit<HeadSources, 'archive'>,
+    Pick<RestoreOptions, 'checkHistory' | 'onProgress' | 'segmentLength'> {
+  readonly raftPath?: string | undefined;
+  /** The text of the current trust file. */
+  readonly trust: string;
+  /** The new key, named after the new origin. */
+  readonly signer: LogSigner;
+  /** The archive of the recovered log. If the old key owns it, the new key takes it over. */
+  readonly archive?: ObjectStore | undefined;
+  /** `--archive none`: the operator states that there is no archive to compare the data with. */
+  readonly isArchiveDisabled?: boolean | undefined;
+  /** An archive to restore into `path` first. */
+  readonly from?: Files | undefined;
+  /**
+   * Copies what is intact in `path` to this new directory, and recovers that. If the data in `path`
+   * does not open, it defaults to `path` with the suffix `-recovered`.
+   */
+  readonly to?: string | undefined;
+  /** The checkpoints that commands on this machine have verified. Such a copy must match them. */
+  readonly storedHeads?: (() => Promise<readonly string[]>) | undefined;
+  /** Called if the data in `path` does not open. It can throw, to prevent the copy. */
+  readonly beforeCopy?: ((path: string) => void) | undefined;
+  /** Fails, instead of warning, if the new key cannot take over `archive`. */
+  readonly needsArchive?: boolean | undefined;
+  /** The etcd that the node was on. */
+  readonly etcd?: EtcdConfig | undefined;
+  readonly acceptsDataLoss?: boolean | undefined;
+  /** Reports the plan without requiring consent, and leaves the node's files untouched. */
+  readonly isDryRun?: boolean | undefined;
+  /** The node's cache size. With it, a snapshot's segments stay in `archive` if that is `from`. */
+  readonly cacheBytes?: number | undefined;
+  /** Called for a corrupt or forged state snapshot of `from`, whose events are replayed instead. */
+  readonly onSkippedSnapshot?: ((reason: string) => void) | undefined;
+  /** Receives the versions that `from` has lost, where its state snapshot is unverified. */
+  readonly onGaps?: ((lost: Gaps) => void) | undefined;
+  readonly now: () => number;
+}
+
+export interface RecoveryReport extends RecoveryPlan {
+  /** The new data directory, unless the log continues in `path`. */
+  readonly to?: string | undefined;
+  /** The time of the last entry before the cut. */
+  readonly time: number | undefined;
+  /** The last Raft term, if this run has read a WAL. It ranks survivors before their size does. */
+  readonly term?: number | undefined;
+  /** True if a node has published the log to an archive, or the data is from one. */
+  readonly hadArchive: boolean;
+}
+
+interface Context extends RecoverOptions {
+  readonly key: Verifier;
+  readonly raftPath: string;
+  readonly disk: Disk;
+  readonly trustRoot: TrustRoot;
+  readonly archiveState: ArchiveState;
+  /** To be copied into `path` first. */
+  readonly source?: DamagedSource;
+}
+
+const FROM_ARCHIVE = 'the data is from an archive, which may lag behind its log';
+
+export async function recover(options: RecoverOptions): Promise<RecoveryReport> {
+  const { path, raftPath = join(path, 'raft') } = options;
+  checkOwner(path);
+  const given = {
+    ...options,
+    key: options.signer.verifier,
+    raftPath,
+    disk: nodeDisk,
+    trustRoot: parseTrust(options.trust),
+  };
+  if (options.from && options.to !== undefined)
+    throw usage('--to cannot be combined with --from', { hint: 'Pass the new directory as --path.' });
+  const context = { ...given, archiveState: await inspectArchives(given) };
+  const copied = options.from || savedPlan(context) ? undefined : await recoverIfDamaged(context);
+  if (copied) return copied;
+  try {
+    return await (options.isDryRun
+      ? withScratchCopy(context, (copy) => run({ ...context, ...copy }))
+      : run(context));
+  } catch (cause) {
+    if (options.from || !(cause instanceof QedError) || !isDamage(cause)) throw cause;
+    throw new QedError(cause.code, cause.message, {
+      hint: 'Recover another node, or use --from with an archive. Without either, add --to NEW_DIRECTORY to copy what is intact.',
+      cause,
+    });
+  }
+}
+
+/** Returns the state of `archive`. Throws if the new key is spent, which `from` can show too. */
+async function inspectArchives(context: Omit<Context, 'archiveState'>): Promise<ArchiveState> {
+  const { from, archive, isArchiveDisabled } = context;
+  const plan = savedPlan(context) ?? (from ? undefined : planOfCopy(context));
+  const attempt = plan ? 'resumed' : 'first';
+  if (!plan) checkUnused(context);
+  if (from && isArchiveFiles(from)) await inspectArchive(from.store, context, attempt);
+  if (archive) return inspectArchive(archive, context, attempt);
+  return { kind: isArchiveDisabled ? 'disabled' : 'omitted' };
+}
+
+const copyPath = ({ to, path }: RecoverOptions): string => to ?? `${resolve(path)}-recovered`;
+
+function planOfCopy(options: RecoverOptions): RecoveryPlan | undefined {
+  const plan = readState(copyPath(options))?.plan;
+  return plan?.vkey === options.signer.vkey ? plan : undefined;
+}
+
+/** Where a recovery would cut an undamaged node. Applying its WAL changes only the scratch copy. */
+async function measure(scratch: ScratchCopy, context: Context): Promise<Extent> {
+  const trial = { ...context, ...scratch, isDryRun: true };
+  const state = await openState(trial, context.archive);
+  try {
+    checkSettled(state, context);
+    if (engineOf(scratch.path) === 'embedded') await drainEngine(state, vkeyOf(scratch.path), trial);
+    return { size: state.balloon.size, wasArchived: state.archiveFloor > 0 };
+  } finally {
+    await state.close();
+  }
+}
+
+/** Undefined if the data opens, so that it can be recovered in place. */
+async function recoverIfDamaged(context: Context): Promise<RecoveryReport | undefined> {
+  const { path, isDryRun } = context;
+  checkRestoreFinished(path);
+  if (stateOf(path) === 'read-only' && isRevokedKey(vkeyOf(path), context)) throw headRequired();
+  // Only a data directory may be copied.
+  vkeyOf(path);
+  let isCopying = context.to !== undefined;
+  let extent: Extent | undefined;
+  async function inspect(scratch: ScratchCopy): Promise<RecoveryReport | undefined> {
+    const damage = await findDamage(scratch, context);
+    isCopying ||= damage !== undefined;
+    if (!isCopying) {
+      extent = await measure(scratch, context);
+      return undefined;
+    }
+    const to = copyPath(context);
+    const target = isDryRun ? join(scratch.path, 'recovered') : to;
+    const source = { path, scratch, damage };
+    if (damage) context.beforeCopy?.(path);
+    return { ...(await run({ ...context, source, path: target, raftPath: join(target, 'raft') })), to };
+  }
+  const report = await withScratchCopy(context, inspect).catch((error: unknown) => {
+    // A failed inspection, as with a full TMPDIR, must not prevent a recovery in place, which
+    // reports any other cause itself.
+    if (isCopying) throw error;
+    return undefined;
+  });
+  // The plan checks this too, but by then the node may be unable to return to its cluster.
+  if (extent) checkCut(path, extent, context);
+  return report;
+}
+
+async function run(context: Context): Promise<RecoveryReport> {
+  const { path, from, source } = context;
+  if (savedPlan(context)) return continueLog(context);
+  if (from) await restoreArchive(from, context);
+  if (!source) return continueLog(context);
+  try {
+    return await continueLog(context, await copyDamaged(source, context));
+  } finally {
+    // Without a plan it cannot be resumed, and erasures would not reach it.
+    await discardCopy(path);
+  }
+}
+
+async function copyDamaged(source: DamagedSource, context: Context): Promise<Copied> {
+  const { trustRoot, archive } = context;
+  if (resolve(source.path) === resolve(context.path))
+    throw usage('--to must differ from --path', { hint: 'Pass an empty directory as --to.' });
+  const vkey = vkeyOf(source.path);
+  // Before the long copy.
+  lineOf(trustRoot, vkey);
+  const sources = { ...context, path: source.scratch.path, archive: archive && archiveFiles(archive) };
+  const stored = ((await context.storedHeads?.()) ?? []).map((note) => {
+    return { name: 'the heads file', checkpoint: () => Promise.resolve(note) };
+  });
+  const heads = await fetchHeads(trustRoot, { ...sources, mirrors: [...(context.mirrors ?? []), ...stored] });
+  return copyIntact({ ...context, source, vkey, heads });
+}
+
+async function continueLog(given: Context, copied?: Copied): Promise<RecoveryReport> {
+  const { path } = given;
+  const vkey = vkeyOf(path);
+  const state = await openState(given, given.archive);
+  try {
+    checkArchiveGiven(state, given);
+    const trust = await followStandby(given.trust, state);
+    const context = { ...given, trust, trustRoot: parseTrust(trust) };
+    const evictedTo = state.sealed.evictedEnd > 0 && context.archive;
+    if (evictedTo) await checkEvicted(evictedTo, [context.key, ...otherKeys(context)], state.sealed);
+    const saved = savedPlan(context);
+    // The earlier run may have had another --archive.
+    if (saved?.cut) checkCut(path, { size: saved.cut, wasArchived: false }, context);
+    const { plan, term } = saved
+      ? { plan: saved, term: undefined }
+      : await planRecovery(state, vkey, context, copied);
+    const warnings = [...plan.warnings];
+    if (!context.isDryRun) {
+      if (evictedTo) await takeOverArchive(state, { ...context, isDryRun: true });
+      warnings.push(...(await carryOut(plan, state, context)));
+      warnings.push(...(await takeOverArchive(state, context)));
+    }
+    const { entries } = state;
+    const last = plan.cut - 1;
+    const time = last < 0 ? undefined : await entries.loadHeaders([last], () => entries.time(last));
+    const hadArchive = state.archiveFloor > 0 || context.from !== undefined;
+    return { ...plan, warnings, term, time, hadArchive };
+  } finally {
+    await state.close();
+  }
+}
+
+/** The plan of an earlier run of the same command. */
+function savedPlan({
+  path,
+  key,
+  isRevoked = false,
+}: Pick<Context, 'path' | 'key' | 'isRevoked'>): RecoveryPlan | undefined {
+  const { state, plan } = readState(path) ?? {};
+  const isSameKey = plan?.vkey === formatVkey(key);
+  if (!plan || (state === 'recovered' && !isSameKey)) return undefined;
+  if (isSameKey && plan.isRevoked === isRevoked) return plan;
+  throw new QedError('node-mismatch', `cannot recover ${path}: a recovery with other options has begun`, {
+    hint: `Finish it with the key ${plan.vkey}, ${plan.isRevoked ? 'with' : 'without'} --revoke. To revoke the old key afterwards, append "revoked" to its past line in the trust file.`,
+  });
+}
+
+function vkeyOf(path: string): string {
+  const vkey = (stateOf(path) === 'joining' ? undefined : (readState(path) ?? readIdentity(path)))?.vkey;
+  if (vkey !== undefined) return vkey;
+  throw new QedError('not-found', `cannot recover ${path}: it is not the data directory of a node`, {
+    hint: 'Check --path, or pass an archive with --from.',
+  });
+}
+
+function checkUnused({ trustRoot: { log, past }, key }: Pick<Context, 'trustRoot' | 'key'>): void {
+  for (const { name, publicKey } of [log, ...past.map(({ verifier }) => verifier)]) {
+    if (name !== key.name && !equalBytes(publicKey, key.publicKey)) continue;
+    throw usage(`cannot recover: the origin or key of ${name} cannot be reused`, {
+      hint: 'Create a key with qed generate keypair --origin NEW_ORIGIN, and update --private-key and --origin.',
+    });
+  }
+}
+
+/** The trust file may list the new key too, and no note opens under a list with duplicates. */
+function otherKeys({ trustRoot, key }: Pick<Context, 'trustRoot' | 'key'>): Verifier[] {
+  return keysOf(trustRoot).filter(({ name }) => name !== key.name);
+}
+
+function requireConsent(risks: readonly string[], { acceptsDataLoss, isDryRun, source }: Context): void {
+  if (risks.length === 0 || acceptsDataLoss || isDryRun) return;
+  throw usage(`--accept-data-loss is required: ${risks.join('; ')}`, {
+    hint: source
+      ? `${source.path} is damaged. See what can be kept with --dry-run. Without a better copy, add --accept-data-loss.`
+      : 'Compare your sources with --dry-run. For a planned change, remove the other members first.',
+  });
+}
+
+function isRevokedKey(vkey: string, { trustRoot, isRevoked = false }: Context): boolean {
+  if (trustRoot.next && formatVkey(trustRoot.next) === vkey) return isRevoked;
+  return lineOf(trustRoot, vkey)?.isRevoked ?? isRevoked;
+}
+
+function headRequired(): QedError {
+  return usage('cannot recover: a revoked key does not authenticate an archive', {
+    hint: 'Pass --from with --head, a checkpoint that your own auditor has verified.',
+  });
+}
+
+async function restoreArchive(files: Files, context: Context): Promise<void> {
+  const { raftPath, head, trustRoot } = context;
+  requireConsent([FROM_ARCHIVE], context);
+  const hasLog = await hasWal(raftPath);
+  if (hasLog) await checkEmptyLog(context);
+  const { key: log, size } = openHead(trustRoot, head ?? (await readCheckpoint(files)), 'stored');
+  // The restore itself refuses an empty source.
+  if (size > 0) checkCut(`from ${files.name}`, { size, wasArchived: false }, context);
+  if (isRevokedKey(formatVkey(log), context) && head === undefined) throw headRequired();
+  const leavesSegments = context.cacheBytes !== undefined && context.archive?.name === files.name;
+  const lacksManifest = isArchiveFiles(files) && !(await files.store.get(MANIFEST));
+  const source = lacksManifest ? (await discoverArchive(files.store, log, head)).files : files;
+  const { skipped, lost } = await restoreForRecovery({
+    ...context,
+    tables: TABLES,
+    files: source,
+    log,
+    hash,
+    async checkHistory(signed) {
+      await context.checkHistory?.(signed);
+      // No later check precedes the restore's first write.
+      if (hasLog) await discardEmptyLog(context);
+    },
+    method: head === undefined ? { kind: 'snapshot', leavesSegments } : { kind: 'replay', head },
+  });
+  for (const reason of skipped) context.onSkippedSnapshot?.(reason);
+  if (lost.length > 0) context.onGaps?.(lost);
+}
+
+/** A start on a new disk may have left a log without entries, which a restore can replace. */
+async function checkEmptyLog(context: Context): Promise<void> {
+  const { path, raftPath } = context;
+  const isEmpty = async (scratch: ScratchCopy): Promise<boolean> =>
+    engineOf(path) === 'embedded' &&
+    (await findDamage(scratch, context)) === undefined &&
+    (await measure(scratch, context)).size === 0;
+  const refusal = (cause?: unknown) =>
+    new QedError('node-mismatch', `cannot recover from an archive: ${raftPath} contains the WAL of a node`, {
+      hint: 'Keep that data, and pass an empty --path, and an empty --raftpath if you use one. If the node may have later events than the archive, first try --dry-run without --from.',
+      cause,
+    });
+  const mayReplace = await withScratchCopy(context, isEmpty).catch((cause: unknown) => {
+    throw hasCode(cause, 'store-locked') ? cause : refusal(cause);
+  });
+  if (!mayReplace) throw refusal();
+  await checkOnlyWal(raftPath);
+}
+
+/** Key files stay. The recovered node deletes what is set aside. */
+async function discardEmptyLog(context: Context): Promise<void> {
+  await setAside(context, context.now());
+  for (const name of ['outbox', 'node.json'])
+    await rm(join(context.path, name), { recursive: true, force: true });
+}
+
+function checkSettled(state: StateMachine, { path }: Context): void {
+  if (state.divergence) throw state.divergence;
+  if (state.isImporting)
+    throw new QedError('node-mismatch', `cannot recover ${path}: the node stopped during a catch-up`, {
+      hint: 'Recover another node, or use --from with an archive.',
+    });
+}
+
+async function planRecovery(state: StateMachine, vkey: string, context: Context, copied: Copied | undefined) {
+  const { path, source, trustRoot, key, acceptsDataLoss = false, isRevoked = false } = context;
+  checkSettled(state, context);
+  // The data may have shown that the standby key is spent.
+  checkUnused(context);
+  const archive = context.from ?? (context.archive && archiveFiles(context.archive));
+  const heads = copied?.heads ?? (await fetchHeads(trustRoot, { ...context, archive }));
+  const checkTree = async (): Promise<string[]> => [
+    ...(await checkLineage(trustRoot, vkey, treeOf(state))),
+    ...(await checkHeads(heads, treeOf(state))),
+  ];
+  // Also before the WAL is applied, so that a wrong trust file leaves the node unchanged.
+  await checkTree();
+  await checkEarlierKeys(trustRoot, state);
+  const { risks, term } = copied
+    ? { risks: [...copied.risks, ...(await scanData(state, context.now(), copied.erased))], term: undefined }
+    : await drainEngine(state, vkey, context);
+  const wasArchived = copied?.wasArchived ?? state.archiveFloor > 0;
+  checkCut(
+    source?.path ?? path,
+    { size: state.balloon.size, wasArchived: wasArchived && !context.from },
+    context,
+  );
+  if (context.from || stateOf(source?.path ?? path) === 'read-only') risks.push(FROM_ARCHIVE);
+  const warnings = [...new Set([...risks, ...(await checkTree())])].map(
+    source?.scratch.withOriginalPaths ?? String,
+  );
+  requireConsent(warnings, context);
+  if (!copied && (acceptsDataLoss || warnings.length > 0))
+    warnings.push(...(await scanData(state, context.now())));
+  const { size, rootAt } = treeOf(state);
+  const plan: RecoveryPlan = {
+    previousVkey: formatVkey(trustRoot.log),
+    vkey: formatVkey(key),
+    cut: size,
+    acceptsDataLoss,
+    isRevoked,
+    trust: continueTrust(context.trust, key, { size, root: await rootAt(size) }, isRevoked),
+    warnings,
+    ...(copied && { notes: copied.notes, erasures: copied.erasures }),
+  };
+  return { plan, term };
+}
+
+/** Applies the node's remaining records. Returns the reasons why its cluster may have had more. */
+async function drainEngine(
+  state: StateMachine,
+  vkey: string,
+  context: Context,
+): Promise<{ readonly risks: string[]; readonly term?: number }> {
+  const { path, raftPath, disk, etcd } = context;
+  const registration = await readRegistration(path);
+  if (registration)
+    return { risks: await checkEtcd(etcd, parseVkey(vkey).name, registration, state.position) };
+  if (engineOf(path) === undefined) return { risks: [] };
+  const wal = await openWal({ directory: raftPath, disk, random: randomBytes });
+  try {
+    const stopped = readStoppedWal(wal, readIdentity(path)!.nodeId, state.position);
+    const risks = stopped.isOnlyVoter ? [] : ['the cluster has other members'];
+    requireConsent(risks, context);
+    // A follower learns of a commit after the client does, so the whole WAL is kept. The old
+    // cluster may not have committed all of it, so this node can no longer return there.
+    if (!stopped.isOnlyVoter && stopped.commitIndex < stopped.last.index)
+      await writeState(path, { state: 'recovering', vkey });
+    await applyWal(stopped, state);
+    return { risks, term: stopped.last.term };
+  } finally {
+    await wal.close();
+  }
+}
+
+async function applyWal(wal: StoppedWal, state: StateMachine): Promise<void> {
+  for (const records of wal.records(state.position, wal.last.index)) {
+    for (let at = 0; at < records.length;) at += await state.applyAll(records.slice(at));
+    await state.flush();
+  }
+  state.skipTo(wal.last.index);
+  await state.flush({ durable: true });
+}
+
+/** Returns warnings. */
+async function carryOut(plan: RecoveryPlan, state: StateMachine, context: Context): Promise<string[]> {
+  const { path, raftPath, key, now } = context;
+  const { trust, warnings: _, notes: __, erasures = [], ...event } = plan;
+  await writeState(path, { state: 'recovering', vkey: plan.vkey, plan });
+  await writeFileAtomic(join(path, 'trust.txt'), trust);
+  if (state.balloon.size === plan.cut)
+    await append(state, systemRequest(hash, recoveryEvent, { ...event, salt: randomSeed() }), now());
+  // The lost events may include revocations.
+  const suspension = plan.acceptsDataLoss && suspensionOf(state.view);
+  if (suspension)
+    await append(state, systemRequest(hash, credentialEvent, { ...suspension, salt: randomSeed() }), now());
+  const warnings = await repeatErasures(state, erasures, now());
+  // Durable, and a new cluster starts with an empty table of records.
+  await state.finishImport(state.position, []);
+  await removeWal(raftPath);
+  await rm(etcdFolder(path), { recursive: true, force: true });
+  await changeLogKey(path, key);
+  await writeState(path, { state: 'recovered', vkey: plan.vkey, plan });
+  return warnings;
+}
+
+/** A failure is only a warning if the node has all events, and so can fill a new location. */
+async function takeOverArchive(
+  state: StateMachine,
+  { archive, needsArchive, signer, key, trustRoot, isDryRun = false }: Context,
+): Promise<string[]> {
+  if (!archive) return [];
+  const tree = treeOf(state);
+  try {
+    await handOverArchive(archive, {
+      signer,
+      oldKeys: otherKeys({ key, trustRoot: { ...trustRoot, next: undefined } }),
+      isDryRun,
+      floor: state.archiveFloor,
+      isPrefix: async ({ size, root }) => size <= tree.size && equalBytes(await tree.rootAt(size), root),
+    });
+    return [];
+  } catch (error) {
+    if (!(error instanceof QedError)) throw error;
+    const message = `the new key has not taken over the archive: ${error.message}`;
+    if (needsArchive)
+      throw new QedError(error.code, message, {
+        hint: `${error.hint ?? 'Repeat this command.'} To continue without that archive, pass a new location as --archive.`,
+      });
+    if (state.sealed.evictedEnd === 0)
+      return [`${message}. Repeat this command, if necessary with a new --archive`];
+    throw new QedError(error.code, message, {
+      hint: `${error.hint ?? 'Repeat this command.'} This node needs the archive for its evicted events.`,
+    });
+  }
+}
+
+async function append(state: StateMachine, request: AppendRequest, time: number): Promise<void> {
+  const isAppended = await applyRecord(state, { time, requests: [request] });
+  assert(isAppended, 'cannot recover: a system event was not appended');
+}

@@ -1,0 +1,44 @@
+// Publishes state snapshots while this node writes the archive.
+import { type ArchiveWriter } from '../../archive/publish/archive-writer.ts';
+import {
+  isSnapshotDue,
+  publishSnapshot,
+  SnapshotTooLarge,
+  type SnapshotLimits,
+} from '../../archive/snapshots.ts';
+import { backoffMs } from '../../../core/base/retry.ts';
+import { repeat, sleep } from '../../../core/base/sleep.ts';
+import { type BackgroundTask, type NodeContext } from '../node.ts';
+
+const BACKOFF_MS_MAX = 6 * 3_600_000;
+
+export function startSnapshots(
+  writer: ArchiveWriter,
+  { state, health, logger }: Pick<NodeContext, 'state' | 'health' | 'logger'>,
+  everyMs: number,
+  limits?: SnapshotLimits,
+): BackgroundTask {
+  let failures = 0;
+  let isTooLarge = false;
+
+  async function round(signal: AbortSignal): Promise<void> {
+    const { contents } = writer;
+    if (isTooLarge || !contents || !health.status().isStateUsable) return;
+    if (!isSnapshotDue(contents, state.sealed.segmentLength)) return;
+    try {
+      await publishSnapshot(writer, state, { pollMs: everyMs, signal, limits });
+      failures = 0;
+    } catch (error) {
+      if (signal.aborted) return;
+      if (error instanceof SnapshotTooLarge) {
+        isTooLarge = true;
+        logger.error({ err: error }, 'the state is too large for a snapshot; this node publishes no more');
+        return;
+      }
+      logger.warn({ err: health.reportReadError(error) }, 'could not publish a state snapshot');
+      await sleep(backoffMs(failures++, { initialMs: everyMs, maxMs: BACKOFF_MS_MAX }), signal);
+    }
+  }
+
+  return { close: repeat(everyMs, round) };
+}

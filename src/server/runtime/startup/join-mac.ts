@@ -1,0 +1,52 @@
+// Mutual authentication for joins. Each side proves possession of the log key with an HMAC under a
+// dedicated secret derived from it, so a MAC cannot be mistaken for a log signature. The joining
+// node's nonce binds the response to its request.
+import { createHmac, timingSafeEqual, type KeyObject } from 'node:crypto';
+import { decodeHex } from '../../../core/crypto/encoding.ts';
+import { formatJson, type JoinResponse, type NodeRecord } from '../../consensus/peers/members.ts';
+
+export interface JoinMac {
+  /** The MAC of a join request. Like that of the response, it has 64 hex digits. */
+  readonly ofRequest: (nonce: string, record: NodeRecord, keepsEvents?: boolean) => string;
+  readonly ofResponse: (nonce: string, response: JoinResponse) => string;
+}
+
+const MAC_BYTES = 32;
+
+function secretOf(logKey: KeyObject): Uint8Array {
+  return createHmac('sha256', logKey.export({ format: 'der', type: 'pkcs8' }))
+    .update('qed join v1')
+    .digest();
+}
+
+/** Authenticates the values in etcd. */
+export function createByteMac(logKey: KeyObject) {
+  const secret = secretOf(logKey);
+  return (purpose: string, content: Uint8Array) =>
+    createHmac('sha256', secret).update(`etcd ${purpose}\n`).update(content).digest();
+}
+
+export function createJoinMac(logKey: KeyObject): JoinMac {
+  const secret = secretOf(logKey);
+  const mac = (what: string, nonce: string, content: unknown): string =>
+    createHmac('sha256', secret)
+      .update(`${what}\n${nonce}\n${formatJson(content)}`)
+      .digest('hex');
+  return {
+    ofRequest: (nonce: string, record: NodeRecord, keepsEvents?: boolean) =>
+      mac('request', nonce, [...fieldsOf(record), keepsEvents ?? null]),
+    ofResponse: (nonce: string, { id, members }: JoinResponse) =>
+      mac('response', nonce, [id, members.map((member) => [member.id, ...fieldsOf(member)])]),
+  };
+}
+
+/** Compares in constant time. */
+export function macEquals(found: string, wanted: string): boolean {
+  const bytes = decodeHex(found, MAC_BYTES);
+  return bytes !== undefined && timingSafeEqual(bytes, Buffer.from(wanted, 'hex'));
+}
+
+/** Returns the fields in a fixed order. */
+function fieldsOf({ nodeId, nodeKey, raftAddr, httpAddr, mgmtAddr }: NodeRecord): readonly unknown[] {
+  return [nodeId, nodeKey, raftAddr, httpAddr, mgmtAddr];
+}

@@ -1,0 +1,182 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { silent } from '../../../../testutils/fixtures/silent-logger.ts';
+import { withTempDir } from '../../../../testutils/fixtures/temp.ts';
+import { createRouter, type PeerRouter } from '../../consensus/peers/peer-call.ts';
+import { encodeHex } from '../../../core/crypto/encoding.ts';
+import { nativeDigest } from '../../../core/crypto/hash-node.ts';
+import { PEER_API } from '../peer-api.ts';
+import { KEYS_MAX, mergeKeyLists, NO_KEYS } from './key-list.ts';
+import { openTokenKeys, type TokenKeysOptions } from './token-keys.ts';
+
+const HOUR = 3_600_000;
+const DIGEST = nativeDigest('claims');
+let now: number;
+
+beforeEach(() => {
+  now = Date.UTC(2030, 0);
+  jest.spyOn(Date, 'now').mockImplementation(() => now);
+});
+afterEach(() => jest.restoreAllMocks());
+
+/** Members that call each other directly. One without a router is down. */
+function clusterOf(...names: string[]) {
+  const recordOf = (nodeId: string) => ({ nodeId, nodeKey: nativeDigest(nodeId) });
+  const routers = new Map<string, PeerRouter>();
+  const peerOf = (nodeId: string) => ({
+    nodeId,
+    async fetch(path: string) {
+      cluster.calls++;
+      return (await routers.get(nodeId)?.(path)) ?? Promise.reject(new Error('down'));
+    },
+  });
+  async function open(name: string, more: Partial<TokenKeysOptions> = {}) {
+    const keys = await openTokenKeys({
+      path: undefined,
+      self: recordOf(name),
+      members: () => names.map(recordOf),
+      peers: () => names.filter((other) => other !== name).map(peerOf),
+      clusterVersion: (): number => cluster.version,
+      linearize: () => Promise.resolve(),
+      logger: silent,
+      ...more,
+    });
+    routers.set(name, createRouter(keys.routes!));
+    return keys;
+  }
+  const cluster = { version: 5, calls: 0, routers, open };
+  return cluster;
+}
+
+it('accepts each signature until its token expires, and no key for more than two hours', async () => {
+  const a = await clusterOf('a').open('a');
+  const issued = [];
+  for (let step = 0; step < 20; step++, now += HOUR / 4) {
+    issued.push({ at: now, signature: await a.sign(DIGEST, now + HOUR) });
+    for (const { at, signature } of issued) {
+      if (now < at + HOUR) expect(await a.accepts(DIGEST, signature)).toBe(true);
+      if (now >= at + 2 * HOUR) expect(await a.accepts(DIGEST, signature)).toBe(false);
+    }
+  }
+  expect(new Set(issued.map(({ signature }) => signature!.key)).size).toBe(4);
+});
+
+it('signs without a leader once the cluster is upgraded', async () => {
+  const a = await clusterOf('a', 'b').open('a', { linearize: () => Promise.reject(new Error('no leader')) });
+  expect(await a.accepts(DIGEST, await a.sign(DIGEST, now + HOUR))).toBe(true);
+});
+
+it('drops a key that was drawn while the clock was ahead', async () => {
+  const a = await clusterOf('a').open('a');
+  const early = await a.sign(DIGEST, now + HOUR);
+  now -= 24 * HOUR;
+  expect(await a.accepts(DIGEST, early)).toBe(false);
+  expect(await a.accepts(DIGEST, await a.sign(DIGEST, now + HOUR))).toBe(true);
+});
+
+it('learns a key from any peer while its issuer hangs, with one call for all requests', async () => {
+  const cluster = clusterOf('a', 'b', 'c');
+  await cluster.open('b');
+  const signature = await (await cluster.open('a')).sign(DIGEST, now + HOUR);
+  cluster.routers.set('a', () => new Promise(() => undefined));
+  const c = await cluster.open('c');
+  cluster.calls = 0;
+  expect(await Promise.all([1, 2, 3].map(() => c.accepts(DIGEST, signature)))).toEqual([true, true, true]);
+  expect(await c.accepts(nativeDigest('other claims'), signature)).toBe(false);
+  expect(await c.accepts(DIGEST, { ...signature!, value: '!'.repeat(86) })).toBe(false);
+  expect(cluster.calls).toBe(2);
+});
+
+it('issues tokens although its file is corrupt or cannot be written', () =>
+  withTempDir(async (directory) => {
+    writeFileSync(join(directory, 'corrupt'), '{"keys":[');
+    const warn = jest.spyOn(silent, 'warn');
+    for (const name of ['corrupt', 'missing/file']) {
+      const a = await clusterOf('a').open('a', { path: join(directory, name) });
+      expect(await a.accepts(DIGEST, await a.sign(DIGEST, now + HOUR))).toBe(true);
+    }
+    expect(warn.mock.calls.map((logged) => logged.at(-1))).toEqual([expect.stringContaining('cannot write')]);
+  }));
+
+it('keeps the newest keys that fit a response, and lets no peer prolong one', () => {
+  const keys = Array.from({ length: KEYS_MAX + 1 }, (_, age) => {
+    const publicKey = encodeHex(nativeDigest(String(age)));
+    return { publicKey, nodeKey: publicKey, expiresAt: now + HOUR - age };
+  });
+  const list = mergeKeyLists(NO_KEYS, { ...NO_KEYS, keys }, now);
+  expect(list.keys).toEqual(keys.slice(0, -1));
+  expect(JSON.stringify(list).length).toBeLessThan(PEER_API.tokenKeys.limits.bytesMax);
+  const prolonged = { keys: [{ ...keys[0]!, expiresAt: now + 2 * HOUR }], unsignedUntil: now + 2 * HOUR };
+  expect(mergeKeyLists(list, prolonged, now)).toEqual(list);
+});
+
+describe('a token without a signature', () => {
+  it.each([0, 4])('works during an upgrade from version %i, and for an hour after it', (version) =>
+    withTempDir(async (directory) => {
+      const path = join(directory, 'keys');
+      const cluster = clusterOf('a', 'b');
+      cluster.version = version;
+      const a = await cluster.open('a', { path });
+      const task = a.start!();
+      now += 48 * HOUR;
+      expect(await a.sign(DIGEST, now + HOUR)).toBeUndefined();
+      expect(await a.accepts(DIGEST, undefined)).toBe(true);
+      expect(cluster.calls).toBe(0);
+      cluster.version = 5;
+      await task.close();
+
+      now += HOUR - 1;
+      const nodes = [await cluster.open('a', { path }), await cluster.open('b')];
+      for (const node of nodes) expect(await node.accepts(DIGEST, undefined)).toBe(true);
+      now += 1;
+      for (const node of nodes) expect(await node.accepts(DIGEST, undefined)).toBe(false);
+    }),
+  );
+
+  it.each([
+    ['works on an upgraded', 4, true],
+    ['is rejected by a new or restored', 0, false],
+  ])('%s single node', async (_, version, isAccepted) => {
+    const a = await clusterOf('a').open('a', { clusterVersion: () => version });
+    expect(await a.sign(DIGEST, now + HOUR)).toBeDefined();
+    expect(await a.accepts(DIGEST, undefined)).toBe(isAccepted);
+  });
+
+  it('is rejected by a new member that has not replayed the upgrade yet', async () => {
+    const cluster = clusterOf('a', 'b');
+    cluster.version = 0;
+    const cutOff = await cluster.open('a', { linearize: () => Promise.reject(new Error('no leader')) });
+    const behind = await cluster.open('b', { linearize: () => Promise.resolve(void (cluster.version = 5)) });
+    cluster.version = 4;
+    expect(await cutOff.accepts(DIGEST, undefined)).toBe(false);
+    expect(await behind.accepts(DIGEST, undefined)).toBe(false);
+  });
+
+  it('stays rejected when a member starts with a state from before the upgrade', async () => {
+    const cluster = clusterOf('a', 'b');
+    const current = await cluster.open('a');
+    let applied = 4;
+    const behind = await cluster.open('b', {
+      clusterVersion: () => applied,
+      linearize: () => Promise.resolve(void (applied = 5)),
+    });
+    const task = behind.start!();
+    const whileBehind = await behind.accepts(DIGEST, undefined);
+    applied = 5;
+    await task.close();
+    expect(await current.accepts(DIGEST, undefined)).toBe(false);
+    expect(await behind.accepts(DIGEST, undefined)).toBe(false);
+    expect(whileBehind).toBe(false);
+  });
+
+  it('works on every member at once after an upgrade during which no token was used', async () => {
+    const cluster = clusterOf('a', 'b');
+    cluster.version = 4;
+    const task = (await cluster.open('a')).start!();
+    await new Promise(setImmediate);
+    cluster.version = 5;
+    const isAccepted = await (await cluster.open('b')).accepts(DIGEST, undefined);
+    await task.close();
+    expect(isAccepted).toBe(true);
+  });
+});

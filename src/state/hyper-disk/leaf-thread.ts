@@ -1,5 +1,0 @@
-// The thread that writes leaf files.
-import { serve } from '../../base/workers.ts';
-import { writeParts } from './leaf-io.ts';
-
-serve(writeParts);
