@@ -33,11 +33,11 @@ it('the image, the systemd unit and the scale guide give the allocator the same 
 
 it('each alert has a runbook section', () => {
   const rules = readRules();
-  const page = readFileSync(join(ROOT, 'docs/guides/operations.md'), 'utf8');
+  const page = readFileSync(join(ROOT, 'docs/reference/alerts.md'), 'utf8');
   const headings = Array.from(page.matchAll(/^#+ (Qed\w+)\n\n\S/gm), ([, name]) => name!);
   expect(headings).toEqual(rules.map(({ alert }) => alert));
   for (const { alert, annotations } of rules)
-    expect(annotations.runbook).toBe(`docs/guides/operations.md#${alert.toLowerCase()}`);
+    expect(annotations.runbook).toBe(`docs/reference/alerts.md#${alert.toLowerCase()}`);
 });
 
 it.each([
