@@ -19,7 +19,7 @@ import { until } from '../testutils/fixtures/wait-until.ts';
 
 async function openLog(cluster: TestCluster) {
   const file = (name: string): string => join(cluster.path, name);
-  let server = await cluster.start('a', { storePayloads: true });
+  let server = await cluster.start('a');
   const { vkey } = server.node.identity.signer;
   const next = createKeyFiles(file('next.pem'), { name: 'log/2', type: LOG_KEY }).vkey;
   writeFileSync(file('old'), vkey);
@@ -43,7 +43,7 @@ async function openLog(cluster: TestCluster) {
     async cut() {
       await cluster.stop(server);
       await cluster.copy('a');
-      server = await cluster.start('a', { storePayloads: true });
+      server = await cluster.start('a');
     },
     async recover() {
       await cluster.stop(server);
@@ -51,7 +51,7 @@ async function openLog(cluster: TestCluster) {
       const ran = await qed('recover --trust @old -y @next.pem -p @a --accept-data-loss');
       expect(ran).toMatchObject({ exitCode: 0 });
       writeFileSync(file('new'), ran.out);
-      server = await cluster.start('a', { storePayloads: true, logKeyPath: file('next.pem') });
+      server = await cluster.start('a', { logKeyPath: file('next.pem') });
     },
     async texts(prefix: string) {
       const client = createClient({

@@ -6,7 +6,7 @@ import { parseManifest } from '../../src/server/archive/manifest.ts';
 import { encodeUtf8 } from '../../src/core/crypto/encoding.ts';
 import { createCosigner } from '../../src/core/crypto/signer.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
-import { add, withTestCluster, type TestCluster } from '../../testutils/fixtures/servers.ts';
+import { add, addDigest, withTestCluster, type TestCluster } from '../../testutils/fixtures/servers.ts';
 import { keyOfSeed } from '../../testutils/fixtures/signed-log.ts';
 import { filesContaining } from '../../testutils/fixtures/files-containing.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
@@ -18,16 +18,16 @@ const KEY = '-k key-of-the-operator';
 const success = (payloads: object) => ({ exitCode: 0, verified: true, payloads });
 const incomplete = (code: string) => ({ exitCode: 2, verified: false, error: { code } });
 
-async function startLog({ path, start }: TestCluster, storePayloads = true) {
+async function startLog({ path, start }: TestCluster, sendsPayloads = true) {
   const store = openDirectory(join(path, 'archive'));
-  const server = await start('log', { storePayloads, archive: { store, everyMs: 20 } });
+  const server = await start('log', { archive: { store, everyMs: 20 } });
   const url = `http://${server.addresses.httpAddr}`;
   const published = () =>
     until('the log is archived', async () => {
       const manifest = await store.get('manifest');
       return manifest !== undefined && parseManifest(manifest.bytes).size === server.node.reader.version! + 1;
     });
-  for (const event of ['one', 'two', 'three']) await add(server, event);
+  for (const event of ['one', 'two', 'three']) await (sendsPayloads ? add : addDigest)(server, event);
   await published();
   /** In the command line, `~` is the test's directory. */
   const text = (line: string) =>

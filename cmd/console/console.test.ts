@@ -50,14 +50,14 @@ it('keeps the events of a tenant apart', () =>
     expect((await run(log, ['find a'])).out).toBe('0 events, verified, by the index\n');
   }));
 
-it('is incomplete on a digest-only log unless it sends only digests', () =>
+it('is incomplete on a log that drops payloads, unless it sends only digests', () =>
   withMemoryServer(
     async (log) => {
       const { err, exitCode } = await run(log, ['add_log a b']);
-      expect([exitCode, err]).toEqual([2, expect.stringContaining('--no-send-payloads')]);
+      expect([exitCode, err]).toEqual([2, expect.stringContaining('dropped the payload')]);
       expect((await run(log, ['add_log a b'], '--no-send-payloads')).exitCode).toBe(0);
     },
-    { storePayloads: false },
+    { dropsPayloads: true },
   ));
 
 it('describes the same node each time', () =>

@@ -54,106 +54,101 @@ async function withVictoriaLogs(directory: string, work: (url: string, query: Qu
 itWith('victoria-logs', 'go install github.com/VictoriaMetrics/VictoriaLogs/app/victoria-logs@v1.52.2')(
   'delivers every event to VictoriaLogs, past an erased one and a SIGKILL',
   () =>
-    withTestServer(
-      async ({ url, vkey, directory }) => {
-        const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
-        const log = ['-e', url, '-k', API_KEY, '--vkey', vkey];
-        const payment = await client.add(
-          `{"time":"${OLD_TIME}","user":{"name":"zoë"},"id":9007199254740993,"debt":-5,"rate":0.25,"ok":false,"to":[1,"a"]}`,
-          { tenant: 'acme', labels: ['account:42', 'kind:payment'] },
-        );
-        const secret = await client.add({ user: 'bob' });
-        const forger = await client.add({ qed: { checkpoint: 'forged' } });
-        const events = Array.from({ length: EVENTS }, (_, n) => ({
-          n,
-          outcome: n % 600 ? 'success' : 'denied',
-        }));
-        const { versions } = await client.addBulk([...events, 'plain text', '', Uint8Array.of(0xff), 'null']);
-        const large: number[] = [];
-        // At and beyond the limits at which VictoriaLogs acknowledges and drops a record.
-        for (const event of [
-          ...[126, 127].map((length) => ({ a: { ['k'.repeat(length)]: 1 } })),
-          ...[900, 1_001].map((length) => Object.fromEntries(Array.from({ length }, (_, i) => [i, []]))),
-          ...[190_000, 1_000_000].map((length) => ({ a: [`"${'\x7f'.repeat(length)}`] })),
-          new Uint8Array(2 ** 20).fill(0xff),
-        ])
-          large.push((await client.add(event)).version);
-        const erase = ['erase', '--query', 'bob', '--reason', 'request', '--yes'];
-        expect(await runQed([...erase, ...log])).toMatchObject({ exitCode: 0 });
+    withTestServer(async ({ url, vkey, directory }) => {
+      const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
+      const log = ['-e', url, '-k', API_KEY, '--vkey', vkey];
+      const payment = await client.add(
+        `{"time":"${OLD_TIME}","user":{"name":"zoë"},"id":9007199254740993,"debt":-5,"rate":0.25,"ok":false,"to":[1,"a"]}`,
+        { tenant: 'acme', labels: ['account:42', 'kind:payment'] },
+      );
+      const secret = await client.add({ user: 'bob' });
+      const forger = await client.add({ qed: { checkpoint: 'forged' } });
+      const events = Array.from({ length: EVENTS }, (_, n) => ({
+        n,
+        outcome: n % 600 ? 'success' : 'denied',
+      }));
+      const { versions } = await client.addBulk([...events, 'plain text', '', Uint8Array.of(0xff), 'null']);
+      const large: number[] = [];
+      // At and beyond the limits at which VictoriaLogs acknowledges and drops a record.
+      for (const event of [
+        ...[126, 127].map((length) => ({ a: { ['k'.repeat(length)]: 1 } })),
+        ...[900, 1_001].map((length) => Object.fromEntries(Array.from({ length }, (_, i) => [i, []]))),
+        ...[190_000, 1_000_000].map((length) => ({ a: [`"${'\x7f'.repeat(length)}`] })),
+        new Uint8Array(2 ** 20).fill(0xff),
+      ])
+        large.push((await client.add(event)).version);
+      const erase = ['erase', '--query', 'bob', '--reason', 'request', '--yes'];
+      expect(await runQed([...erase, ...log])).toMatchObject({ exitCode: 0 });
 
-        await withVictoriaLogs(join(directory, 'victoria'), async (receiver, query) => {
-          const feed = (to: string, ...more: string[]) => {
-            const flags = ['--cursor', join(directory, 'cursor'), '--format', 'otlp', '--post', to, ...more];
-            return spawn(process.execPath, [...programArgs('qed'), 'feed', ...flags, ...log], {
-              env: { ...process.env, XDG_CONFIG_HOME: directory },
-              stdio: 'ignore',
-              timeout: 60_000,
-            });
-          };
-          // The feed dies after VictoriaLogs has stored its second batch, before the response.
-          let requests = 0;
-          const relay = createServer((request, response) => {
-            void buffer(request).then(async (body) => {
-              const headers = { 'content-type': request.headers['content-type']! };
-              const { status } = await fetch(receiver, { method: 'POST', headers, body });
-              if (++requests < 2) response.writeHead(status).end();
-              else first.kill('SIGKILL');
-            });
+      await withVictoriaLogs(join(directory, 'victoria'), async (receiver, query) => {
+        const feed = (to: string, ...more: string[]) => {
+          const flags = ['--cursor', join(directory, 'cursor'), '--format', 'otlp', '--post', to, ...more];
+          return spawn(process.execPath, [...programArgs('qed'), 'feed', ...flags, ...log], {
+            env: { ...process.env, XDG_CONFIG_HOME: directory },
+            stdio: 'ignore',
+            timeout: 60_000,
           });
-          await once(relay.listen(0, '127.0.0.1'), 'listening');
-          const first = feed(`http://127.0.0.1:${(relay.address() as AddressInfo).port}`);
-          expect(await once(first, 'exit').finally(() => relay.close())).toEqual([null, 'SIGKILL']);
-          const delivered = async () =>
-            (await query('* | uniq by (qed.version)'))
-              .map((row) => Number(row['qed.version']))
-              .sort((a, b) => a - b);
-          expect((await delivered()).length).toBeLessThan(EVENTS);
-
-          expect(await once(feed(receiver, '--once'), 'exit')).toEqual([0, null]);
-          const all = [payment.version, secret.version, forger.version, ...versions, ...large];
-          await until('all events are searchable', async () => (await delivered()).length >= all.length);
-          expect(await delivered()).toEqual(all);
-          expect(await query('qed.tenant:=acme qed.labels:"account:42" user.name:=zoë')).toMatchObject([
-            {
-              _time: OLD_TIME,
-              _stream: '{service.name="qed"}',
-              id: '9007199254740993',
-              debt: '-5',
-              rate: '0.25',
-              ok: 'false',
-              to: '[1,"a"]',
-              'qed.version': String(payment.version),
-              'qed.digest': encodeHex(payment.eventDigest),
-              'qed.labels': '["account:42","kind:payment"]',
-            },
-          ]);
-          expect(await query('qed.payload_status:=erased')).toMatchObject([
-            { 'qed.version': String(secret.version) },
-          ]);
-          expect(await query('user:bob')).toEqual([]);
-          expect(await query('"plain text"')).toHaveLength(1);
-          await client.snapshot();
-          // The node renews its cosignature, so only the text before that line is constant.
-          const signed = (await client.head())!.checkpoint.split('— node0')[0]!;
-          const checkpoint: unknown = expect.stringContaining(signed);
-          const notes = await query('qed.checkpoint:* | uniq by (qed.checkpoint)');
-          expect(notes).not.toEqual([]);
-          for (const note of notes) expect(note).toEqual({ 'qed.checkpoint': checkpoint });
-          const alert = /expr: '(.*)'/.exec(GUIDE)![1]!;
-          expect(await query(alert.replace('>10', '>0'))).toMatchObject([{ denied: '3' }]);
-          expect(await query(alert)).toEqual([]);
-
-          const lines = new URL(/\/insert\/jsonline[^']*/.exec(GUIDE)![0], receiver).href;
-          const post = ['feed', 'forged', '--once', '--cursor', join(directory, 'lines'), '--post', lines];
-          expect(await runQed([...post, ...log])).toMatchObject({ exitCode: 0 });
-          await until('the line is searchable', async () => (await query('checkpoint:*')).length > 0);
-          expect(await query('checkpoint:*')).toMatchObject([
-            { checkpoint, 'event.qed.checkpoint': 'forged' },
-          ]);
+        };
+        // The feed dies after VictoriaLogs has stored its second batch, before the response.
+        let requests = 0;
+        const relay = createServer((request, response) => {
+          void buffer(request).then(async (body) => {
+            const headers = { 'content-type': request.headers['content-type']! };
+            const { status } = await fetch(receiver, { method: 'POST', headers, body });
+            if (++requests < 2) response.writeHead(status).end();
+            else first.kill('SIGKILL');
+          });
         });
-      },
-      { storePayloads: true },
-    ),
+        await once(relay.listen(0, '127.0.0.1'), 'listening');
+        const first = feed(`http://127.0.0.1:${(relay.address() as AddressInfo).port}`);
+        expect(await once(first, 'exit').finally(() => relay.close())).toEqual([null, 'SIGKILL']);
+        const delivered = async () =>
+          (await query('* | uniq by (qed.version)'))
+            .map((row) => Number(row['qed.version']))
+            .sort((a, b) => a - b);
+        expect((await delivered()).length).toBeLessThan(EVENTS);
+
+        expect(await once(feed(receiver, '--once'), 'exit')).toEqual([0, null]);
+        const all = [payment.version, secret.version, forger.version, ...versions, ...large];
+        await until('all events are searchable', async () => (await delivered()).length >= all.length);
+        expect(await delivered()).toEqual(all);
+        expect(await query('qed.tenant:=acme qed.labels:"account:42" user.name:=zoë')).toMatchObject([
+          {
+            _time: OLD_TIME,
+            _stream: '{service.name="qed"}',
+            id: '9007199254740993',
+            debt: '-5',
+            rate: '0.25',
+            ok: 'false',
+            to: '[1,"a"]',
+            'qed.version': String(payment.version),
+            'qed.digest': encodeHex(payment.eventDigest),
+            'qed.labels': '["account:42","kind:payment"]',
+          },
+        ]);
+        expect(await query('qed.payload_status:=erased')).toMatchObject([
+          { 'qed.version': String(secret.version) },
+        ]);
+        expect(await query('user:bob')).toEqual([]);
+        expect(await query('"plain text"')).toHaveLength(1);
+        await client.snapshot();
+        // The node renews its cosignature, so only the text before that line is constant.
+        const signed = (await client.head())!.checkpoint.split('— node0')[0]!;
+        const checkpoint: unknown = expect.stringContaining(signed);
+        const notes = await query('qed.checkpoint:* | uniq by (qed.checkpoint)');
+        expect(notes).not.toEqual([]);
+        for (const note of notes) expect(note).toEqual({ 'qed.checkpoint': checkpoint });
+        const alert = /expr: '(.*)'/.exec(GUIDE)![1]!;
+        expect(await query(alert.replace('>10', '>0'))).toMatchObject([{ denied: '3' }]);
+        expect(await query(alert)).toEqual([]);
+
+        const lines = new URL(/\/insert\/jsonline[^']*/.exec(GUIDE)![0], receiver).href;
+        const post = ['feed', 'forged', '--once', '--cursor', join(directory, 'lines'), '--post', lines];
+        expect(await runQed([...post, ...log])).toMatchObject({ exitCode: 0 });
+        await until('the line is searchable', async () => (await query('checkpoint:*')).length > 0);
+        expect(await query('checkpoint:*')).toMatchObject([{ checkpoint, 'event.qed.checkpoint': 'forged' }]);
+      });
+    }),
   180_000,
 );
 

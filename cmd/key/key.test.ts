@@ -56,35 +56,32 @@ it('lists, audits and warns about the expiry of a key, until it is renewed', () 
   }));
 
 it('reads and exports only the tenant of a bound key or token', () =>
-  withTestServer(
-    async (server) => {
-      const qed = commandsOf(server);
-      const key = await qed('key create app --tenant acme --scope append,read');
-      await qed('client add --event acme-1 --label a --label b', key);
-      await qed('client add --event acme-2 --label a', key);
-      await qed('client add --event globex-1 --label a --tenant globex');
-      const events = async (line: string, credential: string) =>
-        (await qed(line, credential)).match(/(?:acme|globex)-\d/g);
-      const file = join(server.directory, 'export');
-      const token = await qed('token create', key);
-      expect(await qed('client membership --event acme-1', key)).toContain('Exists: true');
-      await qed('client membership --event acme-1', token, 2);
-      for (const credential of [key, token]) {
-        expect(await events('search --order asc', credential)).toEqual(['acme-1', 'acme-2']);
-        expect(await events('search -n 1', credential)).toEqual(['acme-2']);
-        expect(await qed('search label:a label:b --count', credential)).toBe('1');
-        await qed('client get', credential);
-        await qed('retention show', credential);
-        rmSync(file, { force: true });
-        await qed(`search --save ${file}`, credential);
-        expect(await qed(`verify ${file} --json`, credential)).toContain('acme\\", by the given tenant key');
-      }
-      await qed(`client verify ${file} --tenant globex`, API_KEY, 1);
-      rmSync(file);
-      await qed(`search label:none --save ${file}`, key);
-      await qed(`client verify ${file}`, key);
-      await qed(`client verify ${file}`, API_KEY, 2);
-      expect(await events('search', await qed('token create --label b', key))).toEqual(['acme-1']);
-    },
-    { storePayloads: true },
-  ));
+  withTestServer(async (server) => {
+    const qed = commandsOf(server);
+    const key = await qed('key create app --tenant acme --scope append,read');
+    await qed('client add --event acme-1 --label a --label b', key);
+    await qed('client add --event acme-2 --label a', key);
+    await qed('client add --event globex-1 --label a --tenant globex');
+    const events = async (line: string, credential: string) =>
+      (await qed(line, credential)).match(/(?:acme|globex)-\d/g);
+    const file = join(server.directory, 'export');
+    const token = await qed('token create', key);
+    expect(await qed('client membership --event acme-1', key)).toContain('Exists: true');
+    await qed('client membership --event acme-1', token, 2);
+    for (const credential of [key, token]) {
+      expect(await events('search --order asc', credential)).toEqual(['acme-1', 'acme-2']);
+      expect(await events('search -n 1', credential)).toEqual(['acme-2']);
+      expect(await qed('search label:a label:b --count', credential)).toBe('1');
+      await qed('client get', credential);
+      await qed('retention show', credential);
+      rmSync(file, { force: true });
+      await qed(`search --save ${file}`, credential);
+      expect(await qed(`verify ${file} --json`, credential)).toContain('acme\\", by the given tenant key');
+    }
+    await qed(`client verify ${file} --tenant globex`, API_KEY, 1);
+    rmSync(file);
+    await qed(`search label:none --save ${file}`, key);
+    await qed(`client verify ${file}`, key);
+    await qed(`client verify ${file}`, API_KEY, 2);
+    expect(await events('search', await qed('token create --label b', key))).toEqual(['acme-1']);
+  }));

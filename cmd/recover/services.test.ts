@@ -38,7 +38,6 @@ function machineIn(cluster: TestCluster) {
       server = await cluster.start(`n${generation}`, {
         ...newKey(cluster, generation),
         archive,
-        storePayloads: true,
       });
       await until('the node is ready', () => isReady(server));
       const client = createClient({

@@ -53,7 +53,7 @@ async function startCluster(path: string): Promise<StartedNode[]> {
   createKeyFiles(join(path, 'log.pem'), { name: 'example.org/log', type: LOG_KEY });
   const management = `127.0.0.1:${await freePort()}`;
   const nodes = [
-    await startNode(path, 'node0', `--mgmt-addr ${management} --store-payloads`),
+    await startNode(path, 'node0', `--mgmt-addr ${management}`),
     await startNode(path, 'node1', `--mgmt-addr 127.0.0.1:0 --join-addr ${management}`),
     await startNode(path, 'node2', `--mgmt-addr 127.0.0.1:0 --join-addr ${management}`),
   ];

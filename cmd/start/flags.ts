@@ -6,6 +6,7 @@ import { type InferredOptionTypes } from 'yargs';
 import { readPassphrase } from '../cli/passphrase.ts';
 import { isEmbedOrigin, isLoopbackUrl } from '../../src/core/base/address.ts';
 import { memoryOption } from '../cli/memory-flag.ts';
+import { SEND_DIGESTS_HINT } from '../../src/server/consensus/send-digests-hint.ts';
 import { dialAddress } from '../../src/server/gossip/address.ts';
 import {
   hasKeys,
@@ -67,11 +68,8 @@ export const startOptions = {
     describe:
       'Stores and mirrors, comma-separated; URL/checkpoint is checked before the log signs, and qed status shows their alerts',
   },
-  'store-payloads': {
-    type: 'boolean',
-    describe: 'Store the payloads that this node receives; --no-store-payloads logs only their digests',
-    defaultDescription: 'as at the last start, in the joined cluster or in the restored log, else true',
-  },
+  // Declared only to refuse false. As an unknown variable, QED_STORE_PAYLOADS would be ignored.
+  'store-payloads': { type: 'boolean', hidden: true },
   ...logOption,
   ...inGroup('Settings of a new log (later, use qed rules set and qed retention set):', {
     preset: {
@@ -140,11 +138,8 @@ export const startOptions = {
     },
     'public-proofs': {
       type: 'boolean',
-      describe: 'Serve tiles and membership proofs without an API key, even with logged keys or tenants',
-    },
-    'public-payloads': {
-      type: 'boolean',
-      describe: 'Serve payloads, headers and label queries without an API key, unless the log has tenants',
+      describe:
+        'Serve tiles and membership proofs without an API key, even with a key file, logged keys or tenants',
     },
     'allow-unauthenticated': { type: 'boolean', describe: 'Allow non-loopback addresses without an API key' },
     'rate-limit': { type: 'number', describe: 'Maximum requests per second per client address' },
@@ -267,6 +262,10 @@ export type StartFlags = InferredOptionTypes<typeof startOptions>;
 
 /** The options that qed start and qed recover share. */
 export async function readNodeOptions(flags: StartFlags) {
+  if (flags['store-payloads'] === false)
+    throw usage('--no-store-payloads is not supported', {
+      hint: `${SEND_DIGESTS_HINT} Then remove this setting.`,
+    });
   return {
     path: flags.path,
     raftPath: readRaftPath(flags),
@@ -389,12 +388,11 @@ export function readAccess(flags: StartFlags, logger: Logger): Access {
     ...(file === undefined ? [] : readApiKeys(file)),
   ];
   const publicProofs = flags['public-proofs'] ?? false;
-  const publicPayloads = flags['public-payloads'] ?? false;
   const { 'denied-keys-file': denied } = flags;
   const deniedKeys = denied === undefined ? undefined : readDeniedKeys(denied);
   const hasKeyFile = file !== undefined;
   if (hasKeyFile && keys.length === 0) logger.warn(`${file} has no keys: only logged keys are accepted`);
-  return { keys, hasKeyFile, publicProofs, publicPayloads, deniedKeys };
+  return { keys, hasKeyFile, publicProofs, deniedKeys };
 }
 
 export function readListeners(

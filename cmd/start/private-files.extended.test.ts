@@ -26,9 +26,7 @@ it('creates private files in a world-readable directory', () =>
     const storeHttp = await address();
     const status = await address();
     const any = '127.0.0.1:0';
-    const node = start(
-      `start -p ${log} --store-payloads --gossip-addr off --http-addr ${http} --mgmt-addr ${any}`,
-    );
+    const node = start(`start -p ${log} --gossip-addr off --http-addr ${http} --mgmt-addr ${any}`);
     await waitForResponse(`http://${http}/healthcheck`);
     const headers = { 'content-type': 'application/json' };
     const body = '{"event":"a secret"}';

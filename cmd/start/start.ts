@@ -120,7 +120,6 @@ async function runServer(flags: StartFlags, context: ProcessContext): Promise<vo
   const stopped = waitForShutdown().then(() => stopping.abort());
   const starting = startServer({
     ...(await readNodeOptions(flags)),
-    storePayloads: flags['store-payloads'],
     initialSettings,
     recoveryHint: (log) => recoveryHint(log, flags),
     now: Date.now,

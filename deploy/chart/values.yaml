@@ -85,7 +85,7 @@ nodes:
   resources:
     requests: { cpu: 500m, memory: 2Gi }
     limits: { memory: 2Gi }
-  # Extra flags for `qed start`, such as --no-store-payloads.
+  # Extra flags for `qed start`, such as --log-requests.
   args: []
   # Extra environment variables, such as object store credentials.
   env: []

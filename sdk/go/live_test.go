@@ -27,7 +27,8 @@ import (
 //	QED_EVENTS     the number of events to add
 //	QED_TENANTS    a node, its vkey and an admin key. Its label "accounting" has an erased, a present
 //	               and an unstored payload. Its membership proofs are public
-//	QED_DIGEST_ONLY  a node that stores no payloads, and its vkey
+//	QED_DROPS_PAYLOADS
+//	               a dishonest node that stores no payloads, and its vkey
 
 func liveConfig(t *testing.T) Config {
 	t.Helper()

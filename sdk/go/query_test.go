@@ -167,8 +167,8 @@ func TestClock(t *testing.T) {
 	must(t, err)
 }
 
-func TestDigestOnlyLog(t *testing.T) {
-	config, ctx := otherLog(t, "QED_DIGEST_ONLY"), context.Background()
+func TestDroppedPayloads(t *testing.T) {
+	config, ctx := otherLog(t, "QED_DROPS_PAYLOADS"), context.Background()
 	added, err := connect(t, config).Add(ctx, []byte("x"))
 	wantCode(t, err, "payload-not-stored")
 	equal(t, added.IsStored, false)

@@ -189,7 +189,7 @@ func (q receiptQuery) checkComplete(added []Added, clock clock) error {
 	for i, one := range added {
 		if q.events[i].isPayloadSent && !one.IsStored {
 			err := fail("payload-not-stored", "version %d is logged, but its payload is not stored", one.Version)
-			return withHint(err, "Do not add it again. For a log that stores only digests, set Config.DigestsOnly.")
+			return withHint(err, "Do not add it again. A node or proxy dropped the payload: report it to the log operator.")
 		}
 	}
 	return nil

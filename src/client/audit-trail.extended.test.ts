@@ -23,7 +23,7 @@ const opened: TestApi[] = [];
 
 async function open(options: Parameters<typeof openTestApi>[0] = {}): Promise<void> {
   now = START;
-  api = await openTestApi({ storePayloads: true, now: () => now, ...options });
+  api = await openTestApi({ now: () => now, ...options });
   opened.push(api);
 }
 afterEach(async () => {

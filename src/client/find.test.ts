@@ -2,7 +2,7 @@ import { administrators, clientOf, postAs, withApi } from '../../testutils/fixtu
 import { openTestApi } from '../../testutils/fixtures/test-node.ts';
 
 it('says when a label query finds nothing for a name without a rule', async () => {
-  const api = await openTestApi({ storePayloads: true, api: { access: administrators('k') } });
+  const api = await openTestApi({ api: { access: administrators('k') } });
   const client = clientOf(api, { apiKey: 'k', tenant: 'acme' });
   async function notesOf(label: string) {
     const found = client.findByLabel(label);

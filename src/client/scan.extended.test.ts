@@ -43,7 +43,7 @@ async function versionsOf(events: AsyncIterable<{ version: number }>): Promise<n
 const ALL = Array.from({ length: COUNT }, (_, version) => version);
 
 beforeAll(async () => {
-  api = await openTestApi({ storePayloads: true });
+  api = await openTestApi();
   await connect().client.addBulk(ALL.map((version) => `event ${version}`));
 });
 afterAll(() => api.close());

@@ -14,7 +14,6 @@ import { verifyFile } from './verify-file.ts';
 import { parseBoundCredential } from '../core/verify/live/bound-credential.ts';
 
 const settings = {
-  storePayloads: true,
   now: Date.now,
   api: { access: () => ({ keys: [singleKey('key')], readsNeedKey: true }) },
 };

@@ -37,7 +37,6 @@ describe('accounting', () => {
   beforeEach(async () => {
     requests = [];
     api = await openTestApi({
-      storePayloads: true,
       now: () => START,
       api: { access: () => ({ keys: [singleKey('key')], readsNeedKey: true }) },
     });
@@ -407,7 +406,7 @@ describe('under a witness policy', () => {
   const clientOf = (...given: Parameters<typeof optionsOf>): Client => createClient(optionsOf(...given));
 
   beforeAll(async () => {
-    api = await openTestApi({ storePayloads: true });
+    api = await openTestApi();
     trust = { log: api.node.identity.signer.verifier, policy: thresholdPolicy([cosigner.verifier], 1) };
     const client = clientOf();
     await client.add('first');

@@ -78,7 +78,6 @@ async function openLog(name: LogName, now: () => number) {
   const published: SignedSnapshot[] = [];
   const { node, app, close } = await openTestApi({
     disks: { ...disks, identity: { ...disks.identity, origin, signer } },
-    storePayloads: true,
     now,
     api: {
       ...((name === 'tenants' || name === 'admin') && {
@@ -117,7 +116,7 @@ async function openLog(name: LogName, now: () => number) {
   async function appendErased(): Promise<void> {
     const { versionFirst } = await node.writer.add({
       key: undefined,
-      ...readAll(1, node.reader, () => ({ event: encodeUtf8('card number'), labels: [LABEL] })),
+      ...readAll(1, () => ({ event: encodeUtf8('card number'), labels: [LABEL] })),
     });
     await eraseEvents(node, { ranges: [[versionFirst, versionFirst]], reason: 'requested' });
     await publish(versionFirst + 1);
@@ -138,7 +137,7 @@ async function openLog(name: LogName, now: () => number) {
   /** Appends one batch. Its first event has the label. */
   async function append(...payloads: readonly string[]): Promise<void> {
     const read = (i: number) => ({ event: encodeUtf8(payloads[i]!), labels: i === 0 ? [LABEL] : [] });
-    await node.writer.add({ key: undefined, ...readAll(payloads.length, node.reader, read) });
+    await node.writer.add({ key: undefined, ...readAll(payloads.length, read) });
     await publish();
   }
 

@@ -32,7 +32,7 @@ const event = (day: string, action = 'role.granted', id = 'u1') => ({
 });
 
 beforeAll(async () => {
-  api = await openTestApi({ storePayloads: true, now: Date.now, api: { access: administrators('k') } });
+  api = await openTestApi({ now: Date.now, api: { access: administrators('k') } });
   client = clientOf(api, { apiKey: 'k', allowIncomplete: false });
   await client.add(event('2020-03-05'), { tenant: 'before the rules' });
   const { versions } = await client.addBulk([event('2020-03-05')], { tenant: 'unlabelled' });

@@ -50,7 +50,7 @@ function withLog(work: (log: Opened) => Promise<void>, options: Parameters<typeo
       }
       await work({ ...log, client, send, reconnect: () => client, page, visit }).finally(() => page.close());
     },
-    { storePayloads: true, console: builtConsole(), now: Date.now, ...options },
+    { console: builtConsole(), now: Date.now, ...options },
   );
 }
 

@@ -60,7 +60,6 @@ async function open(
       await context.close();
     },
     {
-      storePayloads: true,
       console: pages,
       now: Date.now,
       access: () => ({ keys: [singleKey(API_KEY)], publicPayloads: true }),

@@ -4,7 +4,8 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { type Browser, type Frame, type Page } from 'playwright-core';
+import { build } from 'esbuild';
+import { type Browser, type Frame, type Page, type Route } from 'playwright-core';
 import { sleep } from '../../src/core/base/sleep.ts';
 import { createClient } from '../../src/client/client.ts';
 import { verifyFile } from '../../src/client/verify-file.ts';
@@ -26,6 +27,24 @@ import {
 const GUIDE = readFileSync(join(ROOT, 'docs/guides/viewer.md'), 'utf8');
 const MARKUP = '<img src=x onerror="globalThis.isOpen=1">';
 const HOSTILE = { usr_1: MARKUP, usr_2: `\u202eBob\n${'W'.repeat(100_000)}` };
+
+/** The guide's React component with Preact in place of React, and a function that renders it. */
+async function bundleComponent(): Promise<string> {
+  const contents = `${/^```jsx\n(.*?)^```$/ms.exec(GUIDE)![1]!}
+    import { render } from 'react';
+    export const show = (id) => render(id && <AuditTrail customerId={id} />, document.body);`;
+  const { outputFiles } = await build({
+    stdin: { contents, loader: 'jsx', resolveDir: ROOT },
+    absWorkingDir: ROOT,
+    alias: { react: 'preact/compat', 'qed-client/viewer': './src/client/viewer/mount.ts' },
+    jsx: 'automatic',
+    jsxImportSource: 'preact',
+    bundle: true,
+    format: 'esm',
+    write: false,
+  });
+  return outputFiles[0]!.text;
+}
 
 describeInBrowser((browserPath) => {
   const stop = new AbortController();
@@ -53,7 +72,10 @@ describeInBrowser((browserPath) => {
   const routes: Partial<Record<string, () => string | Promise<string>>> = {
     '/guide': () => /^```html\n(.*?)^```$/ms.exec(GUIDE)![1]!,
     '/qed-viewer.js': async () => (await fetch(`${log.url}/viewer.js`)).text(),
+    '/component.js': bundleComponent,
     '/audit/link': requestToken,
+    '/audit/link?customer=acme': requestToken,
+    '/audit/link?customer=globex': () => requestToken('globex'),
     '/audit/names': () => JSON.stringify({ usr_1: 'Alice Ng', usr_2: 'Bob Okafor', usr_9: 'Erin' }),
     '/audit/people': () => JSON.stringify([{ id: 'usr_1', name: 'Alice Ng' }]),
   };
@@ -69,7 +91,7 @@ describeInBrowser((browserPath) => {
     await new Promise<void>((resolve) => host.listen(0, '127.0.0.1', resolve));
     hostUrl = `http://127.0.0.1:${(host.address() as AddressInfo).port}`;
     foreignUrl = hostUrl.replace('127.0.0.1', 'localhost');
-    const options = { storePayloads: true, console: builtConsole(), embedOrigins: [hostUrl] };
+    const options = { console: builtConsole(), embedOrigins: [hostUrl] };
     log = await new Promise((resolve, reject) => {
       stopped = withTestServer((started) => {
         resolve(started);
@@ -134,6 +156,27 @@ describeInBrowser((browserPath) => {
       Object.assign(document.createElement('iframe'), { src: '${src}', onload })))`);
     return lastFrame();
   }
+
+  it("shows one frame in the guide's React component, always for the current customer", async () => {
+    const show = (id: string | null) =>
+      page.evaluate(`import('/component.js').then(({ show }) => show(${JSON.stringify(id)}))`);
+    await page.goto(hostUrl);
+    // The first link arrives after its effect has been cleaned up, as under StrictMode.
+    const late = new Promise<Route>((hold) => void page.route(/customer=acme/, hold, { times: 1 }));
+    await show('acme');
+    const held = await late;
+    await show('globex');
+    await (await lastFrame()).getByText('No events yet').waitFor();
+    await Promise.all([page.waitForEvent('requestfinished'), held.continue()]);
+    await page.frameLocator('iframe').getByText('No events yet').waitFor();
+
+    await show('acme');
+    await page.frameLocator('iframe').getByText('usr_1').waitFor();
+    await waitForVerdict(await lastFrame(), 'verified', /^3 events/);
+    expect(await page.locator('iframe').count()).toBe(1);
+    await show(null);
+    await page.locator('iframe').waitFor({ state: 'detached' });
+  });
 
   it("shows names in the guide's page, searches by them, and keeps them out of proofs", async () => {
     await page.goto(`${hostUrl}/guide`);

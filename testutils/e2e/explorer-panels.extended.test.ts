@@ -19,7 +19,7 @@ const HOUR = 3_600_000;
 
 describeInBrowser((browserPath) => {
   it('does not show an event whose label names are missing as unlabelled', async () => {
-    const options = { storePayloads: true, console: builtConsole() };
+    const options = { console: builtConsole() };
     await withTestServer(async ({ url, vkey }) => {
       await withPageAt(browserPath, 'about:blank', async (page) => {
         const rules = ['a', 'b'].map((name) => ({ name, pointer: '/n', type: 'value' }));
@@ -51,7 +51,6 @@ describeInBrowser((browserPath) => {
   it('zooms, explains missing payloads, and exports only what it has verified', async () => {
     let now = START;
     const options = {
-      storePayloads: true,
       now: () => now,
       console: builtConsole(),
     };

@@ -78,7 +78,6 @@ describeInBrowser((browserPath) => {
     await new Promise<void>((resolve) => parent.listen(0, '127.0.0.1', resolve));
     parentUrl = `http://127.0.0.1:${(parent.address() as AddressInfo).port}`;
     const options = {
-      storePayloads: true,
       console: builtConsole(),
       now: Date.now,
       embedOrigins: [parentUrl],

@@ -52,7 +52,7 @@ async function withViewer(work: (viewer: Viewer) => Promise<void>): Promise<void
   const port = await freePort();
   // The log is at 127.0.0.1. Another port of that host would be the same site.
   const pageUrl = `http://localhost:${port}`;
-  const options = { storePayloads: true, console: builtConsole(), embedOrigins: [pageUrl] };
+  const options = { console: builtConsole(), embedOrigins: [pageUrl] };
   await withTestServer(async (log) => {
     const connection = ['--endpoint', log.url, '-k', API_KEY, '--trust', log.vkey];
     expect(await runQed(['rules', 'set', '--preset', 'audit', ...connection])).toMatchObject({ exitCode: 0 });

@@ -40,7 +40,6 @@ describeInBrowser((browserPath) => {
       {
         access: () => ({ keys: [singleKey(API_KEY)], publicPayloads: true }),
         now: Date.now,
-        storePayloads: true,
         console: builtConsole(),
         witnesses: witnessedBy(witness),
       },

@@ -35,7 +35,6 @@ describeInBrowser((browserPath) => {
           return sleep(3_600_000, stop.signal);
         },
         {
-          storePayloads: true,
           console: builtConsole(),
           now: Date.now,
           access: () => ({ keys: [singleKey(API_KEY)] }),

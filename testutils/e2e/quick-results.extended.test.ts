@@ -50,7 +50,7 @@ describeInBrowser((browserPath) => {
           resolve(started);
           return sleep(3_600_000, stop.signal);
         },
-        { storePayloads: true, console: builtConsole(), now: Date.now, access },
+        { console: builtConsole(), now: Date.now, access },
       ).catch(reject);
     });
     client = createClient({ endpoints: [log.url], trust: log.vkey, apiKey: API_KEY, discover: false });

@@ -11,7 +11,7 @@ import { verifyFile } from '../../src/client/verify-file.ts';
 import { recoveredLog } from './harness/recovered-log.ts';
 import { qedProcesses } from './harness/processes.ts';
 import { keyOfSeed } from '../fixtures/signed-log.ts';
-import { openTestApi, testDisks, type TestApi } from '../fixtures/test-node.ts';
+import { dropPayloads, openTestApi, testDisks, type TestApi } from '../fixtures/test-node.ts';
 import { killSdkCommands, runSdkCommand, sdks, type Sdk } from './harness/sdks.ts';
 import { eraseEvents } from '../../src/server/administration/erasure/service.ts';
 import { administrators, clientOf, postAs } from '../fixtures/api-client.ts';
@@ -66,7 +66,7 @@ describe('the Go and Python SDKs', () => {
       QED_SEARCH: await searchLog(),
       QED_NO_TENANTS: await logWithoutTenants(),
       QED_GATEWAY: await logWithGateway(),
-      QED_DIGEST_ONLY: await serve(await openLog({ storePayloads: false })),
+      QED_DROPS_PAYLOADS: await logThatDropsPayloads(),
     };
     for (const sdk of sdks) {
       if (sdk.missing !== undefined) continue;
@@ -189,6 +189,12 @@ describe('the Go and Python SDKs', () => {
     return `${log} http://${address}`;
   }
 
+  async function logThatDropsPayloads(): Promise<string> {
+    const api = await openLog();
+    dropPayloads(api.node);
+    return serve(api);
+  }
+
   async function boundLog(): Promise<string> {
     const api = await openLog({ api: { access: administrators('admin') } });
     return `${await serve(api)} ${await createBoundKey(api, 'acme', ['append', 'read'])}`;
@@ -197,7 +203,6 @@ describe('the Go and Python SDKs', () => {
   async function openLog(options: Parameters<typeof openTestApi>[0] = {}): Promise<TestApi> {
     const api = await openTestApi({
       disks: testDisks('node0', keyOfSeed(1)),
-      storePayloads: true,
       ...options,
     });
     opened.push(api);

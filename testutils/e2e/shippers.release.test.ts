@@ -196,7 +196,6 @@ async function shipThroughRestart(
 ): Promise<void> {
   const options = serverOptions(path, {
     http: { ...anyPort, address: { host: '127.0.0.1', port } },
-    storePayloads: true,
     access: () => ({ keys: [singleKey('my-key')] }),
   });
   let server = await startServer(options);

@@ -142,6 +142,6 @@ describeInBrowser((browserPath) => {
           }
         });
       },
-      { storePayloads: true, now: Date.now, console: builtConsole() },
+      { now: Date.now, console: builtConsole() },
     ));
 });

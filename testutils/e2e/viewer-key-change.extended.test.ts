@@ -30,7 +30,7 @@ describeInBrowser((browserPath) => {
       }
       // A browser remembers a log by its address.
       const http = { ...anyPort, address: { ...anyPort.address, port: await freePort() } };
-      const options = { http, storePayloads: true, console: builtConsole() };
+      const options = { http, console: builtConsole() };
       const first = await cluster.start('node0', options);
       const keys = [await visit(first)];
       await page.goto('about:blank');

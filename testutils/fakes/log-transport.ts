@@ -126,8 +126,7 @@ export function logTransport({ origin = 'example.org/log', seed = 1 } = {}, tree
     const routes: Record<string, () => unknown> = {
       'POST /events': () => addOne(request),
       'POST /events/bulk/digests': () => addMany(request, { eventDigests: request.body }),
-      'POST /events/bulk': () =>
-        addMany(request, readBulk(JSON.parse(text(request.body)), { keepsEvents: true })),
+      'POST /events/bulk': () => addMany(request, readBulk(JSON.parse(text(request.body)))),
       'POST /proofs/membership': () => membership(request),
       'POST /proofs/incremental': () => incremental(request),
       'GET /snapshots/latest': latest,

@@ -24,7 +24,7 @@ if (browserPath === undefined || !pages) throw new Error('this needs Chromium, a
 
 const browser = await startBrowser(browserPath);
 try {
-  const options = { origin: 'example.org/audit', storePayloads: true, console: pages, now: Date.now };
+  const options = { origin: 'example.org/audit', console: pages, now: Date.now };
   await withTestServer(cloudTrailPictures, options);
   await withProcesses(demoPictures);
   await watchPicture();

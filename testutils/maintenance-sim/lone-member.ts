@@ -31,7 +31,7 @@ export async function withLoneMember<Result>(
     const { node, state, archive } = member.running!;
     const read = (at: number) => ({ event: payloadOf(state.balloon.size + at), tenant: undefined });
     for (let i = 0; i < count; i++)
-      await node.writer.add({ key: undefined, ...readAll(SEGMENT_EVENTS, node.reader, read) });
+      await node.writer.add({ key: undefined, ...readAll(SEGMENT_EVENTS, read) });
     while (archive.pollProgress().size < state.balloon.size) await sleep(100);
   }
 

@@ -106,7 +106,7 @@ export class Member {
     });
     const { node, context, start } = await composeNode(
       {
-        identity: { ...testDisks(nodeIdOf(id), LOG_KEY).identity, keepsEvents: true },
+        identity: testDisks(nodeIdOf(id), LOG_KEY).identity,
         state,
         openLog: (hooks) => Promise.resolve(log.open(id, hooks)),
         storageBytes: () => Promise.resolve({ database: 0, log: 0 }),

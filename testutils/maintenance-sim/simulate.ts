@@ -333,7 +333,7 @@ class Simulation implements World {
       const read = (at: number) => ({ event: payloadOf(first + at), tenant: tenants[at] });
       const { versionFirst } = await node.writer.add({
         key: undefined,
-        ...readAll(count, node.reader, read),
+        ...readAll(count, read),
       });
       for (const [at, tenant] of tenants.entries()) {
         const version = versionFirst + at;

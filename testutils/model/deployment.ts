@@ -96,7 +96,7 @@ export class Deployment {
   }
 
   /** Replaces all nodes. The first recovers the previous archive, if any; the others catch up. */
-  async bootstrap(storePayloads?: true): Promise<void> {
+  async bootstrap(): Promise<void> {
     await this.stop(...this.running);
     const from = archiveFiles(openDirectory(this.archive));
     const generation = ++this.#generation;
@@ -111,7 +111,7 @@ export class Deployment {
       };
       this.trust = (await recoverIn(this.#cluster, `a${generation}`, options, generation)).trust;
     }
-    await this.#start(['a'], storePayloads);
+    await this.start('a');
     const { identity, cluster } = this.server('a').node;
     this.trust ||= identity.signer.vkey;
     await writeFile(this.path('trust.txt'), this.trust);
@@ -126,11 +126,7 @@ export class Deployment {
     for (const name of NODES) await untilUpgraded(this.server(name).node);
   }
 
-  start(...names: NodeName[]): Promise<void> {
-    return this.#start(names);
-  }
-
-  async #start(names: readonly NodeName[], storePayloads?: true): Promise<void> {
+  async start(...names: NodeName[]): Promise<void> {
     const peers = [...this.#servers.values()];
     const etcd = this.#etcdUrl && { endpoints: [this.#etcdUrl], prefix: 'qed' };
     for (const name of names) {
@@ -142,7 +138,6 @@ export class Deployment {
         segmentLength: SEGMENT_LENGTH,
         cacheBytes: EVICTING.includes(name) ? 0 : undefined,
         monotonic: Date.now,
-        ...(storePayloads && { storePayloads }),
         ...(etcd ? { engine: 'etcd', etcd } : peers.length > 0 && joining(...peers)),
       });
       this.#servers.set(name, server);

@@ -264,9 +264,7 @@ async function restart(context: Context): Promise<void> {
 /** Replaces the cluster from its archive. That suspends the keys, and two nodes join. */
 async function restore({ deployment, model }: Context): Promise<void> {
   await deployment.untilArchived(model.events.length);
-  // A restored node infers --store-payloads only if the newest event was logged with its payload.
-  const newest = model.events.findLast(({ kind }) => kind === 'client');
-  await deployment.bootstrap(newest?.isStored === false ? true : undefined);
+  await deployment.bootstrap();
   model.appendSystem('recovery', '');
   // Tokens depend on the log key, which a recovery replaces.
   model.keys.endTokens();

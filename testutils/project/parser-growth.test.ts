@@ -229,7 +229,7 @@ describe('a node', () => {
   let token: string;
 
   beforeAll(async () => {
-    api = await openTestApi({ storePayloads: true, api: { access: administrators('k') } });
+    api = await openTestApi({ api: { access: administrators('k') } });
     await postAs(api, 'k', '/events', { event: 'a', tenant: 'acme' });
     const issued = (await postAs(api, 'k', '/tokens', { tenant: 'acme' })).json<{ token: string }>();
     token = parseBoundCredential(issued.token).secret;

@@ -119,7 +119,6 @@ export class SimulatedLog {
       ...newKey(this.#cluster, this.#generation),
       ...join,
       access: administrators(OPERATOR_KEY, ...API_KEYS),
-      storePayloads: true,
       now: this.now,
       monotonic: this.now,
     });

@@ -50,7 +50,6 @@ export async function withFaultyLog(
 ): Promise<void> {
   let time = history.entries[0]!.time;
   const api = await openTestApi({
-    storePayloads: true,
     withoutLoops: true,
     now: () => time,
     api: { access: () => ({ keys: [singleKey(ADMIN_KEY)] }) },

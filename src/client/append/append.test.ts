@@ -30,7 +30,7 @@ describe('coalescing', () => {
   async function open(tenantRateMax?: number): Promise<void> {
     paths = [];
     const access = () => ({ keys: [singleKey('key')], readsNeedKey: true });
-    api = await openTestApi({ storePayloads: true, now: Date.now, tenantRateMax, api: { access } });
+    api = await openTestApi({ now: Date.now, tenantRateMax, api: { access } });
   }
   beforeEach(() => open());
   afterEach(() => api.close());
@@ -348,7 +348,7 @@ describe('record', () => {
   beforeEach(async () => {
     now = 1_790_000_000_000;
     responses = '';
-    api = await openTestApi({ storePayloads: true, now: () => now, api: { access: administrators('root') } });
+    api = await openTestApi({ now: () => now, api: { access: administrators('root') } });
   });
   afterEach(() => api.close());
 
@@ -440,7 +440,7 @@ describe('record', () => {
     const event = { ...EVENT, occurredAt: new Date(0) };
     const first = await restart().record(event, KEY);
     await api.close();
-    api = await openTestApi({ storePayloads: true, now: () => now, api: { access: administrators('root') } });
+    api = await openTestApi({ now: () => now, api: { access: administrators('root') } });
     expect((await restart().record(event, KEY)).eventDigest).not.toEqual(first.eventDigest);
   });
 

@@ -44,7 +44,7 @@ function connect({ asked, answered, ...options }: Proxy = {}): Client {
 }
 
 async function open(): Promise<void> {
-  api = await openTestApi({ storePayloads: true, api: { access: administrators('admin') } });
+  api = await openTestApi({ api: { access: administrators('admin') } });
   admin = connect();
 }
 

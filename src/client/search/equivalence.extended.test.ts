@@ -121,7 +121,6 @@ function randomSearch(random: Random): [string, SearchOptions] {
 async function randomLog(random: Random, isTidy: boolean) {
   let now = START;
   const api = await openTestApi({
-    storePayloads: true,
     now: () => now,
     api: { access: administrators('k') },
   });

@@ -29,7 +29,7 @@ function connect(options: Partial<ClientOptions> = {}, edit?: (text: string) => 
 }
 
 beforeEach(async () => {
-  api = await openTestApi({ storePayloads: true, now: Date.now, api: { access: administrators('k') } });
+  api = await openTestApi({ now: Date.now, api: { access: administrators('k') } });
   client = connect();
 });
 afterEach(() => api.close());

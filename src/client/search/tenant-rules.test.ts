@@ -26,7 +26,7 @@ let from: number;
 // The field `user` is /who by default, and /by or /for in two tenants. Their rules come after the
 // events, so no derived label and no event in the range would reveal that they were hidden.
 beforeAll(async () => {
-  api = await openTestApi({ storePayloads: true, api: { access: administrators('k') } });
+  api = await openTestApi({ api: { access: administrators('k') } });
   const { versions } = await clientOf(api, { apiKey: 'k' }).addBulk(
     TENANTS.map(() => ({ who: 'ann', by: 'bob', for: 'eve' })),
     { tenants: TENANTS },

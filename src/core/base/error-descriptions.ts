@@ -70,7 +70,7 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'payload-withheld':
     'A stored payload is missing, and is neither erased nor expired, or a legal hold or a longer lifetime requires it. Try another node or the archive.',
   'payload-not-stored':
-    'The event is logged, but the log did not store its payload. Do not resend it. Use --no-send-payloads with a digest-only log.',
+    'The event is logged, but the log did not store its payload. Do not resend it. Find the node or proxy that dropped the payload.',
   'receipt-time':
     'The event is logged, but its time is more than five minutes off. Do not resend it. Check both clocks.',
   'receipt-keyless': 'The request had no idempotency key, so the receipt could belong to an earlier request.',

@@ -29,16 +29,14 @@ interface Opened {
 async function withGateway(
   work: (opened: Opened) => Promise<void>,
   {
-    storePayloads = true,
     proxy,
     ...options
   }: Partial<GatewayOptions> & {
-    readonly storePayloads?: boolean;
     readonly proxy?: (log: Transport) => Transport;
   } = {},
 ): Promise<void> {
   await withTempDir(async (spool) => {
-    const log = await openTestApi({ storePayloads });
+    const log = await openTestApi();
     const direct = injectTransport(log.app);
     const reach = proxy?.(direct) ?? direct;
     const opened = { log, isAway: false, spool, events: [] as string[] };
@@ -116,38 +114,35 @@ it('queues a standard event of the SDK once, despite an outage and a lost respon
   }));
 
 it('accepts the same requests as a node, returns receipts and adds its label', () =>
-  withGateway(
-    async (opened) => {
-      const { app, log } = opened;
-      const one = await post(app, '/events', { event: 'a', labels: ['user:alice'] });
-      expect(one).toMatchObject({
-        status: 202,
-        json: { offset: 0, eventDigest: encodeHex(nativeDigest('a')) },
-      });
-      const lines = `{"event":"b"}\n{"eventBase64":"/w=="}\n{"event":"","empty":true}\n{"json":{"b":1,"a":2}}`;
-      const many = await post(app, '/events/bulk', lines, { 'content-type': 'application/x-ndjson' });
-      expect(many).toMatchObject({ status: 202, json: { offsets: [1, 4] } });
-      const payload = Buffer.from(nativeDigest('c'));
-      const headers = { 'content-type': 'application/octet-stream' };
-      const digests = await app.inject({ method: 'POST', url: '/events/bulk/digests', payload, headers });
-      expect(digests.json()).toMatchObject({ offsets: [5, 5] });
-      await delivered(opened);
-      const trust = log.node.identity.signer.vkey;
-      const client = createClient({
-        endpoints: ['http://log'],
-        transport: injectTransport(log.app),
-        trust,
-        primitives: NATIVE,
-      });
-      const found = [];
-      for await (const { text, payload } of client.findByLabel('gateway:1')) found.push(text ?? payload);
-      expect(found.reverse()).toEqual(['a', 'b', Uint8Array.of(0xff), '', '{"a":2,"b":1}', undefined]);
-      const labelled = [];
-      for await (const { text } of client.findByLabel('user:alice')) labelled.push(text);
-      expect(labelled).toEqual(['a']);
-    },
-    { storePayloads: true },
-  ));
+  withGateway(async (opened) => {
+    const { app, log } = opened;
+    const one = await post(app, '/events', { event: 'a', labels: ['user:alice'] });
+    expect(one).toMatchObject({
+      status: 202,
+      json: { offset: 0, eventDigest: encodeHex(nativeDigest('a')) },
+    });
+    const lines = `{"event":"b"}\n{"eventBase64":"/w=="}\n{"event":"","empty":true}\n{"json":{"b":1,"a":2}}`;
+    const many = await post(app, '/events/bulk', lines, { 'content-type': 'application/x-ndjson' });
+    expect(many).toMatchObject({ status: 202, json: { offsets: [1, 4] } });
+    const payload = Buffer.from(nativeDigest('c'));
+    const headers = { 'content-type': 'application/octet-stream' };
+    const digests = await app.inject({ method: 'POST', url: '/events/bulk/digests', payload, headers });
+    expect(digests.json()).toMatchObject({ offsets: [5, 5] });
+    await delivered(opened);
+    const trust = log.node.identity.signer.vkey;
+    const client = createClient({
+      endpoints: ['http://log'],
+      transport: injectTransport(log.app),
+      trust,
+      primitives: NATIVE,
+    });
+    const found = [];
+    for await (const { text, payload } of client.findByLabel('gateway:1')) found.push(text ?? payload);
+    expect(found.reverse()).toEqual(['a', 'b', Uint8Array.of(0xff), '', '{"a":2,"b":1}', undefined]);
+    const labelled = [];
+    for await (const { text } of client.findByLabel('user:alice')) labelled.push(text);
+    expect(labelled).toEqual(['a']);
+  }));
 
 it('rejects a verifying client before spooling, so that it can turn to a node', () =>
   withGateway(async ({ app, gateway, log }) => {
@@ -314,7 +309,6 @@ it("splits batches after a proxy's 413, and sets aside an event that never fits"
       expect(await metrics()).toContain('\nqed_gateway_refused 0');
     },
     {
-      storePayloads: true,
       proxy:
         (log) =>
         (...request) =>

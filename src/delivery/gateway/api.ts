@@ -16,12 +16,7 @@ import { ingestRoute } from '../../server/ingest/http/ingest-route.ts';
 import { bulkBodyOf, digestsOf, eventOf, requestKey } from '../../server/ingest/http/append-request.ts';
 import { type AddPart } from '../../server/ingest/http/shipper-requests.ts';
 import { otlpRoute } from '../../server/ingest/http/otlp-route.ts';
-import {
-  readAll,
-  readBulkBody,
-  type Events,
-  type ReadOptions,
-} from '../../server/ingest/http/append-bodies.ts';
+import { readAll, readBulkBody, type Events } from '../../server/ingest/http/append-bodies.ts';
 import { ORIGIN_HEADER } from '../../core/protocol/origin-header.ts';
 import { DELIVERY_GRACE_MS, type Gateway, type GatewayStatus } from './gateway.ts';
 import { toSpoolRequest } from './validate-events.ts';
@@ -50,14 +45,14 @@ export async function buildGatewayApi(gateway: Gateway, options: GatewayApiOptio
   // A client without the log's key asks for this first.
   app.get('/info', open, () => Promise.reject(notANode()));
 
-  const acceptPart: AddPart = (key, read) => gateway.take(toSpoolRequest(key, read));
+  const acceptPart: AddPart = (key, events) => gateway.take(toSpoolRequest(key, events));
 
   async function acceptMany(
     request: FastifyRequest,
     reply: FastifyReply,
-    read: (options: ReadOptions) => Events,
+    read: () => Events,
   ): Promise<FastifyReply> {
-    const parsed = toSpoolRequest(requestKey(request), read);
+    const parsed = toSpoolRequest(requestKey(request), read());
     const { range = null, offset, count } = await gateway.take(parsed);
     const eventDigests = parsed.events.map(({ eventDigest }) => encodeHex(eventDigest));
     const offsets = [offset, offset + count - 1];
@@ -76,14 +71,17 @@ export async function buildGatewayApi(gateway: Gateway, options: GatewayApiOptio
 
   app.post('/events', { config }, async (request, reply) => {
     const event = eventOf(request);
-    const parsed = toSpoolRequest(requestKey(request), (read) => readAll(1, read, () => event));
+    const parsed = toSpoolRequest(
+      requestKey(request),
+      readAll(1, () => event),
+    );
     const { range = null, offset } = await gateway.take(parsed);
     const eventDigest = encodeHex(parsed.events[0]!.eventDigest);
     return reply.code(202).send({ eventDigest, range, offset });
   });
   app.post('/audit-events', { config }, refuseAuditEvent);
   app.post('/events/bulk', { config }, (request, reply) =>
-    acceptMany(request, reply, (read) => readBulkBody(bulkBodyOf(request, read))),
+    acceptMany(request, reply, () => readBulkBody(bulkBodyOf(request))),
   );
   app.post('/events/bulk/digests', { config }, (request, reply) =>
     acceptMany(request, reply, () => digestsOf(request)),

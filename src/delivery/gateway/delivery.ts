@@ -167,7 +167,7 @@ export class Delivery {
       'receipt-mismatch',
       `delivery is stopped: no receipt matches the event at offset ${spool.proven.offset} and its payload`,
       {
-        hint: 'Find the node or proxy that altered it, then restart once with --abandon-range. If the log stores only digests, use --no-send-payloads.',
+        hint: 'Find the node or proxy that altered it, then restart once with --abandon-range.',
       },
     );
   }

@@ -233,8 +233,9 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
     async add(event, given = {}) {
       const { labels, tenant, idempotencyKey } = rejectUnknownOptions('add', given, ADD_OPTIONS);
       return take(
-        toSpoolRequest(idempotencyKey === undefined ? undefined : keyOf(encodeUtf8(idempotencyKey)), (read) =>
-          readAll(1, read, () => ({ event: bytesOf(event), labels, tenant })),
+        toSpoolRequest(
+          idempotencyKey === undefined ? undefined : keyOf(encodeUtf8(idempotencyKey)),
+          readAll(1, () => ({ event: bytesOf(event), labels, tenant })),
         ),
       );
     },

@@ -14,7 +14,7 @@ import { createGateway, type Gateway, type GatewayOptions } from './gateway.ts';
 
 const TIMEOUT_MS = 60_000;
 const labels = ['payments'];
-const open = { storePayloads: true, access: () => ({ keys: [] }) };
+const open = { access: () => ({ keys: [] }) };
 const urlOf = ({ addresses }: Server): string => `http://${addresses.httpAddr ?? ''}`;
 
 function transportTo(server: Server): Transport {
@@ -140,7 +140,7 @@ it('learns the archived size from a follower too', () =>
   withTestCluster(async ({ path, start }) => {
     const archive = { store: openDirectory(join(path, 'archive')), everyMs: 20 };
     const leader = await start('a', { archive });
-    const follower = await start('b', { ...open, storePayloads: false, archive, ...joining(leader) });
+    const follower = await start('b', { ...open, archive, ...joining(leader) });
     await createClient({ endpoints: [urlOf(follower)], trust: 'none', discover: false }).add('a');
     await until('the follower reports it', async () => (await archivedSize(follower)) === 1, TIMEOUT_MS);
   }));

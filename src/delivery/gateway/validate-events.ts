@@ -3,15 +3,11 @@
 import { DIGEST_BYTES } from '../../core/crypto/hash.ts';
 import { randomSeed } from '../../server/state/request.ts';
 import { checkRequest } from '../../server/runtime/write/validate-request.ts';
-import { type Events, type ReadOptions } from '../../server/ingest/http/append-bodies.ts';
+import { type Events } from '../../server/ingest/http/append-bodies.ts';
 import { type SpoolRequest } from './spool.ts';
 
-/** `read` is the body parser that nodes use. */
-export function toSpoolRequest(
-  key: Uint8Array | undefined,
-  read: (options: ReadOptions) => Events,
-): SpoolRequest {
-  const request = read({ keepsEvents: true });
+/** `request` comes from the body parser that nodes use. */
+export function toSpoolRequest(key: Uint8Array | undefined, request: Events): SpoolRequest {
   checkRequest({ ...request, key, seed: randomSeed(), writer: '' });
   const { eventDigests, events, labels, tenants } = request;
   return {

@@ -3,7 +3,7 @@ import { injectTransport } from '../../../testutils/fakes/inject-transport.ts';
 import { type TestOutbox } from '../../../testutils/fakes/memory-outbox.ts';
 import { administrators, clientOf, postAs } from '../../../testutils/fixtures/api-client.ts';
 import { createBoundKey } from '../../../testutils/fixtures/bound-key.ts';
-import { openTestApi, type TestApi } from '../../../testutils/fixtures/test-node.ts';
+import { dropPayloads, openTestApi, type TestApi } from '../../../testutils/fixtures/test-node.ts';
 import { Cleanup } from '../../core/base/cleanup.ts';
 import { QedError } from '../../core/base/errors.ts';
 import { fieldOf } from '../../core/base/json.ts';
@@ -36,7 +36,7 @@ const EMPTY = { waiting: 0, retained: 0, rejected: 0, oldestSeconds: 0 };
 
 async function openLog(options: Parameters<typeof openTestApi>[0] = {}): Promise<void> {
   const access = administrators('admin', 'other');
-  api = await openTestApi({ storePayloads: true, now, ...options, api: { access, ...options.api } });
+  api = await openTestApi({ now, ...options, api: { access, ...options.api } });
   cleanup.defer(api.close);
 }
 
@@ -322,7 +322,8 @@ function errors(): void {
   });
 
   it('keeps a row whose payload the log has dropped', async () => {
-    await openLog({ storePayloads: false });
+    await openLog();
+    dropPayloads(api.node);
     outbox.commit('acme', 'a');
     expect((await deliver()).failure?.code).toBe('payload-not-stored');
     expect(await outbox.backlog()).toMatchObject({ waiting: 1 });

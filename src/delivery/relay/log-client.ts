@@ -1,6 +1,6 @@
 // The relay's client for the log, under one version of the trust file.
 import { z } from 'zod';
-import { hasCode, QedError } from '../../core/base/errors.ts';
+import { QedError } from '../../core/base/errors.ts';
 import { addWithReport } from '../../client/append/append.ts';
 import { createCoalescer } from '../../client/append/coalesce.ts';
 import { type IndexReport } from '../../client/append/send.ts';
@@ -43,22 +43,21 @@ const REQUEST_MS = 10_000;
 /** Less than the shortest Retry-After. */
 const RETRY_MS = 900;
 
-const nodeInfo = z.object({ vkey: z.string(), keepsEvents: z.boolean() });
+const nodeInfo = z.object({ vkey: z.string() });
 const archiveStatus = z.object({ archivedSize: z.int().nullable() });
 
 function payloadsNotStored(): QedError {
-  return new QedError('payload-not-stored', 'the log does not store payloads', {
-    hint: 'The relay deletes delivered events from the database, so run every node with --store-payloads. Then restart the relay.',
+  return new QedError('payload-not-stored', 'the log did not store the payload of an event', {
+    hint: 'The relay deletes delivered events from the database, so find the node or proxy that dropped the payload. Then restart the relay.',
   });
 }
 
-/** Returns a check that a node responds and stores payloads. It yields the unverified vkey. */
+/** Returns a check that a node responds. It yields the unverified vkey. */
 export function createNodeCheck(connection: Connection): () => Promise<string> {
   const session = openSession({ ...connection, trust: 'none', readFrom: 'leader', timeoutMs: REQUEST_MS });
   return async () => {
     const { data } = nodeInfo.safeParse(await session.caller.callJson(get('/info'), deadline(session)));
     if (!data) throw new QedError('server-failed', 'invalid response from the log for /info');
-    if (!data.keepsEvents) throw payloadsNotStored();
     return data.vkey;
   };
 }
@@ -96,16 +95,9 @@ export function createLogClient(connection: Connection, trust: string): LogClien
 
 async function readArchivedSize(session: Session): Promise<number> {
   const until = deadline(session);
-  let json: unknown;
-  try {
-    json = await withOrigin(session, until, (headers) =>
-      session.caller.callJson({ ...get('/archive'), headers }, until),
-    );
-  } catch (error) {
-    // A node of peer version 4 lacks the route. Delivery continues, and every row is kept.
-    if (hasCode(error, 'not-found')) return 0;
-    throw error;
-  }
+  const json = await withOrigin(session, until, (headers) =>
+    session.caller.callJson({ ...get('/archive'), headers }, until),
+  );
   const { data } = archiveStatus.safeParse(json);
   if (!data) throw new QedError('server-failed', 'the log returned an invalid archive size');
   return data.archivedSize ?? Infinity;

@@ -4,7 +4,7 @@ import { jsonResponse } from '../../../testutils/fakes/log-transport.ts';
 import { memoryOutbox } from '../../../testutils/fakes/memory-outbox.ts';
 import { administrators, postAs } from '../../../testutils/fixtures/api-client.ts';
 import { silent } from '../../../testutils/fixtures/silent-logger.ts';
-import { openTestApi } from '../../../testutils/fixtures/test-node.ts';
+import { dropPayloads, openTestApi } from '../../../testutils/fixtures/test-node.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
 import { Cleanup } from '../../core/base/cleanup.ts';
 import { QedError } from '../../core/base/errors.ts';
@@ -18,9 +18,10 @@ beforeEach(() => void (cleanup = new Cleanup()));
 afterEach(() => cleanup.close());
 
 /** Starts a relay on an outbox with one event. */
-async function start({ apiKey = 'admin', storePayloads = true, isTampering = false } = {}) {
-  const api = await openTestApi({ storePayloads, api: { access: administrators('admin') } });
+async function start({ apiKey = 'admin', isTampering = false, dropsPayloads = false } = {}) {
+  const api = await openTestApi({ api: { access: administrators('admin') } });
   cleanup.defer(api.close);
+  if (dropsPayloads) dropPayloads(api.node);
   const world = {
     down: '',
     unparseable: undefined as RegExp | undefined,
@@ -112,14 +113,20 @@ it.each(['the log', 'the database'])('reports a long outage of %s, and resumes',
   expect((await get('/healthcheck')).json()).toEqual({ status: 'ready' });
 });
 
-it.each([
-  ['unauthorized', { apiKey: 'wrong' }],
-  ['payload-not-stored', { storePayloads: false }],
-])('fails its health check at once with %s, and logs nothing', async (code, options) => {
-  const { api, get, failed } = await start(options);
+it('fails its health check at once with a wrong API key, and logs nothing', async () => {
+  const { api, get, failed } = await start({ apiKey: 'wrong' });
   await failed();
-  expect((await get('/healthcheck')).json()).toMatchObject({ status: 'not ready', code });
+  expect((await get('/healthcheck')).json()).toMatchObject({ status: 'not ready', code: 'unauthorized' });
   expect(api.node.reader.version).toBeUndefined();
+});
+
+it('fails its health check at once if the log drops a payload', async () => {
+  const { get, failed } = await start({ dropsPayloads: true });
+  await failed();
+  expect((await get('/healthcheck')).json()).toMatchObject({
+    status: 'not ready',
+    code: 'payload-not-stored',
+  });
 });
 
 it.each([/proofs|snapshots/, /events/])('pauses while %s is unparseable, and resumes', async (route) => {

@@ -27,7 +27,7 @@ let api: TestApi;
 const opened: TestApi[] = [];
 
 async function open(options: Parameters<typeof openTestApi>[0] = {}): Promise<TestApi> {
-  const made = await openTestApi({ storePayloads: false, ...options });
+  const made = await openTestApi(options);
   opened.push(made);
   return made;
 }
@@ -267,7 +267,7 @@ describe('appends', () => {
 describe('queries', () => {
   shareNode(async () => {
     await add('a');
-    await addBulk(['b', 'c', 'a']);
+    await addBulk(['b', { eventDigest: sha256('c') }, 'a']);
     await add('d');
   });
 
@@ -345,7 +345,7 @@ describe('queries', () => {
     expect((await api.app.inject({ method: 'HEAD', url: '/healthcheck' })).statusCode).toBe(200);
   });
 
-  it('returns an entry without a payload if payloads are not stored', async () => {
+  it('returns an entry without a payload if only its digest was sent', async () => {
     const { time } = (await expectResponse({ url: '/snapshots/2' }, schemas.signedSnapshotResponse)).snapshot;
     const logged = await entryAt(2);
     expect(logged).toEqual({
@@ -416,7 +416,7 @@ describe('linearizable reads', () => {
 
 describe('payload storage', () => {
   it('returns payloads unchanged, as text if possible', async () => {
-    const keeping = await open({ storePayloads: true });
+    const keeping = await open();
     await add('text', keeping);
     await addBulk(['more', { eventBase64: '/w==' }], keeping);
     await expectResponse(

@@ -101,7 +101,7 @@ beforeAll(async () => {
   keys['outsider'] = await sign({ groups: ['other'] });
   const access = () => ({ ...administrators('root')(), oidc, ...settings });
   const limits = { authFailuresMax: Infinity };
-  api = await openTestApi({ storePayloads: true, now: Date.now, api: { access, limits } });
+  api = await openTestApi({ now: Date.now, api: { access, limits } });
   const addresses = () => ({
     httpAddr: null,
     mgmtAddr: null,

@@ -1,7 +1,6 @@
 // Complete servers on a real etcd: detection of and recovery from etcd data loss.
-import { existsSync, renameSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import Fastify from 'fastify';
 import { z } from 'zod';
 import {
   add,
@@ -328,28 +327,22 @@ itHere('an idle node is not ready while etcd is full, and recovers without a res
   }),
 );
 
-itHere('passes --no-store-payloads on to new nodes, until it is reverted', () =>
-  withEtcd(async (cluster, _etcd, on) => {
-    const a = await cluster.start('a', { ...on, storePayloads: false });
-    const b = await cluster.start('b', on);
-    const c = await cluster.start('c', { ...on, ...joining(a) });
-    await cluster.stop(a);
-    await cluster.start('a', { ...on, storePayloads: true });
-    const d = await cluster.start('d', on);
-    expect([b, c, d].map(({ node }) => node.identity.keepsEvents)).toEqual([false, false, true]);
-  }),
-);
-
-itHere('does not register a node to which a proxy claims that no payloads are stored', () =>
-  withEtcd(async (cluster, _etcd, on) => {
+itHere('neither registers nor rebuilds a node while etcd records --no-store-payloads', () =>
+  withEtcd(async (cluster, etcd, on) => {
     const a = await cluster.start('a', on);
+    await cluster.stop(await cluster.start('b', on));
     const { identity } = a.node;
-    const proxy = Fastify();
-    proxy.get('/info', () => ({ origin: identity.origin, vkey: identity.signer.vkey, keepsEvents: false }));
-    const addresses = [await proxy.listen({ host: '127.0.0.1', port: 0 })];
-    const joined = cluster.start('b', { ...on, join: { ...joining(a).join!, addresses } });
-    expect(await codeOfPromise(joined).finally(() => proxy.close())).toBe('option-malformed');
-    expect((await inspectEtcd(etcdTarget(on.etcd!, identity)))?.members).toHaveLength(1);
+    const key = `qed/${encodeURIComponent(identity.origin)}/digests-only`;
+    await etcd.call('kv/put', { key: base64(key), value: base64('00') });
+    const refusal = { code: 'node-mismatch', hint: expect.stringContaining(`etcdctl del ${key}`) as unknown };
+    await expect(cluster.start('c', on)).rejects.toMatchObject(refusal);
+    const files = readdirSync(join(cluster.path, 'b'));
+    await expect(cluster.start('b', { ...on, isRebuilt: true })).rejects.toMatchObject(refusal);
+    expect(readdirSync(join(cluster.path, 'b'))).toEqual(files);
+    const view = await inspectEtcd(etcdTarget(on.etcd!, identity));
+    expect(view?.members.map(({ nodeId }) => nodeId)).toEqual(['a', 'b']);
+    await etcd.call('kv/deleterange', { key: base64(key) });
+    await cluster.start('c', on);
   }),
 );
 

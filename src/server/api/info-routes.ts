@@ -48,7 +48,7 @@ export function infoRoutes(app: App, node: Node, options: InfoOptions & StatusOp
     ({ headers }) => {
       const { role, term } = node.cluster.status();
       const { origin, nodeId, signer, cosigner } = identity;
-      const { keepsEvents, version = null } = node.reader;
+      const { version = null } = node.reader;
       if (isFromPublicAddress({ headers })) return { origin, vkey: signer.vkey, version, embedOrigins };
       const who = { nodeId, origin, vkey: signer.vkey, nodeVkey: cosigner.vkey };
       const leaderId = node.cluster.leader()?.nodeId ?? null;
@@ -56,7 +56,6 @@ export function infoRoutes(app: App, node: Node, options: InfoOptions & StatusOp
       const singleSignOn = (access().oidc && /^Bearer /i.test(headers.authorization ?? '')) || undefined;
       return {
         ...who,
-        keepsEvents,
         role,
         leaderId,
         term,

@@ -1,4 +1,4 @@
-// Both sides of a join authenticate each other and their settings.
+// Both sides of a join authenticate each other.
 import { join } from 'node:path';
 import { type ServerOptions } from './server.ts';
 import { createKeyFiles } from '../../core/crypto/keys.ts';
@@ -6,7 +6,7 @@ import { LOG_KEY } from '../../core/crypto/vkey.ts';
 import { codeOfPromise } from '../../../testutils/fixtures/error-code.ts';
 import { joining, OPERATOR_KEY as KEY } from '../../../testutils/fixtures/servers.ts';
 import Fastify from 'fastify';
-import { withNodes, send, add } from './cluster.suite.ts';
+import { withNodes, add } from './cluster.suite.ts';
 
 it('rejects a join with a wrong log key, a wrong node key or no API key', () =>
   withNodes(async (cluster) => {
@@ -46,42 +46,10 @@ it('does not join a server that cannot prove it has the log key', () =>
     const a = await cluster.start('a');
     const { vkey } = a.node.identity.signer;
     const liar = Fastify();
-    liar.get('/info', () => ({ vkey, keepsEvents: false, origin: a.node.identity.origin }));
+    liar.get('/info', () => ({ vkey, origin: a.node.identity.origin }));
     liar.post('/join', () => ({ id: 2, members: [], vkey, mac: '00'.repeat(32) }));
     const address = await liar.listen({ host: '127.0.0.1', port: 0 });
     const joins = { addresses: [address], apiKey: KEY, isTls: false };
     expect(await codeOfPromise(cluster.start('b', { join: joins }))).toBe('node-mismatch');
     await liar.close();
   }));
-
-describe('a proxy that changes whether the cluster stores payloads', () => {
-  it.each([
-    ['off', true, {}, 'node-mismatch'],
-    ['on', false, {}, 'node-mismatch'],
-    ['off, for a rebuild', true, { isRebuilt: true }, 'node-mismatch'],
-  ])('cannot turn it %s', (_name, storePayloads, options, code) =>
-    withNodes(async (cluster) => {
-      const a = await cluster.start('a', { storePayloads });
-      const { origin, signer } = a.node.identity;
-      const proxy = Fastify();
-      proxy.get('/info', () => ({ origin, vkey: signer.vkey, keepsEvents: !storePayloads }));
-      proxy.post('/join', async ({ body }, reply) => {
-        const { status, json } = await send(a.addresses.mgmtAddr, '/join', body);
-        return reply.code(status).send(json);
-      });
-      const address = await proxy.listen({ host: '127.0.0.1', port: 0 });
-      const joins = { addresses: [address], apiKey: KEY, isTls: false };
-      const joined = cluster.start('b', { ...options, storePayloads: undefined, join: joins });
-      expect(await codeOfPromise(joined).finally(() => proxy.close())).toBe(code);
-      expect(a.node.cluster.members()).toHaveLength(1);
-    }),
-  );
-
-  it('leaves inheritance and explicit settings intact', () =>
-    withNodes(async (cluster) => {
-      const a = await cluster.start('a', { storePayloads: false });
-      const b = await cluster.start('b', { ...joining(a), storePayloads: undefined });
-      const c = await cluster.start('c', { ...joining(a), storePayloads: true });
-      expect([b, c].map(({ node }) => node.identity.keepsEvents)).toEqual([false, true]);
-    }));
-});

@@ -24,9 +24,7 @@ import { randomSeed } from '../state/request.ts';
 // Requests that are small on arrival, but expand to much work.
 describe('a request', () => {
   let api: TestApi;
-  beforeEach(
-    async () => (api = await openTestApi({ storePayloads: true, api: { access: administrators('root') } })),
-  );
+  beforeEach(async () => (api = await openTestApi({ api: { access: administrators('root') } })));
   afterEach(() => api.close());
 
   const post = (url: string, body: object | string, headers = {}) =>
@@ -110,7 +108,7 @@ describe('a request', () => {
 
     it('derives the labels again if the rules change after they were counted', async () => {
       const { reader } = api.node;
-      const events = readAll(2, reader, () => ({ event: eventsOf(1)[0]! }));
+      const events = readAll(2, () => ({ event: eventsOf(1)[0]! }));
       const request = { ...events, key: undefined, seed: randomSeed(), writer: '' };
       expect(countLabels({ hash: nativeHash, view: reader.view, tenantOf: () => undefined }, request)).toBe(
         480,

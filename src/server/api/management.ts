@@ -39,7 +39,6 @@ const joinBody = z.looseObject({
   protocols: z.array(z.string().max(32)).max(64),
   vkey: z.string().max(512),
   nonce: z.string().regex(/^[0-9a-f]{32}$/),
-  keepsEvents: z.boolean().optional(),
   mac: z.string().regex(/^[0-9a-f]{64}$/),
 });
 const leaveBody = z.strictObject({ nodeId: nodeId.optional() });
@@ -77,7 +76,7 @@ function memberRoutes(app: App, node: Node): void {
   const { admin } = node.cluster;
 
   app.post('/join', { config }, async (request, reply) => {
-    const { protocols, vkey, nonce, keepsEvents, mac, ...record } = optionalBody(joinBody, request.body);
+    const { protocols, vkey, nonce, mac, ...record } = optionalBody(joinBody, request.body);
     const version = node.cluster.version();
     if (!protocols.includes(peerProtocol(version)))
       throw new QedError('node-mismatch', `the joining node does not support cluster version ${version}`, {
@@ -85,16 +84,8 @@ function memberRoutes(app: App, node: Node): void {
       });
     const joiner = checkNode(record);
     checkLogKey(identity.signer.vkey, vkey, 'this address');
-    if (!macEquals(mac, identity.joinMac.ofRequest(nonce, joiner, keepsEvents)))
+    if (!macEquals(mac, identity.joinMac.ofRequest(nonce, joiner)))
       throw new QedError('node-mismatch', `node ${joiner.nodeId} does not hold the log key`);
-    if (keepsEvents !== undefined && keepsEvents !== identity.keepsEvents)
-      throw new QedError(
-        'node-mismatch',
-        `node ${joiner.nodeId} inherited a --store-payloads setting that differs from that of ${identity.nodeId}`,
-        {
-          hint: 'Pass --store-payloads or --no-store-payloads. If all members agree, a proxy changed it.',
-        },
-      );
     checkReachable(node, joiner.raftAddr, request.ip);
     const joined = await admin.join(joiner);
     await logMembership(node, request, 'join', joiner.nodeId);

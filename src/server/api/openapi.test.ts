@@ -19,7 +19,7 @@ let document: {
 };
 
 beforeAll(async () => {
-  api = await openTestApi({ storePayloads: true, api: { access: administrators('root') } });
+  api = await openTestApi({ api: { access: administrators('root') } });
   document = (await api.app.inject('/openapi.json')).json();
 });
 afterAll(() => api.close());

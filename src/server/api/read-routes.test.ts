@@ -124,7 +124,7 @@ describe('lists', () => {
 describe('labels and memberships', () => {
   let api: TestApi;
   beforeAll(async () => {
-    api = await openTestApi({ storePayloads: true });
+    api = await openTestApi();
     for (let i = 0; i < 10; i++)
       await post('/events', { event: `${i}`.padEnd(250_000), labels: ['long', `one:${i}`] });
   });
@@ -212,7 +212,7 @@ describe('access to payloads', () => {
 
   beforeAll(async () => {
     access = { keys };
-    api = await openTestApi({ storePayloads: true, api: { access: () => access } });
+    api = await openTestApi({ api: { access: () => access } });
     url = await api.app.listen({ host: '127.0.0.1', port: 0 });
     // An append-only key can still prove its own append.
     expect(await clientWith('append').add(SECRET, { labels: ['user:alice'] })).toMatchObject({
@@ -257,9 +257,9 @@ describe('access to payloads', () => {
     for (const body of await responses(apiKey)) expect(body).toContain(SECRET);
   });
 
-  it('returns payloads without a key if they are public, or if the node has no keys', async () => {
-    for (access of [{ keys, publicPayloads: true }, { keys: [] }])
-      for (const body of await responses()) expect(body).toContain(SECRET);
+  it('returns payloads without a key if the node has no keys', async () => {
+    access = { keys: [] };
+    for (const body of await responses()) expect(body).toContain(SECRET);
   });
 
   it('lets an append-only key verify its receipts where all reads need a key', () =>

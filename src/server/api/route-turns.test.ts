@@ -25,7 +25,7 @@ const APPENDS = [
   'POST /v1/logs',
 ];
 
-const options = { storePayloads: true, api: { access: administrators('root') } };
+const options = { api: { access: administrators('root') } };
 
 async function createKey(api: TestApi, scope: string, tenant?: string): Promise<string> {
   return (await postAs(api, 'root', '/keys', { name: 'k', scopes: [scope], tenant })).json<{ key: string }>()

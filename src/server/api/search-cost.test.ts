@@ -28,7 +28,6 @@ afterEach(() => Promise.all(opened.splice(0).map((api) => api.close())));
 async function openLog(oldSegments: number, { isImported, member, hasRule, hasErasures }: Scenario) {
   let now = Date.now();
   const api = await openTestApi({
-    storePayloads: true,
     segmentLength: SEGMENT,
     withoutLoops: true,
     now: () => now,

@@ -56,7 +56,6 @@ function forge(cursor: string, random: Random): string {
 
 async function responses(seed: number, world: number, isToken: boolean, period: number): Promise<string[]> {
   const api = await openTestApi({
-    storePayloads: true,
     segmentLength: 256,
     now: () => NOW,
     api: { access: administrators('root') },

@@ -28,7 +28,6 @@ beforeEach(async () => {
   aheadMs = 0;
   const logger = pino({ level: 'trace' }, { write: (line) => void logged.push(line) });
   api = await openTestApi({
-    storePayloads: true,
     segmentLength: 256,
     now: () => Date.now() + aheadMs,
     api: { access: administrators('k'), logger, logsRequests: true },

@@ -22,16 +22,13 @@ interface Keys {
 }
 
 function withTenants(options: Partial<ApiOptions>, work: (api: TestApi, keys: Keys) => Promise<void>) {
-  return withApi(
-    { storePayloads: true, api: { access: administrators('root'), ...options } },
-    async (api) => {
-      async function keyFor(tenant: string): Promise<string> {
-        const body = { name: tenant, tenant, scopes: ['append', 'read', 'erase'] };
-        return (await postAs(api, 'root', '/keys', body)).json<{ key: string }>().key;
-      }
-      await work(api, { acme: await keyFor('acme'), globex: await keyFor('globex') });
-    },
-  );
+  return withApi({ api: { access: administrators('root'), ...options } }, async (api) => {
+    async function keyFor(tenant: string): Promise<string> {
+      const body = { name: tenant, tenant, scopes: ['append', 'read', 'erase'] };
+      return (await postAs(api, 'root', '/keys', body)).json<{ key: string }>().key;
+    }
+    await work(api, { acme: await keyFor('acme'), globex: await keyFor('globex') });
+  });
 }
 
 const eventsOf = (length: number) => Array.from({ length }, (_, i) => `event ${i}`);

@@ -125,7 +125,7 @@ export function rawAddRoute(app: App, node: Node): void {
         writer: request.credential.name,
         ...bindEvents(
           request.credential,
-          readAll(1, node.reader, () => ({ event })),
+          readAll(1, () => ({ event })),
         ),
       });
       return reply.header('content-type', TEXT).send(String(added.versionFirst));

@@ -249,7 +249,6 @@ export const infoResponse = z
     origin: z.string(),
     vkey: z.string().describe('the C2SP verifier key of the log'),
     nodeVkey: z.string(),
-    keepsEvents: z.boolean().describe('whether payloads sent to this node are stored'),
     role: z.enum(['leader', 'candidate', 'follower']),
     singleSignOn: z
       .literal(true)

@@ -57,7 +57,6 @@ export async function openArchivedLog(options: Options): Promise<ArchivedLog> {
   const reader = createReader(
     {
       state,
-      identity: { keepsEvents: true },
       signed: { at },
       health: watchHealth(),
       metrics: createMetrics(),
@@ -72,7 +71,7 @@ export async function openArchivedLog(options: Options): Promise<ArchivedLog> {
     lost,
     addRoutes: (app: App, access: () => Access) => {
       const schedule = scheduledReads(reader.searchThreads);
-      app.get('/info', { config: { scope: 'anyone' } }, () => ({ ...info, keepsEvents: true, software }));
+      app.get('/info', { config: { scope: 'anyone' } }, () => ({ ...info, software }));
       proofRoutes(app, { reader }, schedule);
       labelRoutes(app, { reader }, access, schedule);
       listRoutes(app, { reader }, access, schedule);

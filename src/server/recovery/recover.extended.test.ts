@@ -132,7 +132,7 @@ describe('from a node', () => {
 describe('from an archive', () => {
   const archivedEvent = preparedOnce(async (cluster) => {
     const archive = { store: memoryObjectStore(), everyMs: 50 };
-    const a = await cluster.start('a', { archive, storePayloads: true });
+    const a = await cluster.start('a', { archive });
     await append(a, 'one');
     await cluster.stop(a);
     return { content: archive.store.content, log: a.node.identity.signer.verifier };

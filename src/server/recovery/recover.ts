@@ -40,7 +40,7 @@ import {
   writeState,
   type RecoveryPlan,
 } from '../runtime/startup/directory-state.ts';
-import { changeLogKey, readIdentity } from '../runtime/startup/identity.ts';
+import { changeLogKey, checkStoresPayloads, readIdentity } from '../runtime/startup/identity.ts';
 import { setAside } from '../runtime/startup/rebuild.ts';
 import { credentialEvent, suspensionOf } from '../../core/protocol/system-events/credential.ts';
 import { recoveryEvent } from '../../core/protocol/system-events/recovery.ts';
@@ -145,6 +145,7 @@ const FROM_ARCHIVE = 'the data is from an archive, which may lag behind its log'
 export async function recover(options: RecoverOptions): Promise<RecoveryReport> {
   const { path, raftPath = join(path, 'raft') } = options;
   checkOwner(path);
+  checkStoresPayloads(path);
   const given = {
     ...options,
     key: options.signer.verifier,

@@ -85,11 +85,11 @@ function checkReceipts(node: Node, receipts: readonly Receipt[]): void {
 
 it('has the same state after a restart', async () => {
   const disks = testDisks();
-  const { node } = await openTestNode({ disks, storePayloads: true });
+  const { node } = await openTestNode({ disks });
   const receipts = [await addWithReceipt(node, 'a'), await addWithReceipt(node, 'b')];
   const latest = node.reader.latest().json;
   await node.close();
-  const { node: again } = await openTestNode({ disks, storePayloads: true });
+  const { node: again } = await openTestNode({ disks });
   expect(again.reader.latest().json).toBe(latest);
   expect(Uint8Array.from((await again.reader.payloads([1]))[0]!.payload)).toEqual(encodeUtf8('b'));
   checkReceipts(again, receipts);
@@ -275,7 +275,7 @@ it('rejects appends after a database write fails, and recovers acknowledged even
 
 it('stops serving when a payload read for the archive does not match its digest', async () => {
   const disks = testDisks();
-  const { node, state } = await openTestNode({ disks, storePayloads: true });
+  const { node, state } = await openTestNode({ disks });
   await add(node, 'a');
   await state.flush();
   Object.assign(state.payloads, {
@@ -357,16 +357,6 @@ describe('on a real directory', () => {
       await node.close();
     }
   }
-
-  it('stores payloads by default, remembers the setting, and never applies it to earlier events', () =>
-    withTempDir(async (path) => {
-      for (const storePayloads of [undefined, false, undefined, true])
-        await withNode(path, { storePayloads }, (node) => add(node, 'a'));
-      const stored = await withNode(path, { storePayloads: false }, ({ reader }) =>
-        reader.payloads([0, 1, 2, 3]),
-      );
-      expect(stored.map(Boolean)).toEqual([true, false, false, true]);
-    }));
 
   it('rejects a data directory of another format without modifying it', () =>
     withTempDir(async (path) => {

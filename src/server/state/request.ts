@@ -19,7 +19,10 @@ export interface AppendRequest {
   readonly tenants?: readonly (string | undefined)[] | undefined;
   /** Names of the given labels. */
   readonly labels?: readonly (readonly string[])[] | undefined;
-  /** Payloads to store. Undefined: only a digest was sent. Null: sent, but not to be stored. */
+  /**
+   * Payloads to store. Undefined: only a digest was sent. Null: sent, but not to be stored, which a
+   * record can express although no node proposes it.
+   */
   readonly events?: readonly (Uint8Array | null | undefined)[] | undefined;
   /**
    * Appends the request's only event unless an earlier entry has its digest. A retry may add or

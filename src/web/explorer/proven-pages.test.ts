@@ -31,7 +31,7 @@ let api: TestApi;
 let client: Client;
 
 beforeAll(async () => {
-  api = await openTestApi({ storePayloads: true, api: { access: administrators('k') } });
+  api = await openTestApi({ api: { access: administrators('k') } });
   client = clientOf(api, { apiKey: 'k' });
   await postAs(api, 'k', '/rules', { rules: PRESETS.audit });
   for (let i = 0; i < 4; i++) await client.addBulk(eventsOf(20, 50_000), { tenant: 'wide' });

@@ -47,7 +47,7 @@ it('checks the event or label that the user specifies', async () => {
 });
 
 it('presents neither a query export as the whole log, nor a count as an empty result', async () => {
-  const api = await openTestApi({ storePayloads: true });
+  const api = await openTestApi();
   try {
     const trust = { log: api.node.identity.signer.verifier };
     const transport = injectTransport(api.app);

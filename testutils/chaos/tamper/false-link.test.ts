@@ -18,7 +18,7 @@ let api: TestApi;
 let client: Client;
 
 beforeEach(async () => {
-  api = await openTestApi({ storePayloads: true, api: { access: administrators('k') } });
+  api = await openTestApi({ api: { access: administrators('k') } });
   client = clientOf(api, { apiKey: 'k' });
 });
 afterEach(() => {

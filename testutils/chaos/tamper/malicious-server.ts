@@ -224,7 +224,7 @@ function nodeOf(served: ServedState): Node {
     clock: { now: Date.now, expiryTime: () => undefined, error: () => undefined, confirm: none },
     expiryCutoff: () => Promise.resolve(0),
     archiveFloor: { read: none, raise: none },
-    tokenKeys: { sign: () => Promise.resolve(undefined), accepts: () => Promise.resolve(true) },
+    tokenKeys: { sign: () => Promise.resolve({ key: '', value: '' }), accepts: () => Promise.resolve(true) },
     identity: {
       origin: 'example.org/log',
       nodeId: 'liar',
@@ -233,7 +233,6 @@ function nodeOf(served: ServedState): Node {
       cosigner: witness(3, 'example.org/log/liar'),
       nodeKey: keyOfSeed(1),
       joinMac: createJoinMac(keyOfSeed(1)),
-      keepsEvents: true,
       host: undefined,
     },
     writer: {
@@ -296,7 +295,6 @@ function nodeOf(served: ServedState): Node {
       systemPayload: (version) => served.log.state.systemPayload(version),
       erasedBy: (version) => served.log.state.payloads.erasedBy(version),
       incremental: (start, end) => parseIncremental(served.log.incremental(start, end)),
-      keepsEvents: true,
       tile: (name) => tileBytes(served.log.balloon.view, name),
       get version() {
         return latest().signedSnapshot.snapshot.version;

@@ -42,7 +42,6 @@ function withExample(browserPath: string, test: (example: Example) => Promise<vo
     const options = serverOptions(join(directory, 'data'), {
       http: { ...anyPort, address: { host: '127.0.0.1', port } },
       access: () => ({ keys: [singleKey(API_KEY)] }),
-      storePayloads: true,
       console: builtConsole(),
       embedOrigins: [appUrl],
     });

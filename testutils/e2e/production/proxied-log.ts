@@ -46,7 +46,7 @@ async function startNode(cluster: TestCluster, options: Partial<ServerOptions>):
   const collect = (message: unknown) => void apps.push((message as { fastify: FastifyInstance }).fastify);
   subscribe('fastify.initialization', collect);
   const server = await cluster
-    .start('node0', { storePayloads: true, console: builtConsole(), ...options })
+    .start('node0', { console: builtConsole(), ...options })
     .finally(() => unsubscribe('fastify.initialization', collect));
   const { vkey } = server.node.identity.signer;
   const endpoints = [`http://${server.addresses.httpAddr}`];

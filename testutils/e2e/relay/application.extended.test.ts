@@ -41,48 +41,42 @@ describeWithPostgres('an application', () => {
   });
 
   test('imports its audit table, reads a history, and outlasts an outage', () =>
-    withTestServer(
-      ({ url, vkey }) =>
-        withProcesses(async (processes, directory) => {
-          const connection = (key: string) => `-e ${url} --trust ${vkey} -k ${key}`;
-          const qed = async (line: string, key = API_KEY) =>
-            (await runQed(`${line} ${connection(key)}`.split(' '))).out.trim();
-          await qed('rules set --preset audit');
-          const relayKey = await qed('key create relay --tenant acme --scope append,read');
-          const readKey = await qed('key create web --tenant acme --scope read');
-          const env = { QED_ENDPOINT: url, QED_TRUST: writeTrustFile(directory, vkey), QED_API_KEY: readKey };
-          const history = recipe('Show a history in your pages');
-          // A busy machine can exceed the timeout.
-          const patient = history.replace('timeout=2', 'timeout=60');
-          const actions = () =>
-            python(
-              [
-                patient,
-                'import json',
-                'print([json.loads(e.payload)["action"] for e in history("acme", 7)])',
-              ],
-              env,
-            );
-
-          const { owner, relay } = createDatabase(server());
-          expect(psql(owner, OLD_TABLE + recipe('Import an existing audit table'))).toBe('4');
-          expect(await actions()).toBe('[]');
-          processes.start(`relay ${connection(relayKey)} --metrics-addr 127.0.0.1:0`, {
-            env: { DATABASE_URL: relay },
-          });
-          await until(
-            'only the other tenant waits',
-            () => psql(owner, 'SELECT tenant FROM qed.outbox') === 'globex',
+    withTestServer(({ url, vkey }) =>
+      withProcesses(async (processes, directory) => {
+        const connection = (key: string) => `-e ${url} --trust ${vkey} -k ${key}`;
+        const qed = async (line: string, key = API_KEY) =>
+          (await runQed(`${line} ${connection(key)}`.split(' '))).out.trim();
+        await qed('rules set --preset audit');
+        const relayKey = await qed('key create relay --tenant acme --scope append,read');
+        const readKey = await qed('key create web --tenant acme --scope read');
+        const env = { QED_ENDPOINT: url, QED_TRUST: writeTrustFile(directory, vkey), QED_API_KEY: readKey };
+        const history = recipe('Show a history in your pages');
+        // A busy machine can exceed the timeout.
+        const patient = history.replace('timeout=2', 'timeout=60');
+        const actions = () =>
+          python(
+            [patient, 'import json', 'print([json.loads(e.payload)["action"] for e in history("acme", 7)])'],
+            env,
           );
-          expect(await actions()).toBe("['invoice.paid', 'invoice.created']");
-          expect(
-            await qed('search --since 2024-03-01T00:00:00Z --until 2024-04-01T00:00:00Z --count', readKey),
-          ).toBe('2');
 
-          // The alarm ends a call that has the default timeout.
-          const call = 'import signal; signal.alarm(20); print(history("acme", 7))';
-          expect(await python([history, call], { ...env, QED_ENDPOINT: 'http://127.0.0.1:1' })).toBe('None');
-        }),
-      { storePayloads: true },
+        const { owner, relay } = createDatabase(server());
+        expect(psql(owner, OLD_TABLE + recipe('Import an existing audit table'))).toBe('4');
+        expect(await actions()).toBe('[]');
+        processes.start(`relay ${connection(relayKey)} --metrics-addr 127.0.0.1:0`, {
+          env: { DATABASE_URL: relay },
+        });
+        await until(
+          'only the other tenant waits',
+          () => psql(owner, 'SELECT tenant FROM qed.outbox') === 'globex',
+        );
+        expect(await actions()).toBe("['invoice.paid', 'invoice.created']");
+        expect(
+          await qed('search --since 2024-03-01T00:00:00Z --until 2024-04-01T00:00:00Z --count', readKey),
+        ).toBe('2');
+
+        // The alarm ends a call that has the default timeout.
+        const call = 'import signal; signal.alarm(20); print(history("acme", 7))';
+        expect(await python([history, call], { ...env, QED_ENDPOINT: 'http://127.0.0.1:1' })).toBe('None');
+      }),
     ));
 });

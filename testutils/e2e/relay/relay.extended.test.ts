@@ -69,9 +69,10 @@ function logAt(processes: Processes, url: string, vkey: string, trust = vkey): L
 }
 
 function withLog(work: (log: Log) => Promise<void>): Promise<void> {
-  return withTestServer(({ url, vkey }) => withProcesses((processes) => work(logAt(processes, url, vkey))), {
-    storePayloads: true,
-  });
+  return withTestServer(
+    ({ url, vkey }) => withProcesses((processes) => work(logAt(processes, url, vkey))),
+    {},
+  );
 }
 
 describeWithPostgres('qed relay', () => {

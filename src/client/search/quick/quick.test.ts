@@ -46,7 +46,7 @@ function connect({ asked, answered, before, ...options }: Proxy = {}): Client {
 }
 
 beforeEach(async () => {
-  api = await openTestApi({ storePayloads: true, api: { access: administrators('k', 'admin', 'root') } });
+  api = await openTestApi({ api: { access: administrators('k', 'admin', 'root') } });
   client = connect();
   requests = 0;
 });

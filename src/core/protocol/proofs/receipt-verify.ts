@@ -234,7 +234,7 @@ export function incompleteChecks(
   }
   const dropped = headers.findIndex(({ stored }, i) => events[i]!.isPayloadSent && !stored);
   if (dropped >= 0 && !query.allowNotStored) {
-    const hint = 'For a log that stores only digests, use --no-send-payloads or sendPayloads: false.';
+    const hint = 'Do not add it again. A node or proxy dropped the payload: report it to the log operator.';
     errors.push(
       new QedError(
         'payload-not-stored',

@@ -5,6 +5,7 @@ import { administrators, clientOf } from '../../../../testutils/fixtures/api-cli
 import { openTestApi, type TestApi } from '../../../../testutils/fixtures/test-node.ts';
 import { type Client, type SearchOptions } from '../../../client/index.ts';
 import { SHORTCUT } from './chain-source.ts';
+import { type Route } from './source.ts';
 
 const JANUARY = { tenant: 'small', since: '2025-01-01', until: '2025-01-31' };
 const eventsOf = (count: number) =>
@@ -19,7 +20,7 @@ let bytes = 0;
 
 beforeAll(async () => {
   jest.replaceProperty(SHORTCUT, 'versionsMin', 400);
-  api = await openTestApi({ storePayloads: true, now: Date.now, api: { access: administrators('k') } });
+  api = await openTestApi({ now: Date.now, api: { access: administrators('k') } });
   const inject = injectTransport(api.app);
   client = clientOf(api, {
     apiKey: 'k',
@@ -81,4 +82,23 @@ it('exports a period with about the same bytes from a log four times as large', 
   const small = await exportBytes();
   await client.addBulk(eventsOf(1_518), { tenant: 'large' });
   expect((await exportBytes()) / small).toBeLessThanOrEqual(1.5);
+});
+
+describe('the routes by chains', () => {
+  beforeAll(async () => {
+    await client.addBulk(eventsOf(2), { tenant: 'labelled', labels: [['x'], ['x']] });
+    await client.addBulk(eventsOf(3), { tenant: 'labelled' });
+  });
+
+  it.each<[Route, string, SearchOptions, number]>([
+    ['label-chains', 'label:x', {}, 2],
+    ['label-chains', 'label:x paid', { notes: false }, 2],
+    ['widened-chain', 'label:x paid', {}, 5],
+    ['scope-chain', '', { limit: 9 }, 5],
+  ])('takes %s for %j with %j, and reads %i events', async (_, query, options, read) => {
+    const search = client.search(query, { tenant: 'labelled', ...options });
+    for await (const _match of search);
+    expect(search.status).toMatchObject({ strategy: 'chains', read });
+    expect(search.status.summary).not.toContain('--no-quick');
+  });
 });

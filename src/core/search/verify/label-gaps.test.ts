@@ -27,7 +27,7 @@ async function statusOf(client: Client) {
 }
 
 beforeEach(async () => {
-  api = await openTestApi({ storePayloads: true, api: { access: administrators('k') } });
+  api = await openTestApi({ api: { access: administrators('k') } });
   admin = clientOf(api, { apiKey: 'k' });
 });
 afterEach(() => api.close());

@@ -4,7 +4,6 @@ import { administrators, clientOf, postAs } from '../../../../testutils/fixtures
 import { runCommand } from '../../../../testutils/fixtures/run-client.ts';
 import { openTestApi, type TestApi } from '../../../../testutils/fixtures/test-node.ts';
 import { until } from '../../../../testutils/fixtures/wait-until.ts';
-import { SINCE_VERSION } from '../../../core/base/versions.ts';
 import { NO_POLICY, retentionChange } from '../../../client/admin/setting-changes.ts';
 import { applyChange } from '../../../client/admin/submit.ts';
 import { retentionEvent } from '../../../core/protocol/system-events/retention.ts';
@@ -35,7 +34,7 @@ const wait = (hours: number) => () => Promise.resolve((time += hours * HOUR_MS))
 
 beforeEach(async () => {
   time = Date.now();
-  api = await openTestApi({ storePayloads: true, now: () => time, api: { access: administrators('k') } });
+  api = await openTestApi({ now: () => time, api: { access: administrators('k') } });
   await lifetime(2, ALL)();
   ({ version } = await clientOf(api, { apiKey: 'k' }).add('invoice', { tenant: 'acme' }));
 });
@@ -179,14 +178,6 @@ it('still allows an erasure', async () => {
   expect(api.state.payloads.has(version)).toBe(false);
 });
 
-it('refuses only a longer lifetime until every node supports it', async () => {
-  Object.assign(api.node.cluster, { version: () => SINCE_VERSION.keepUntil - 1 });
-  expect((await post({ lifetimeMs: FOREVER })).json()).toMatchObject({ code: 'system-event-rejected' });
-  expect(api.node.reader.version).toBe(version);
-  for (const step of [hold(), lifetime(2), lifetime(1)])
-    expect((await step()).policy).not.toHaveProperty('keepUntil');
-});
-
 describe('qed retention', () => {
   let url: string;
   beforeEach(async () => {
@@ -230,13 +221,6 @@ describe('qed retention', () => {
     for (const line of ['--lifetime 730d', '--lifetime 1095d', '--lifetime forever', '--no-hold'])
       expect((await run(`set ${line}`)).exitCode).toBe(0);
     expect((await run('set --lifetime 1095d')).exitCode).toBe(64);
-  });
-
-  it('says how to keep earlier events during an upgrade', async () => {
-    Object.assign(api.node.cluster, { version: () => SINCE_VERSION.keepUntil - 1 });
-    const { exitCode, err } = await run('set --lifetime 9h');
-    expect([exitCode, err]).toEqual([2, expect.stringContaining('qed retention set --hold')]);
-    expect(err).not.toContain('may or may not');
   });
 
   it('does not confirm a date that the node has not logged', async () => {

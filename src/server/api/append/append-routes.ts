@@ -75,7 +75,7 @@ export function appendRoutes(app: App, node: Node, access: () => Access): void {
     const event = eventOf(request, (json) => readConditionalEvent(json, access, request.credential));
     const events = bindEvents(
       request.credential,
-      readAll(1, reader, () => event),
+      readAll(1, () => event),
     );
     const verified = verifiedVersion(request);
     const added = await add(request, events, event.ifAbsent);
@@ -135,7 +135,7 @@ export function appendRoutes(app: App, node: Node, access: () => Access): void {
         response: { 201: addedBulkResponse },
       },
     },
-    async (request, reply) => addMany(request, reply, await bulkOf(request, reader)),
+    async (request, reply) => addMany(request, reply, await bulkOf(request)),
   );
   app.post(
     '/events/bulk/digests',
@@ -155,9 +155,9 @@ export function appendRoutes(app: App, node: Node, access: () => Access): void {
   );
 }
 
-export function addTo({ writer: log, reader }: Node): AddPart {
-  return async (key, read, sender) => {
-    const added = await log.add({ key, writer: sender.credential.name, sender, ...read(reader) });
+export function addTo({ writer: log }: Node): AddPart {
+  return async (key, events, sender) => {
+    const added = await log.add({ key, writer: sender.credential.name, sender, ...events });
     if (added.kind === 'conflict') throw keyReused();
     return added;
   };

@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { administrators, clientOf, postAs, withApi } from '../../../../testutils/fixtures/api-client.ts';
+import { administrators, clientOf, postAs } from '../../../../testutils/fixtures/api-client.ts';
 import { createKey } from '../../../../testutils/fixtures/logged-keys.ts';
 import { isReady, joining, OPERATOR_KEY, withTestCluster } from '../../../../testutils/fixtures/servers.ts';
 import { openTestApi, type TestApi } from '../../../../testutils/fixtures/test-node.ts';
@@ -16,7 +16,7 @@ const access = administrators('root');
 let api: TestApi;
 let now: number;
 
-const open = () => openTestApi({ storePayloads: true, now: () => now, api: { access } });
+const open = () => openTestApi({ now: () => now, api: { access } });
 beforeEach(async () => {
   now = 1_790_000_000_000;
   api = await open();
@@ -174,13 +174,6 @@ describe.each([
     }
   });
 });
-
-it('is refused by a log without payloads', () =>
-  withApi({ storePayloads: false, api: { access } }, async (log) => {
-    const { statusCode, body } = await postAs(log, 'root', '/audit-events', EVENT);
-    expect([statusCode, body]).toEqual([400, expect.stringContaining('POST /events')]);
-    expect(log.node.reader.version).toBeUndefined();
-  }));
 
 it('logs concurrent attempts through a leader and a follower once', () =>
   withTestCluster(async (cluster) => {

@@ -3,7 +3,6 @@
 import { randomBytes } from 'node:crypto';
 import { type FastifyRequest } from 'fastify';
 import { z } from 'zod';
-import { QedError } from '../../../core/base/errors.ts';
 import { fieldOf } from '../../../core/base/json.ts';
 import { canonicalJson } from '../../../core/crypto/canonical.ts';
 import { type App } from '../../http-toolkit/create-server.ts';
@@ -97,10 +96,6 @@ export function auditEventRoute(app: App, node: Recorder): void {
 
 async function record(request: FastifyRequest, node: Recorder): Promise<z.output<typeof recordedResponse>> {
   const { reader } = node;
-  if (!reader.keepsEvents)
-    throw new QedError('bad-request', 'cannot record the event: this node stores no payloads', {
-      hint: 'Add a random salt to the event, keep that copy, and send it to POST /events as {"json": …}.',
-    });
   const { events, occurredAt, hasOwnTime } = readRequest(request, node);
   const added = await node.writer.add({
     key: requestKey(request),
@@ -128,13 +123,13 @@ async function record(request: FastifyRequest, node: Recorder): Promise<z.output
 }
 
 /** Returns none of the parsed JSON, which would stay in memory for as long as the append waits. */
-function readRequest(request: FastifyRequest, { reader, clock }: Recorder) {
+function readRequest(request: FastifyRequest, { clock }: Recorder) {
   rejectRequestTenant(request);
   const body = jsonBody(anyJson, request, EVENT_LIMITS);
   const fields = auditFields(body, clock.now());
   const salt = randomBytes(PAYLOAD_SALT_BYTES).toString('hex');
   const event = { ...validate(withTenant, body), event: canonicalJson(toJsonValue({ ...fields, salt })) };
-  const events = readAll(1, reader, () => event);
+  const events = readAll(1, () => event);
   return {
     events: bindEvents(request.credential, events),
     occurredAt: fields.occurredAt,

@@ -45,7 +45,7 @@ export function multiAppendRoute(app: App, { reader, writer }: Node, access: () 
     const event = readConditionalEvent(item['event'], access, credential);
     const events = bindEvents(
       credential,
-      readAll(1, reader, () => event),
+      readAll(1, () => event),
     );
     const added = await writer.add({
       key,

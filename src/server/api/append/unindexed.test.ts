@@ -20,7 +20,7 @@ let tenantKey = '';
 let writerKey = '';
 
 beforeEach(async () => {
-  api = await openTestApi({ storePayloads: true, api: { access: administrators('root') } });
+  api = await openTestApi({ api: { access: administrators('root') } });
   const rules = [...PRESETS.audit, { name: 'tag', pointer: '/metadata/tags', type: 'value' }];
   await postAs(api, 'root', '/rules', { rules });
   const create = async (name: string, scopes: Scope[]) =>

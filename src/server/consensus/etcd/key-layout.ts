@@ -1,7 +1,7 @@
 // Key layout and value encoding in etcd. All keys are under <prefix>/<origin>/:
 //
 //   log                              the current epoch: JSON with a MAC
-//   digests-only                     a MAC of the epoch, while new nodes are to store no payloads
+//   digests-only                     never written; no node registers while it exists
 //   <epoch>/records/<id>.<n>         a record whose first n chunks are under parts/
 //   <epoch>/parts/<id>.<n>/<i>       chunk i of a record too large for one request
 //   <epoch>/last                     written with each record, to track the latest revision
@@ -130,10 +130,6 @@ export function parseEpoch(value: Uint8Array, mac: MacFunction): Epoch | undefin
   const { id, base } = parsed.data;
   const epoch = { id, base };
   return formatEpoch(epoch, mac) === decodeUtf8(value) ? epoch : undefined;
-}
-
-export function formatDigestsOnly({ id }: Pick<Epoch, 'id'>, mac: MacFunction): string {
-  return encodeHex(mac('digests-only', encodeUtf8(id)));
 }
 
 // --- members

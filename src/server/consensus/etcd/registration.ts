@@ -10,11 +10,11 @@ import { checkMemberConflict, MEMBERS_MAX, type NodeRecord } from '../peers/memb
 import { createCredentials } from '../peers/mutual-tls.ts';
 import { connectAs } from '../peers/transport.ts';
 import { publicKeyOf } from '../../../core/crypto/ed25519-node.ts';
+import { SEND_DIGESTS_HINT } from '../send-digests-hint.ts';
 import { checkRemoval, fetchPosition, removeMember } from './removal.ts';
 import { type Registration, type EtcdConfig } from './etcd-engine.ts';
 import { openEtcdClient, type EtcdClient } from './client.ts';
 import {
-  formatDigestsOnly,
   formatEpoch,
   formatNode,
   isAbsent,
@@ -25,7 +25,6 @@ import {
   put,
   range,
   remove,
-  textOf,
   under,
   type Epoch,
   type MacFunction,
@@ -72,25 +71,16 @@ export function inspectEtcd(
   });
 }
 
-/** Whether a holder of the log key has told the new nodes of this epoch to store no payloads. */
-export function readDigestsOnly(
-  options: Pick<RegistrationOptions, 'etcd' | 'origin' | 'mac'>,
-  epoch: Epoch,
-): Promise<boolean> {
+/** Refuses a log whose nodes discarded all payloads, because its clients may rely on that. */
+export function checkNotDigestsOnly(options: Pick<RegistrationOptions, 'etcd' | 'origin'>): Promise<void> {
   return withClient(options, async (client, { digestsOnly }) => {
     const { responses } = await client.txn({ success: [range(one(digestsOnly))] });
-    return textOf(responses[0]?.kvs[0]) === formatDigestsOnly(epoch, options.mac);
-  });
-}
-
-export function writeDigestsOnly(
-  options: Pick<RegistrationOptions, 'etcd' | 'origin' | 'mac'>,
-  epoch: Epoch,
-  isSet: boolean,
-): Promise<void> {
-  return withClient(options, async (client, { digestsOnly }) => {
-    const change = isSet ? put(digestsOnly, formatDigestsOnly(epoch, options.mac)) : remove(one(digestsOnly));
-    await client.txn({ success: [change] });
+    if (!responses[0]?.kvs[0]) return;
+    throw new QedError(
+      'node-mismatch',
+      'cannot register in etcd: the log ran with --no-store-payloads, which is not supported',
+      { hint: `${SEND_DIGESTS_HINT} Then run: etcdctl del ${digestsOnly}` },
+    );
   });
 }
 

@@ -29,11 +29,6 @@ export const BULK_LIMITS: JsonLimits = {
 
 export { type Events };
 
-/** `keepsEvents` is true if payloads are needed in addition to digests. */
-export interface ReadOptions {
-  readonly keepsEvents: boolean;
-}
-
 /** An event as received: a string (logged as UTF-8), bytes, or only a digest. */
 export interface ReadEvent {
   readonly event: string | Uint8Array | { readonly eventDigest: Uint8Array };
@@ -86,7 +81,7 @@ function isPlain(json: unknown): json is Plain {
 const DIGEST = /^[0-9a-f]{64}$/;
 const isText = (value: unknown): value is string => typeof value === 'string';
 
-export interface BulkBody extends ReadOptions {
+export interface BulkBody {
   readonly bytes: Uint8Array;
   readonly isNdjson: boolean;
 }
@@ -100,17 +95,17 @@ export type ParsedBulk =
   | { readonly refusal: Pick<QedError, 'code' | 'message' | 'hint'> };
 
 export function readBulkBody(body: BulkBody): Events {
-  return body.isNdjson ? readLines(body.bytes, body) : readBulk(parseJson(body.bytes, BULK_LIMITS), body);
+  return body.isNdjson ? readLines(body.bytes) : readBulk(parseJson(body.bytes, BULK_LIMITS));
 }
 
 /** Parses {"events":[…]}. Each item is a string, or an object as for POST /events. */
-export function readBulk(json: unknown, options: ReadOptions): Events {
+export function readBulk(json: unknown): Events {
   const items = bulkItems(json);
   const read = (at: number): ReadEvent => {
     const item = items[at];
     return readEvent(isText(item) ? { event: item } : item);
   };
-  return readAll(items.length, options, read, (at) => `"events.${at}"`);
+  return readAll(items.length, read, (at) => `"events.${at}"`);
 }
 
 function bulkItems(json: unknown): readonly unknown[] {
@@ -121,7 +116,7 @@ function bulkItems(json: unknown): readonly unknown[] {
 }
 
 /** Reads one event from each line, in the same form as for POST /events. */
-function readLines(bytes: Uint8Array, options: ReadOptions): Events {
+function readLines(bytes: Uint8Array): Events {
   if (!isUtf8(bytes)) throw badRequest('the body is not UTF-8');
   const body = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   const lines: Uint8Array[] = [];
@@ -140,7 +135,7 @@ function readLines(bytes: Uint8Array, options: ReadOptions): Events {
     },
   };
   const read = (at: number): ReadEvent => readEvent(parseJson(lines[at]!, limits));
-  return readAll(lines.length, options, read, (at) => `line ${at + 1}`);
+  return readAll(lines.length, read, (at) => `line ${at + 1}`);
 }
 
 /** Reads digests that the caller has computed, 32 bytes each. */
@@ -162,7 +157,6 @@ export function readDigests(bytes: Uint8Array): Events {
  */
 export function readAll(
   count: number,
-  { keepsEvents }: ReadOptions,
   read: (at: number) => ReadEvent,
   locate?: (at: number) => string,
 ): Events {
@@ -185,10 +179,9 @@ export function readAll(
     throw new QedError(error.code, `${locate(payloads.length)}: ${error.message}`, { hint: error.hint });
   }
   digestEach(nativeHash, payloads, eventDigests);
-  const events = keepsEvents ? payloads : payloads.map((payload) => payload && null);
   return markChecked({
     eventDigests,
-    events: events.some((payload) => payload !== undefined) ? events : undefined,
+    events: payloads.some((payload) => payload !== undefined) ? payloads : undefined,
     labels: labels.some(({ length }) => length > 0) ? labels : undefined,
     tenants: tenants.some((name) => name !== undefined) ? tenants : undefined,
   });

@@ -19,7 +19,6 @@ import {
   type Events,
   type ParsedBulk,
   type ReadEvent,
-  type ReadOptions,
 } from './append-bodies.ts';
 
 export const KEY_HEADER = 'idempotency-key';
@@ -45,15 +44,15 @@ export function eventOf(request: FastifyRequest, readJson = readEvent): ReadEven
   throw emptyEvent('the body is empty');
 }
 
-export function bulkBodyOf(request: FastifyRequest, { keepsEvents }: ReadOptions): BulkBody {
+export function bulkBodyOf(request: FastifyRequest): BulkBody {
   rejectRequestTenant(request);
   checkMedia(request.mediaType, [JSON_TYPE, NDJSON]);
-  return { bytes: bytesOf(request.body), isNdjson: request.mediaType === NDJSON, keepsEvents };
+  return { bytes: bytesOf(request.body), isNdjson: request.mediaType === NDJSON };
 }
 
 /** Parses a large body in another thread. */
-export async function bulkOf(request: FastifyRequest, options: ReadOptions): Promise<Events> {
-  const body = bulkBodyOf(request, options);
+export async function bulkOf(request: FastifyRequest): Promise<Events> {
+  const body = bulkBodyOf(request);
   if (body.bytes.length < POOLED_BYTES_MIN) return readBulkBody(body);
   const parsed = await parsers(body, body.bytes.length);
   if (!parsed) return request.server.turns.step(request, () => readBulkBody(body));

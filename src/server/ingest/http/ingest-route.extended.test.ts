@@ -3,7 +3,7 @@ import { gzipSync } from 'node:zlib';
 import { administrators, withApi } from '../../../../testutils/fixtures/api-client.ts';
 import { TENANT_NAME_BYTES_MAX } from '../../../core/protocol/tenant.ts';
 
-const options = { storePayloads: true, api: { access: administrators('admin') } };
+const options = { api: { access: administrators('admin') } };
 const ADMIN = { authorization: 'Bearer admin' };
 
 it(

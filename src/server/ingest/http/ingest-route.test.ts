@@ -8,9 +8,7 @@ import { UNPARSED_MEMBER } from '../../../core/protocol/label-rules/derive.ts';
 import { EVENT_BYTES_MAX } from '../../../core/protocol/limits.ts';
 
 let api: TestApi;
-beforeEach(
-  async () => (api = await openTestApi({ storePayloads: true, api: { access: administrators('admin') } })),
-);
+beforeEach(async () => (api = await openTestApi({ api: { access: administrators('admin') } })));
 afterEach(() => api.close());
 
 const GZIP = { 'content-encoding': 'gzip' };

@@ -17,7 +17,7 @@ const JSON_TYPE = 'application/json';
 const PROTOBUF = 'application/x-protobuf';
 
 let api: TestApi;
-beforeEach(async () => (api = await openTestApi({ storePayloads: true })));
+beforeEach(async () => (api = await openTestApi()));
 afterEach(() => api.close());
 
 interface StoredEvent {
@@ -112,18 +112,14 @@ describe('the OpenTelemetry SDK', () => {
   it('logs OTLP_RECORDS (default 1,500) records at least once despite lost responses', async () => {
     const count = Number(process.env['OTLP_RECORDS'] ?? 1_500);
     const headers = { 'api-key': API_KEY };
-    await withTestServer(
-      async (served) => {
-        await withLossyProxy(served.url, [2, 30], (url) =>
-          log(new ProtobufExporter({ url, headers, compression }), count),
-        );
-        const seen = new Uint8Array(count);
-        for await (const { attributes } of servedEvents(served.url))
-          seen[attributes['number'] as number]! += 1;
-        expect(seen.every((times) => times >= 1)).toBe(true);
-      },
-      { storePayloads: true },
-    );
+    await withTestServer(async (served) => {
+      await withLossyProxy(served.url, [2, 30], (url) =>
+        log(new ProtobufExporter({ url, headers, compression }), count),
+      );
+      const seen = new Uint8Array(count);
+      for await (const { attributes } of servedEvents(served.url)) seen[attributes['number'] as number]! += 1;
+      expect(seen.every((times) => times >= 1)).toBe(true);
+    });
   });
 
   it('logs the same events from JSON and protobuf, except for the observed time', async () => {

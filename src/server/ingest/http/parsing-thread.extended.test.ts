@@ -17,13 +17,11 @@ const comparable = ({ eventDigests, events, ...names }: Events) => ({
 
 it('returns the same events as the main thread, and the error of an invalid body', () =>
   withThread<BulkBody, ParsedBulk>('src/server/ingest/http/parsing-thread', async (parse) => {
-    for (const keepsEvents of [true, false]) {
-      const body = { bytes: Buffer.from(JSON.stringify({ events: EVENTS })), isNdjson: false, keepsEvents };
-      expect(await parse({ ...body, isNdjson: true }, 1)).toMatchObject({
-        refusal: { code: 'bad-request', message: expect.stringMatching(/^line 1: /) as unknown },
-      });
-      const parsed = await parse(body, 1);
-      assert(parsed && 'encoded' in parsed);
-      expect(comparable(decodeEvents(parsed.encoded))).toEqual(comparable(readBulkBody(body)));
-    }
+    const body = { bytes: Buffer.from(JSON.stringify({ events: EVENTS })), isNdjson: false };
+    expect(await parse({ ...body, isNdjson: true }, 1)).toMatchObject({
+      refusal: { code: 'bad-request', message: expect.stringMatching(/^line 1: /) as unknown },
+    });
+    const parsed = await parse(body, 1);
+    assert(parsed && 'encoded' in parsed);
+    expect(comparable(decodeEvents(parsed.encoded))).toEqual(comparable(readBulkBody(body)));
   }));

@@ -17,7 +17,7 @@ import { bindEvents, tenantFor } from '../../http-toolkit/tenant-access.ts';
 import { BATCH_EVENTS_MAX } from '../../../core/protocol/limits.ts';
 import { checkTenantName } from '../../../core/protocol/tenant.ts';
 import { REQUEST_KEY_BYTES } from '../../state/request.ts';
-import { readAll, type Events, type ReadOptions } from './append-bodies.ts';
+import { readAll, type Events } from './append-bodies.ts';
 import { requestKey } from './append-request.ts';
 import { TURN_MS, type Turns } from '../../http-toolkit/turns.ts';
 
@@ -28,12 +28,8 @@ const PART_BYTES_MAX = 2 * 1024 * 1024;
 export const FAILED_REQUESTS_MAX = 1024;
 const KEY_PREFIX = encodeUtf8('qed ingest v1\0');
 
-/** Appends one part of a request, parsed by `read`. Also resolves if it was already appended. */
-export type AddPart = (
-  key: Uint8Array,
-  read: (options: ReadOptions) => Events,
-  request: FastifyRequest,
-) => Promise<unknown>;
+/** Appends one part of a request. Also resolves if it was already appended. */
+export type AddPart = (key: Uint8Array, events: Events, request: FastifyRequest) => Promise<unknown>;
 
 /** From `?tenant=` or Qed-Tenant. Ignoring either would log the events in the default tenant. */
 function requestedTenant({ headers, query, url }: FastifyRequest): string | undefined {
@@ -163,9 +159,9 @@ async function addInParts({ add, turns, id, request, tenant }: Shipment, parts: 
     // A request can take seconds, and must not outlast its key.
     if (accepted > 0 || performance.now() - startedAt >= REAUTHORIZE_AFTER_MS) await request.reauthorize();
     const eventAt = (at: number) => ({ event: part[at]!, tenant });
-    const read = (options: ReadOptions) => bindEvents(credential, readAll(part.length, options, eventAt));
+    const read = () => bindEvents(credential, readAll(part.length, eventAt));
     try {
-      await turns.step(request, () => add(key.slice(0, REQUEST_KEY_BYTES), read, request));
+      await turns.step(request, () => add(key.slice(0, REQUEST_KEY_BYTES), read(), request));
       accepted += part.length;
     } catch (error) {
       if (part.length === 1 || !hasCode(error, 'batch-too-large')) throw error;

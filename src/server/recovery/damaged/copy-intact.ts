@@ -208,7 +208,7 @@ async function copy(options: CopyOptions, remains: Remains): Promise<Copied | un
     // An erasure in the WAL may have covered a payload of an earlier record.
     await state.maintenance.removeErased();
     await state.flush({ durable: true });
-    // The copy keeps its node key, and does not begin to store payloads if it never did.
+    // The copy keeps its node key.
     for (const name of IDENTITY)
       if (existsSync(join(source.path, name))) await copyFile(join(source.path, name), join(path, name));
     const { erasures, notes } = reviewDropped(state, dropped, tenants);

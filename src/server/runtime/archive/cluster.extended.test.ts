@@ -12,10 +12,9 @@ it('archives bare digests promptly, also while a follower hangs', () =>
   withTestCluster(async ({ start, stop }) => {
     const store = memoryObjectStore();
     const address = { host: '127.0.0.1', port: await freePort() };
-    const leader = await start('a', { storePayloads: true, archive: { store, everyMs: 50 } });
-    await start('b', { storePayloads: true, ...joining(leader) });
+    const leader = await start('a', { archive: { store, everyMs: 50 } });
+    await start('b', { ...joining(leader) });
     const follower = await start('c', {
-      storePayloads: true,
       ...joining(leader),
       raft: { ...anyPort, address },
     });

@@ -10,7 +10,7 @@ it('expires no archived payload while the clock of the leader is ahead of the cl
     let leaderAhead = 0;
     let allAhead = 0;
     const now = () => Date.now() + allAhead;
-    const options = { storePayloads: true, archive: { store, everyMs: 50 } };
+    const options = { archive: { store, everyMs: 50 } };
     const leader = await start('a', { ...options, now: () => now() + leaderAhead });
     const follower = await start('b', { ...options, ...joining(leader), now });
     await setRetention(leader.node, { lifetimeMs: 36e5 });

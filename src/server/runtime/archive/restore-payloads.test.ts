@@ -21,7 +21,6 @@ function start(path: string, store: MemoryObjectStore, logKeyPath?: string): Pro
     serverOptions(path, {
       logKeyPath,
       origin: 'example.org/log',
-      storePayloads: true,
       archive: { store, everyMs: 50 },
     }),
   );

@@ -11,7 +11,7 @@ it('accepts only matching payloads and names from peers, and retries until they 
     await setRetention(node, { lifetimeMs });
     await node.writer.add({
       key: undefined,
-      ...readAll(2, node.reader, (at) => ({ event: `${at}`, labels: ['x'], tenant: 'acme' })),
+      ...readAll(2, (at) => ({ event: `${at}`, labels: ['x'], tenant: 'acme' })),
     });
     const honest = (await node.reader.payloads([2]))[0]!;
     const later = Date.now() + 2 * lifetimeMs;

@@ -4,7 +4,7 @@ import { setRetention } from '../../administration/retention/service.ts';
 import { mayHaveExpiringEvents } from './expiring-events.ts';
 
 it('finds an expiring event after many others, and assumes one beyond its limit', () =>
-  withApi({ storePayloads: true }, async ({ node, state }) => {
+  withApi({}, async ({ node, state }) => {
     await node.writer.add(payloadRequest(Array.from({ length: 600 }, (_, n) => `kept ${n}`)));
     const { version } = await setRetention(node, { lifetimeMs: 3_600_000 });
     await node.writer.add(payloadRequest(['expiring']));

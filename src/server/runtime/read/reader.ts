@@ -45,7 +45,6 @@ interface ReaderContext {
   readonly state: StateReader;
   readonly health: HealthWatch;
   readonly metrics: Metrics;
-  readonly identity: { readonly keepsEvents: boolean };
   readonly signed: Pick<SnapshotSigner, 'at'>;
   readonly pipeline: () => { readonly applier: { linearize(signal?: AbortSignal): Promise<void> } };
 }
@@ -60,8 +59,6 @@ export interface Reader {
   readonly version: number | undefined;
   /** The configuration that system events have established. */
   readonly view: LogView;
-  /** Whether payloads sent to this node are stored. */
-  readonly keepsEvents: boolean;
   readonly table: StateReader['table'];
   /** Resolves when the log grows or the signal is aborted. */
   readonly nextAppend: (signal?: AbortSignal) => Promise<void>;
@@ -150,7 +147,7 @@ export function createReader(
   context: ReaderContext,
   nextAppend: (signal?: AbortSignal) => Promise<void>,
 ): Reader {
-  const { identity, state, signed, health, metrics } = context;
+  const { state, signed, health, metrics } = context;
   const { balloon, entries } = state;
   const prover = createProver(state, (version) => signed.at(version).signedSnapshot);
   const lastReceipt: ProofMemo = { spans: [], hashes: [] };
@@ -235,7 +232,6 @@ export function createReader(
     get view() {
       return state.view;
     },
-    keepsEvents: identity.keepsEvents,
     table: state.table,
     nextAppend,
     linearize: async (signal?: AbortSignal) => {

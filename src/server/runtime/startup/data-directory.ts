@@ -61,11 +61,6 @@ export interface EngineOpener {
   readonly peers: () => Promise<readonly Peer[]>;
   /** The other members, before the engine is open. */
   readonly members: () => Promise<readonly Peer[]>;
-  /** Passes --no-store-payloads on to new nodes, if the engine has no join request to do so. */
-  readonly digestsOnly?: {
-    readonly read: () => Promise<boolean>;
-    readonly write: (isSet: boolean) => Promise<void>;
-  };
   /** The engine's local directory. */
   readonly folder: string;
   /** True for a new member, for which no peer has state. */

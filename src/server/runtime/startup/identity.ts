@@ -18,10 +18,11 @@ import {
 } from '../../../core/crypto/signer.ts';
 import { COSIGNER_KEY, formatVkey, LOG_KEY, parseVkey, type Verifier } from '../../../core/crypto/vkey.ts';
 import { hasCode, QedError, usage } from '../../../core/base/errors.ts';
+import { SEND_DIGESTS_HINT } from '../../consensus/send-digests-hint.ts';
 import { readState } from './directory-state.ts';
 import { createJoinMac, type JoinMac } from './join-mac.ts';
 import { checkFormat, formatTag } from '../../../core/base/versions.ts';
-import { parseStored } from '../../../core/base/json.ts';
+import { fieldOf, parseStored } from '../../../core/base/json.ts';
 
 const LOG_KEY_FILE = 'log_key.pem';
 
@@ -41,10 +42,6 @@ export interface Identity {
   readonly nodeKey: KeyObject;
   /** Proves possession of the log key to peers. */
   readonly joinMac: JoinMac;
-  /** Whether the log stores the payloads that clients send to this node. */
-  readonly keepsEvents: boolean;
-  /** `keepsEvents`, if it comes from an unauthenticated /info response. A join must confirm it. */
-  readonly inheritedKeepsEvents?: boolean | undefined;
   /** The advertised host, if it was auto-detected when joining. */
   readonly host: string | undefined;
 }
@@ -59,8 +56,6 @@ export interface IdentityOptions {
   readonly nodeId?: string | undefined;
   /** The detected host under which peers reach the node. It is saved at the first start. */
   readonly host?: string | undefined;
-  /** Whether to store payloads. Saved, so that a restart without it never starts storing them. */
-  readonly keepsEvents?: boolean | undefined;
   /**
    * The log of the cluster that the node is about to join. The node must have the same log key, and
    * takes over the origin.
@@ -73,7 +68,6 @@ export interface IdentityOptions {
 export interface ClusterLogName {
   readonly origin: string;
   readonly vkey: string;
-  readonly keepsEvents: boolean;
   readonly url: string;
 }
 
@@ -86,7 +80,8 @@ const nodeFile = z.strictObject({
   nodeId: z.string().regex(NODE_ID),
   nodeVkey: z.string(),
   host: z.string().optional(),
-  keepsEvents: z.boolean(),
+  /** No node writes this member, but older files have it. See `checkStoresPayloads`. */
+  keepsEvents: z.boolean().optional(),
 });
 type NodeFile = z.output<typeof nodeFile>;
 
@@ -113,22 +108,8 @@ export function openIdentity(options: IdentityOptions): Identity {
   const nodeId = options.nodeId ?? known?.nodeId ?? defaultNodeId(publicKeyOf(nodeKey));
   const cosigner = createCosigner(nodeId, nodeKey);
   const host = known === undefined ? options.host : known.host;
-  const configured = options.keepsEvents ?? known?.keepsEvents;
-  const inheritedKeepsEvents = configured === undefined ? cluster?.keepsEvents : undefined;
-  const keepsEvents = configured ?? inheritedKeepsEvents ?? true;
   const joinMac = createJoinMac(logKey);
-  const identity = {
-    origin,
-    nodeId,
-    signer,
-    logKey,
-    cosigner,
-    nodeKey,
-    joinMac,
-    keepsEvents,
-    inheritedKeepsEvents,
-    host,
-  };
+  const identity = { origin, nodeId, signer, logKey, cosigner, nodeKey, joinMac, host };
   if (known !== undefined) checkSame(path, known, fileOf(identity));
   return identity;
 }
@@ -196,6 +177,20 @@ export function readIdentity(path: string): NodeFile | undefined {
   return parseStored(file, bytes, nodeFile, LOST_NODE_FILE);
 }
 
+/**
+ * Refuses the directory of a node that discarded all payloads, because its clients may rely on
+ * that. Call before anything is written. Other defects of the file are left to `readIdentity`.
+ */
+export function checkStoresPayloads(path: string): void {
+  const file = join(path, 'node.json');
+  if (!hasIdentity(path) || fieldOf(decodeJson(readFileSync(file)), 'keepsEvents') !== false) return;
+  throw new QedError(
+    'node-mismatch',
+    `cannot use ${path}: its node ran with --no-store-payloads, which is not supported`,
+    { hint: `${SEND_DIGESTS_HINT} Then set "keepsEvents" to true in ${file}.` },
+  );
+}
+
 /** Only for recover and rebuild. Also empties the outbox, which is valid for one key only. */
 export async function changeLogKey(path: string, log: Verifier): Promise<void> {
   const known = readIdentity(path);
@@ -212,16 +207,10 @@ export function hasIdentity(path: string): boolean {
 
 /** Stores the identity, so that the data directory belongs to this node from now on. */
 export function saveIdentity(path: string, identity: Identity): void {
-  const filePath = join(path, 'node.json');
-  const known = readIdentity(path);
-  if (known) {
-    const { keepsEvents } = identity;
-    if (known.keepsEvents !== keepsEvents) writeNodeFile(filePath, { ...known, keepsEvents });
-    return;
-  }
+  if (readIdentity(path)) return;
   // The file may still contain a node id that a cluster rejected.
   writeFileSync(join(path, 'node_key.pem.pub'), `${identity.cosigner.vkey}\n`);
-  writeNodeFile(filePath, fileOf(identity));
+  writeNodeFile(join(path, 'node.json'), fileOf(identity));
 }
 
 /** Throws unless both have the same log key and origin. */
@@ -236,7 +225,7 @@ export function checkLogKey(theirs: string, ours: string, url: string): void {
   );
 }
 
-function fileOf({ origin, signer, nodeId, cosigner, host, keepsEvents }: Identity): NodeFile {
+function fileOf({ origin, signer, nodeId, cosigner, host }: Identity): NodeFile {
   return {
     format: formatTag('node'),
     origin,
@@ -244,7 +233,6 @@ function fileOf({ origin, signer, nodeId, cosigner, host, keepsEvents }: Identit
     nodeId,
     nodeVkey: cosigner.vkey,
     host,
-    keepsEvents,
   };
 }
 

@@ -7,7 +7,7 @@ import { formatJson, type JoinResponse, type NodeRecord } from '../../consensus/
 
 export interface JoinMac {
   /** The MAC of a join request. Like that of the response, it has 64 hex digits. */
-  readonly ofRequest: (nonce: string, record: NodeRecord, keepsEvents?: boolean) => string;
+  readonly ofRequest: (nonce: string, record: NodeRecord) => string;
   readonly ofResponse: (nonce: string, response: JoinResponse) => string;
 }
 
@@ -33,8 +33,7 @@ export function createJoinMac(logKey: KeyObject): JoinMac {
       .update(`${what}\n${nonce}\n${formatJson(content)}`)
       .digest('hex');
   return {
-    ofRequest: (nonce: string, record: NodeRecord, keepsEvents?: boolean) =>
-      mac('request', nonce, [...fieldsOf(record), keepsEvents ?? null]),
+    ofRequest: (nonce: string, record: NodeRecord) => mac('request', nonce, fieldsOf(record)),
     ofResponse: (nonce: string, { id, members }: JoinResponse) =>
       mac('response', nonce, [id, members.map((member) => [member.id, ...fieldsOf(member)])]),
   };

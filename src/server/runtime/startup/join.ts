@@ -45,11 +45,7 @@ export interface JoinContext {
 const PROBE_TIMEOUT_MS = 5_000;
 const BACKOFF = { initialMs: 500, maxMs: 10_000 };
 
-const info = z.object({
-  origin: z.string(),
-  vkey: z.string(),
-  keepsEvents: z.boolean(),
-});
+const info = z.object({ origin: z.string(), vkey: z.string() });
 const joinResponse = z.looseObject({ vkey: z.string(), mac: z.string() });
 const NONCE_BYTES = 16;
 
@@ -111,12 +107,12 @@ export function findCluster(options: JoinOptions, joinContext: JoinContext): Pro
 export function joinCluster(
   options: JoinOptions,
   node: NodeRecord,
-  { signer, joinMac, inheritedKeepsEvents: keepsEvents }: Identity,
+  { signer, joinMac }: Identity,
   joinContext: JoinContext,
 ): Promise<JoinResponse> {
   const { signal } = joinContext;
   const nonce = randomBytes(NONCE_BYTES).toString('hex');
-  const proof = { vkey: signer.vkey, nonce, keepsEvents, mac: joinMac.ofRequest(nonce, node, keepsEvents) };
+  const proof = { vkey: signer.vkey, nonce, mac: joinMac.ofRequest(nonce, node) };
   const body = { protocols: PEER_PROTOCOLS, ...node, nodeKey: encodeHex(node.nodeKey), ...proof };
   return retryUntilResponse(options, joinContext, async (url) => {
     const { json } = await requestManagement(`${url}/join`, body, { ...options, signal });

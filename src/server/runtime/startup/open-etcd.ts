@@ -8,11 +8,10 @@ import { publicKeyOf } from '../../../core/crypto/ed25519-node.ts';
 import { nativeHash } from '../../../core/crypto/hash-node.ts';
 import { type LastRecord } from '../../consensus/cluster-engine.ts';
 import {
+  checkNotDigestsOnly,
   deregister,
   registerInEtcd,
   inspectEtcd,
-  readDigestsOnly,
-  writeDigestsOnly,
   type RegistrationOptions,
 } from '../../consensus/etcd/registration.ts';
 import { openEtcdEngine, type Registration, type EtcdConfig } from '../../consensus/etcd/etcd-engine.ts';
@@ -52,10 +51,6 @@ export async function prepareEtcd(context: StartupContext): Promise<EngineOpener
   return {
     folder,
     isNew: !isResumed,
-    digestsOnly: {
-      read: () => readDigestsOnly(target, entered.life),
-      write: (isSet) => writeDigestsOnly(target, entered.life, isSet),
-    },
     async peers() {
       // The engine reports why etcd is unavailable.
       const view = await inspectEtcd(target).catch(() => undefined);
@@ -110,11 +105,7 @@ async function register(
       const life = (await inspectEtcd(target))?.life;
       // An equal base means that an interrupted start of this directory bootstrapped the cluster.
       if (life && isRestored(path) && life.base !== position) throw restoredCannotJoin(path, 'in etcd');
-      // No join confirms this setting, and a forged one would discard payloads.
-      if (identity.inheritedKeepsEvents === false && !(life && (await readDigestsOnly(target, life))))
-        throw usage('cannot verify that the cluster stores no payloads', {
-          hint: 'Pass --no-store-payloads or --store-payloads.',
-        });
+      await checkNotDigestsOnly(target);
       if (canBootstrap && !life && position === 0) context.checkBootstrap();
       const entered = await registerInEtcd({ ...target, node, appliedIndex: position, canBootstrap });
       if (entered) {
@@ -163,6 +154,7 @@ export async function leaveForRebuild(
   const end = view.life.base + view.last;
   const position = (await readRegistration(path))?.life.id === view.life.id ? await readPosition() : 0;
   if (position > end) throw dataLossError(`it ends at record ${end}, and this node has applied ${position}`);
+  await checkNotDigestsOnly(target);
   await deregister(target, view, identity.nodeKey);
   return { life: view.life, id: 0 };
 }

@@ -17,6 +17,7 @@ import { openLevelStore } from '../../storage/level.ts';
 import { makeDirectory } from '../../../core/base/make-directory.ts';
 import {
   changeLogKey,
+  checkStoresPayloads,
   findLogKey,
   hasIdentity,
   openIdentity,
@@ -65,7 +66,6 @@ import {
 } from './data-directory.ts';
 import { checkNewLog, type NewLogOptions } from './new-log.ts';
 import { prepareEmbedded } from './open-embedded.ts';
-import { resolveStorePayloads } from './store-payloads.ts';
 import { checkStopped, REQUEST_FILE, setAside, type NodeData } from './rebuild.ts';
 import { checkLocation, checkOwnLocation, STARTUP_CHECK_MS } from '../archive/startup-checks.ts';
 import { waitAtMost } from '../../../core/base/clock.ts';
@@ -106,8 +106,6 @@ export interface OpenNodeOptions
   readonly bootstrapFrom?: ObjectStore | undefined;
   /** Ends the wait for a cluster to join, or for the archive of a new log. */
   readonly signal?: AbortSignal | undefined;
-  /** See `Identity.keepsEvents`. For the default, see store-payloads.ts. */
-  readonly storePayloads?: boolean | undefined;
   /** Limits the disk reserve. */
   readonly reserveBytes?: number | undefined;
   /** The trace file. Default: tracing is disabled. */
@@ -139,6 +137,7 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenedNode> {
     return part;
   }
   try {
+    checkStoresPayloads(path);
     const isFirstStart = !options.isRebuilt && (await isUnclaimed(path, raftPath));
     const found = isFirstStart ? await findClusterOrCheckNewLog(options) : undefined;
     // A supervisor may restart the node during a recovery, so these checks neither write nor lock.
@@ -179,11 +178,9 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenedNode> {
       : prepareEmbedded(context));
     const state = await keep(openState(store, opener, identity, options));
     checkArchiveGiven(state, options);
-    const ownEntries = context.position > 0 ? state.entries : undefined;
-    const keepsEvents = await resolveStorePayloads(identity, opener, ownEntries, options);
     async function openLog(hooks: NodeHooks): Promise<ClusterEngine> {
       const log = await opener.openLog(hooks, state);
-      saveIdentity(path, parts.identity);
+      saveIdentity(path, identity);
       if (!isReadOnly) await clearState(path);
       return log;
     }
@@ -203,7 +200,7 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenedNode> {
         ? undefined
         : await keep(openTracing(options.tracePath, identity.nodeId, logger));
     const parts: NodeParts = {
-      identity: { ...identity, keepsEvents },
+      identity,
       state,
       tracing,
       openLog,
@@ -368,7 +365,7 @@ async function discoverCluster(
 
 function identityIn(cluster: FoundCluster | undefined, options: OpenNodeOptions): Identity {
   const host = cluster && !isLoopback({ host: cluster.localHost }) ? cluster.localHost : undefined;
-  return openIdentity({ ...options, keepsEvents: options.storePayloads, host, cluster });
+  return openIdentity({ ...options, host, cluster });
 }
 
 function addressesOf(

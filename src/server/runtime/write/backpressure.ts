@@ -27,7 +27,7 @@ export interface Backpressure {
 }
 
 export function createBackpressure(
-  { identity, state, engine, metrics }: Pick<NodeContext, 'identity' | 'state' | 'engine' | 'metrics'>,
+  { state, engine, metrics }: Pick<NodeContext, 'state' | 'engine' | 'metrics'>,
   clock: Clock = nodeClock,
 ): Backpressure {
   /** The last response of each peer, by node id. `askAt` is infinite while a call is in flight. */
@@ -36,7 +36,7 @@ export function createBackpressure(
   /** The number of waiting requests, for each writer that has any. */
   const requestsByWriter = new Map<string, number>();
 
-  const isNodeBehind = () => identity.keepsEvents && state.columns.builder.isBehind();
+  const isNodeBehind = () => state.columns.builder.isBehind();
 
   /** Returns the last response, and asks for the next: no append waits for a round trip. */
   function isPeerBehind(peer: Peer): boolean {

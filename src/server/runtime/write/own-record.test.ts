@@ -54,7 +54,7 @@ const CHANGES: readonly ((request: AppendRequest, random: Random) => Partial<App
 
 function randomRequest(random: Random): AppendRequest {
   const events = Array.from({ length: 1 + random.below(5) }, () => randomEvent(random));
-  const parse = () => readAll(events.length, { keepsEvents: random.chance(0.8) }, (at) => events[at]!);
+  const parse = () => readAll(events.length, (at) => events[at]!);
   if (codeOf(parse) === 'bad-request') return randomRequest(random);
   const request = requestOf({
     ...parse(),
@@ -89,7 +89,7 @@ it(`skips decoding only if followers decode and accept the same record, seed ${S
 });
 
 it('does not skip decoding if valid requests make too large a record', () => {
-  const read = (count: number) => requestOf(readAll(count, { keepsEvents: true }, () => ({ event: 'a' })));
+  const read = (count: number) => requestOf(readAll(count, () => ({ event: 'a' })));
   const record = { time: START, requests: [read(10_000), read(1)] };
   const origin = { since: 0, nonce: new Uint8Array(NONCE_BYTES) };
   expect(decodeOwnRecord(record, origin, encodeRecord(record, origin))).toBeUndefined();
@@ -126,7 +126,7 @@ it('hashes the payloads of a record on followers only', async () => {
   }
   const hash = { ...nativeHash, digestTo };
   const log = await openStateMachine({ tables: TABLES, store: openMemoryStore(memoryDisk()), hash });
-  const request = requestOf(readAll(1, { keepsEvents: true }, () => ({ event })));
+  const request = requestOf(readAll(1, () => ({ event })));
   const { payload } = log.encode({ time: START, requests: [request] }, new Uint8Array(NONCE_BYTES));
   await log.applyAll([{ index: 1, payload }]);
   expect([log.balloon.size, hashed]).toEqual([1, 0]);

@@ -18,7 +18,7 @@ import { createTenantRateLimit } from './tenant-rate-limit.ts';
 import { createTenantShares } from './tenant-shares.ts';
 
 export function createWriter(context: NodeContext, backpressure: Pick<Backpressure, 'wait'>): Writer {
-  const { identity, state, engine, hash, health, metrics, tracing, pipeline } = context;
+  const { state, engine, hash, health, metrics, tracing, pipeline } = context;
   const createLimit = () =>
     context.tenantRateMax ? createTenantRateLimit(context.tenantRateMax, nodeClock.now) : undefined;
   const charge = createLimit();
@@ -114,14 +114,12 @@ export function createWriter(context: NodeContext, backpressure: Pick<Backpressu
       eventDigests,
       tenants,
       labels,
-      events: sent,
+      events,
       gateway,
       ifAbsent,
       sender,
     }) {
       try {
-        const isDropped = !identity.keepsEvents && sent?.some(Boolean);
-        const events = isDropped ? sent?.map((payload) => payload && null) : sent;
         const count = eventDigests.length / DIGEST_BYTES;
         const request = { key, seed, writer, eventDigests, tenants, labels, events, gateway, ifAbsent };
         const append = () => (charge ? proposeLimited : proposeAfterWait)(request, sender);

@@ -37,7 +37,7 @@ function jobOf(label: string, edit = (events: object[]) => events) {
 }
 
 beforeAll(async () => {
-  api = await openTestApi({ storePayloads: true });
+  api = await openTestApi();
   const [client] = jobOf('');
   await client.addBulk(['=1+1', 'second'], { labels: [['few'], ['few']] });
 });

@@ -17,7 +17,7 @@ let api: TestApi;
 const eventOf = (i: number) => ({ time: new Date(START + ((i * 7) % 11)).toISOString(), i, n: i % 13 });
 
 beforeAll(async () => {
-  api = await openTestApi({ storePayloads: true, now: Date.now, api: { access: administrators('k') } });
+  api = await openTestApi({ now: Date.now, api: { access: administrators('k') } });
   await connect().addBulk(Array.from({ length: SIZE }, (_, i) => eventOf(i)));
   for (const version of [5, 800])
     await postAs(api, 'k', '/erasures', { ranges: [[version, version]], reason: 'r' });

@@ -22,7 +22,7 @@ const eventOf = (i: number) => ({
 });
 
 beforeAll(async () => {
-  api = await openTestApi({ storePayloads: true, now: Date.now, api: { access: administrators('k') } });
+  api = await openTestApi({ now: Date.now, api: { access: administrators('k') } });
   await connect().addBulk(Array.from({ length: SIZE }, (_, i) => eventOf(i)));
   for (const version of [5, 1_100])
     await postAs(api, 'k', '/erasures', { ranges: [[version, version]], reason: 'r' });
