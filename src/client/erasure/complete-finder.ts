@@ -45,8 +45,8 @@ export function completeFinder(selection: Selection): Finder {
     { observed },
     {
       // The index skips the near misses, so they need a search of their own.
-      begin({ isNarrowed = false }) {
-        if (isNarrowed) isCollecting = false;
+      begin({ route }) {
+        if (route === 'label-chains') isCollecting = false;
       },
       observe(read) {
         if (isCollecting) collect.observe(read);
@@ -58,7 +58,7 @@ export function completeFinder(selection: Selection): Finder {
     },
   );
   const { result } = main.run;
-  const spansTenants = () => result.source?.isScan === true && result.source.owner === undefined;
+  const spansTenants = () => result.source?.route === 'versions' && result.source.owner === undefined;
 
   function start(changed: Partial<SearchRequest>, observer?: Partial<SearchObserver>): DescribedRun {
     const current = {

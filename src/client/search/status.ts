@@ -88,13 +88,14 @@ export class DescribedRun {
     });
   }
 
-  #begin({ owner, isNarrowed, lengthOf }: Source): void {
+  #begin({ owner, route, lengthOf }: Source): void {
     if (owner) this.#nameRules(owner);
     // The search may skip the chains of other spellings of its numbers.
     for (const spelling of otherSpellings(this.#request.query))
       if (requiredLabels(spelling).some((label) => (lengthOf?.(label) ?? 0) > 0))
         this.#nearMisses?.addNumber(spelling);
-    if (isNarrowed) this.#nearMisses?.narrow(rulesAt(owner?.history ?? [], Infinity).map(({ name }) => name));
+    if (route === 'label-chains')
+      this.#nearMisses?.narrow(rulesAt(owner?.history ?? [], Infinity).map(({ name }) => name));
   }
 
   #observe(event: SearchedEvent, owner: Owner, isMatch: boolean): void {
@@ -189,7 +190,7 @@ export class DescribedRun {
     return verified ? byIndex(found, verdict) : found;
   }
 
-  #summarize({ scope, checks, isShortcut }: Source, reliance: IndexReliance): string {
+  #summarize({ scope, checks, route }: Source, reliance: IndexReliance): string {
     const { searched, unsearched, saved } = this.run.result;
     const system = this.#request.system ? ' with system events' : '';
     const where = `${scope}${system} ${describeInterval(searched)}, ${describeTime(this.#request)}`;
@@ -199,7 +200,7 @@ export class DescribedRun {
       parts.push(`the file proves completeness${reliance.reliesOnIndex ? `, which ${RELIES_ON_INDEX}` : ''}`);
     else parts.push(...indexNotes(reliance));
     // A scan would not strengthen a saved file.
-    if (isShortcut && !saved) parts.push(SHORTCUT_NOTE);
+    if (route === 'shortcut' && !saved) parts.push(SHORTCUT_NOTE);
     if (saved === 'inclusion') parts.push('the file proves inclusion, but not completeness');
     return parts.join('; ');
   }

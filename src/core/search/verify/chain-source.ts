@@ -1,6 +1,17 @@
-// Chooses the source of a search on a live log, and reads the planned chains of one tenant.
-// A log can link past an event, so a scan reads versions instead wherever the credential allows,
-// unless the scan is long and the tenant's chain is much cheaper.
+// Chooses what a search on a live log reads, and reads the planned chains of one tenant:
+// docs/reference/spec.md, section 8, "Search".
+//
+// A log can link past an event, so a search that no label narrows reads versions wherever the
+// credential allows, unless the tenant's chain is much cheaper. The first row that applies gives
+// the `Route`:
+//
+//   the search                                        route           chosen in
+//   spans tenants, or all system events of the log    versions        openSource
+//   has useful labels, but looks for near misses      widened-chain   chainRoute
+//   has useful labels                                 label-chains    chainRoute
+//   has a bound credential, or only lists a page      scope-chain     chainRoute, resolveScope
+//   may use the index, and saves much by it           shortcut        scanRoute
+//   is any other                                      versions        scanRoute
 import { kindOfChainName } from '../../protocol/entry-kinds.ts';
 import {
   CHAINS_MAX,
@@ -25,7 +36,7 @@ import { mergePages } from './merge.ts';
 import { mapConcurrently } from '../../verify/live/map-concurrently.ts';
 import { rangeSource, SMALL_SCOPE_EVENTS } from './range-source.ts';
 import { describeScope, hasSuppliedKey, resolveScope, SECRET, withoutTenants, type Scope } from './scope.ts';
-import { pageSizeOf, type SearchRequest, type Source, type SearchSession } from './source.ts';
+import { pageSizeOf, type Route, type SearchRequest, type Source, type SearchSession } from './source.ts';
 import { checkLabelGaps } from './label-gaps.ts';
 
 /** When a tenant's chain replaces a scan. Tests lower these limits. */
@@ -59,13 +70,55 @@ export async function openSource(
     scope = await resolveScope(session, request);
   } catch (error) {
     if (!(error instanceof NoTenantsError)) throw error;
-    return { ...withoutTenants(error), isScan: false, total: 0, pages: () => [] };
+    return { ...withoutTenants(error), route: 'scope-chain', total: 0, pages: () => [] };
   }
   const heads = await Heads.prove(session, firstQuery(request, scope, wantsEvents), request.signal);
   if (isUnscoped(session, request) && heads.length(SECRET) !== 0) throw tenantRequired('search', true);
   return scope.isWholeLog && (request.system || heads.length(SECRET) !== 0)
     ? rangeSource(session, request, heads)
-    : chainSource(session, request, scope, heads);
+    : plannedSource(session, request, scope, heads);
+}
+
+/** The route among chains. `scanRoute` may still replace `scope-chain`. */
+function chainRoute(request: SearchRequest, steps: readonly Step[], scopeSize: number): Route {
+  if (steps.every((step) => step.isScan)) return 'scope-chain';
+  return wantsNearMisses(request, scopeSize) ? 'widened-chain' : 'label-chains';
+}
+
+/** The route of a search that no label narrows, if it can read versions. */
+function scanRoute({ budget }: SearchRequest, scope: Scope, chainEvents: number, versions: number): Route {
+  const prefersChain = isMuchCheaper(chainEvents, versions) || goesFurther(budget, chainEvents, versions);
+  return scope.allowsShortcut && prefersChain ? 'shortcut' : 'versions';
+}
+
+function isMuchCheaper(chainEvents: number, versions: number): boolean {
+  return versions >= Math.max(SHORTCUT.versionsMin, chainEvents * SHORTCUT.versionsPerEventMin);
+}
+
+/** True if a small budget would end a scan early, having been spent mostly on other tenants. */
+function goesFurther(budget: number, chainEvents: number, versions: number): boolean {
+  return budget < Math.min(versions, SMALL_SCOPE_EVENTS) && chainEvents <= Math.max(budget, versions / 2);
+}
+
+/**
+ * True if a small scope should be read in full despite the index, to find near misses. Labels have
+ * no near misses, so a query of only labels always uses the index.
+ */
+function wantsNearMisses({ notes, query, budget }: SearchRequest, scopeSize: number): boolean {
+  const isSmall = scopeSize <= Math.min(SMALL_SCOPE_EVENTS, budget);
+  return notes && isSmall && termsOf(query).some(({ type }) => type !== 'label');
+}
+
+/**
+ * What a search will probably read first, before the rules are known. Only `one-chain` can use
+ * events in the first response.
+ */
+type Start = 'one-chain' | 'union' | 'versions';
+
+function expectedStart(scope: Scope, required: readonly string[], hasLabels: boolean): Start {
+  if (required.length > 0) return 'one-chain';
+  if (hasLabels) return 'union';
+  return scope.scansByVersion ? 'versions' : 'one-chain';
 }
 
 /**
@@ -85,8 +138,7 @@ function firstQuery(request: SearchRequest, scope: Scope, wantsEvents: boolean):
   const labels = [...new Set([...required, ...usefulLabels(request), ...request.extraLabels])].slice(0, room);
   const optional = labels.slice(required.length);
   const clauses = labelClauses(query) ?? [];
-  const isUnion = room > 0 && required.length === 0 && clauses.length > 0;
-  const isByVersion = scope.scansByVersion && required.length === 0;
+  const start = expectedStart(scope, required, room > 0 && clauses.length > 0);
   const isFiltered = clauses.length > 1 && clauses.flat().length <= room && scope.system.length === 0;
   // The plan of such a period also covers later events, and so may not use this page.
   const mayBeWasted = hasSmallBudget(request) && isByEventTime(request) && bounds.until !== undefined;
@@ -97,14 +149,14 @@ function firstQuery(request: SearchRequest, scope: Scope, wantsEvents: boolean):
     among: Math.max(1, required.length),
     order,
     limit:
-      wantsEvents && !isUnion && !isByVersion && !mayBeWasted
+      wantsEvents && start === 'one-chain' && !mayBeWasted
         ? Math.min(PAGE_EVENTS_DEFAULT, request.limit, request.budget)
         : 0,
     match: isFiltered ? clauses : undefined,
   };
 }
 
-async function chainSource(
+async function plannedSource(
   session: SearchSession,
   request: SearchRequest,
   scope: Scope,
@@ -117,29 +169,24 @@ async function chainSource(
   const length = (one: ChainSelector) => heads.length(one);
   const index = { history: owner.history, last: snapshot.version, scope: chain, system, length };
   const planned = plan(request, index);
-  const isScan = planned.steps.every((step) => step.isScan);
+  const scopeSize = [chain, ...system].reduce((sum, one) => sum + length(one)!, 0);
+  const route = chainRoute(request, planned.steps, scopeSize);
   const sizes = await mapConcurrently(planned.steps, (step) => sizeOf(heads, step, chain));
   const clauses = planned.steps.every(({ isExact }, i) => isExact || sizes[i] === 0)
     ? planned.clauses
     : undefined;
   // Widening changes only which events are read. The plan still decides whether a saved file proves
   // completeness.
-  const isWidened =
-    !isScan &&
-    wantsScan(
-      request,
-      [chain, ...system].reduce((sum, one) => sum + length(one)!, 0),
-    );
-  const { steps, total } = isWidened ? await scanOf(request, index, heads) : withEvents(planned.steps, sizes);
-  const isScopeEmpty = [chain, ...system].every((one) => length(one) === 0);
+  const { steps, total } =
+    route === 'widened-chain' ? await widen(request, index, heads) : withEvents(planned.steps, sizes);
+  const isScopeEmpty = scopeSize === 0;
   const isKeySupplied = hasSuppliedKey(session, request, tenant?.name);
   const form =
     chain.label === undefined && system.length === 0 ? labelForm(request, owner.history) : undefined;
   const gaps = await checkLabelGaps(session, chain.label, owner, snapshot.version, request.signal);
   const byChains: Source = {
     pinned,
-    isScan: false,
-    isNarrowed: !isScan && !isWidened,
+    route,
     lengthOf: (label) => length({ label }),
     scope: describeScope(scope),
     isScopeEmpty,
@@ -160,7 +207,7 @@ async function chainSource(
       }
     },
     count:
-      !isWidened && clauses && clauses.flat().length <= 1
+      route !== 'widened-chain' && clauses && clauses.flat().length <= 1
         ? createCounter(heads, request, clauses[0]?.[0])
         : undefined,
     equivalent:
@@ -172,36 +219,17 @@ async function chainSource(
         ? () => labelProof(session, { ...request, bounds: form.bounds }, form.clauses, heads)
         : undefined,
   };
-  if (!scope.scansByVersion || !isScan) return byChains;
+  if (route !== 'scope-chain' || !scope.scansByVersion) return byChains;
   const only = scope.isWholeLog ? undefined : { owner, inherited, isKeySupplied };
   const kinds = system.map(({ kind }) => kind!);
   const range = await rangeSource(session, { ...request, kinds }, heads, only);
-  const prefersChain = isMuchCheaper(total, range.total) || goesFurther(request.budget, total, range.total);
-  if (scope.allowsShortcut && prefersChain) return { ...byChains, isShortcut: true };
+  if (scanRoute(request, scope, total, range.total) === 'shortcut') return { ...byChains, route: 'shortcut' };
   const count = request.scan ? undefined : byChains.count;
-  return { ...byChains, isScan: true, total: range.total, pages: range.pages, count };
+  return { ...byChains, route: 'versions', total: range.total, pages: range.pages, count };
 }
 
-function isMuchCheaper(chainEvents: number, versions: number): boolean {
-  return versions >= Math.max(SHORTCUT.versionsMin, chainEvents * SHORTCUT.versionsPerEventMin);
-}
-
-/** True if a small budget would end a scan early, having been spent mostly on other tenants. */
-function goesFurther(budget: number, chainEvents: number, versions: number): boolean {
-  return budget < Math.min(versions, SMALL_SCOPE_EVENTS) && chainEvents <= Math.max(budget, versions / 2);
-}
-
-/**
- * True if a small scope should be scanned despite the index, to find near misses. Labels have no
- * near misses, so a query of only labels always uses the index.
- */
-function wantsScan({ notes, query, budget }: SearchRequest, scopeSize: number): boolean {
-  const isSmall = scopeSize <= Math.min(SMALL_SCOPE_EVENTS, budget);
-  return notes && isSmall && termsOf(query).some(({ type }) => type !== 'label');
-}
-
-/** Plans a scan along the chain of the scope, whose events can be few among many versions. */
-async function scanOf(request: SearchRequest, index: Index, heads: Heads) {
+/** Plans to read the whole chain of the scope, whose events can be few among many versions. */
+async function widen(request: SearchRequest, index: Index, heads: Heads) {
   const { steps } = plan({ ...request, query: parseQuery('') }, index);
   const sizes = await mapConcurrently(steps, (step) => sizeOf(heads, step, index.scope));
   return withEvents(
@@ -224,7 +252,7 @@ function isFirstRead(heads: Heads, { interval }: Step, chain: ChainSelector): bo
   );
 }
 
-/** An upper bound on the events of a step. Only a scan is worth a request for its exact size. */
+/** An upper bound on the events of a step. Only the scope's chain is worth a request to count. */
 async function sizeOf(heads: Heads, step: Step, scope: ChainSelector): Promise<number> {
   const { interval } = step;
   let size = 0;

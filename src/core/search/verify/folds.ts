@@ -33,7 +33,7 @@ export async function fillHistogram(
   const { request } = progress;
   const count = request.time === 'event' || request.limit !== Infinity ? undefined : source.count;
   const all = await count?.();
-  const cost = source.isScan ? source.total : (all?.count ?? 0);
+  const cost = source.route === 'versions' ? source.total : (all?.count ?? 0);
   if (!count || !all || cost <= Math.min(request.budget, bucketsMax * EVENTS_PER_REQUEST))
     return forEachHit(source, progress, (hit) => {
       if (!isCharted(request.time, hit.event.status)) return;

@@ -131,7 +131,7 @@ export async function rangeSource(
     pinned,
     scope: 'all tenants',
     isScopeEmpty: false,
-    isScan: true,
+    route: 'versions',
     checks: [],
     owner: undefined,
     total,

@@ -108,13 +108,24 @@ export interface ProvenScope {
   readonly owner: Owner | undefined;
 }
 
+/**
+ * What a search reads; chain-source.ts chooses. Every route but `versions` relies on the log's
+ * index.
+ */
+export type Route =
+  /** Every version of the range. */
+  | 'versions'
+  /** The chains of the query's labels, which skip the other events of the scope. */
+  | 'label-chains'
+  /** The chain of a small scope, although labels would help: they would skip the near misses. */
+  | 'widened-chain'
+  /** The chain of the scope: no label helps, and the credential is bound or a page suffices. */
+  | 'scope-chain'
+  /** The chain of the scope, only because `versions` would cost much more. */
+  | 'shortcut';
+
 export interface Source extends ProvenScope {
-  /** True if `pages` reads every version of its range, and false if it follows chains. */
-  readonly isScan: boolean;
-  /** True if `pages` follows the tenant's chain only because a scan would cost much more. */
-  readonly isShortcut?: boolean;
-  /** True if `pages` skips events of the scope by their labels. */
-  readonly isNarrowed?: boolean;
+  readonly route: Route;
   /** The length of a label's chain, if its head was proven. */
   readonly lengthOf?: (label: string) => number | undefined;
   /** An upper bound on the number of events in `pages`. */
