@@ -16,9 +16,11 @@ import { checkConsistency } from '../../../core/trees/history/verify.ts';
 import { withLines } from './cosigning.ts';
 import {
   checkWitnessPolicy,
+  classifyResponse,
   createWitnessClient,
   largestSnapshotBytes,
   type WitnessClientOptions,
+  type WitnessReply,
 } from './witness-client.ts';
 
 const log = logOf(12);
@@ -211,6 +213,23 @@ it('backs off from an unresponsive witness until it recovers', async () => {
 function thresholdAll() {
   return parsePolicy(policyText.replace('group G 2', 'group G all'));
 }
+
+it.each<[number, string, number, WitnessReply]>([
+  [200, '', 3, { kind: 'cosigned' }],
+  [409, '0\n', 3, { kind: 'wrong-old-size', size: 0 }],
+  [409, '8\n', 3, { kind: 'wrong-old-size', size: 8 }],
+  [409, '5\n', 8, { kind: 'wrong-old-size', size: 5 }],
+  [409, '9\n', 3, { kind: 'ahead', size: 9 }],
+  [409, '9\n', 8, { kind: 'ahead', size: 9 }],
+  [409, '8\n', 8, { kind: 'other-history' }],
+  [409, 'another root', 8, { kind: 'other-history' }],
+  [422, '9\n', 3, { kind: 'other-history' }],
+  [409, '3\n', 3, { kind: 'error' }],
+  [409, 'another root', 3, { kind: 'error' }],
+  [403, '9\n', 8, { kind: 'error' }],
+])('classifies %i %j, for a request from size %i to 8, as %j', (status, body, oldSize, reply) => {
+  expect(classifyResponse(status, body, oldSize, 8)).toEqual(reply);
+});
 
 describe('a witness response', () => {
   const other = one.cosign({ origin: verifier.name, size: 3, root: new Uint8Array(32) }, 1);

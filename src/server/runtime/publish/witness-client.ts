@@ -1,5 +1,6 @@
 // C2SP tlog-witness client: requests cosignatures before publication. A policy defines the
-// witnesses, their URLs and the quorum.
+// witnesses, their URLs and the quorum. See docs/reference/spec.md, section 6, which names the
+// revision of tlog-witness, and its "Cosignatures" and "Policies".
 //
 // Keys with the same URL belong to one witness, which is called once and responds for all of them.
 //
@@ -164,6 +165,47 @@ function witnessesOf(policy: Policy): readonly Witness[] {
   return [...keysByUrl].map(([url, keys]) => ({ name: keys[0]!.name, keys, url, ...initial }));
 }
 
+/** What a response to `add-checkpoint` says about the submitted checkpoint. */
+export type WitnessReply =
+  /** The body should have cosignatures, which are not verified yet. */
+  | { readonly kind: 'cosigned' }
+  /** The witness needs a consistency proof from `size` instead. */
+  | { readonly kind: 'wrong-old-size'; readonly size: number }
+  /** The witness has cosigned a larger tree, so the log lags or was rolled back. */
+  | { readonly kind: 'ahead'; readonly size: number }
+  /** The witness has cosigned a tree that the checkpoint does not extend. */
+  | { readonly kind: 'other-history' }
+  /** The response says nothing about the log's history. */
+  | { readonly kind: 'error' };
+
+/** Names the response to a request that went from `oldSize` to a checkpoint of `newSize`. */
+export function classifyResponse(
+  status: number,
+  body: string,
+  oldSize: number,
+  newSize: number,
+): WitnessReply {
+  switch (status) {
+    case 200:
+      return { kind: 'cosigned' };
+    // Conflict: the old size must be the size that the witness cosigned last, which is the body.
+    case 409: {
+      const size = decodeDecimal(body.replace(/\n$/, ''));
+      if (size !== undefined && size !== oldSize)
+        return { kind: size > newSize ? 'ahead' : 'wrong-old-size', size };
+      // The body corrects nothing. Equal sizes need equal roots, so only the roots can conflict.
+      return { kind: oldSize === newSize ? 'other-history' : 'error' };
+    }
+    // Unprocessable: the consistency proof does not lead from the witness's root to the new one.
+    case 422:
+      return { kind: 'other-history' };
+    // The protocol also has 400 (invalid request), 403 (no trusted signature) and 404 (unknown
+    // origin). Other statuses come from HTTP.
+    default:
+      return { kind: 'error' };
+  }
+}
+
 export function createWitnessClient(options: WitnessClientOptions) {
   const { policy, now, waitMs = WAIT_MS } = options;
   const witnesses = witnessesOf(policy);
@@ -220,27 +262,30 @@ export function createWitnessClient(options: WitnessClientOptions) {
       const signal = AbortSignal.timeout(waitMs);
       const response = await options.post(url, body, signal);
       const text = decodeUtf8(response.bytes) ?? '';
-      if (response.status === 200) {
-        const lines = linesBy(witness, checkpoint, text);
-        recordUnusedKeys(witness, lines);
-        witness.size = submission.size;
-        foreign.delete(witness);
-        return lines;
+      const reply = classifyResponse(response.status, text, oldSize, submission.size);
+      switch (reply.kind) {
+        case 'cosigned': {
+          const lines = linesBy(witness, checkpoint, text);
+          recordUnusedKeys(witness, lines);
+          witness.size = submission.size;
+          foreign.delete(witness);
+          return lines;
+        }
+        case 'wrong-old-size':
+          if (tries === TRIES) break;
+          witness.size = reply.size;
+          oldSize = reply.size;
+          continue;
+        case 'ahead':
+          await recordConflict(witness, reply.size, submission.size);
+          break;
+        case 'other-history':
+          await recordConflict(witness, 'other', submission.size);
+          break;
+        case 'error':
+          break;
       }
-      const size = response.status === 409 ? decodeDecimal(text.replace(/\n$/, '')) : undefined;
-      if (size === undefined || size === oldSize || size > submission.size || tries === TRIES) {
-        const isOther =
-          response.status === 422 ||
-          (response.status === 409 &&
-            oldSize === submission.size &&
-            (size ?? submission.size) === submission.size);
-        if (isOther) await recordConflict(witness, 'other', submission.size);
-        else if (size !== undefined && size > submission.size)
-          await recordConflict(witness, size, submission.size);
-        throw responseError(witness, response.status, text);
-      }
-      witness.size = size;
-      oldSize = size;
+      throw responseError(witness, response.status, text);
     }
   }
 
