@@ -1,6 +1,6 @@
 // Simulates the tracker's driver with failed writes, power failures and withheld or forged proofs.
 import { QedError } from '../../../src/core/base/errors.ts';
-import { parseSignedSnapshot } from '../../../src/core/protocol/proofs/proof.ts';
+import { parseSignedSnapshot, type SignedSnapshot } from '../../../src/core/protocol/proofs/proof.ts';
 import { crashDisk, memoryDisk, openMemoryStore } from '../../../src/server/storage/memory.ts';
 import { tileBytes } from '../../../src/core/trees/history/tlog-tiles.ts';
 import { verifyEvidence } from '../../../src/core/verify/evidence/verify.ts';
@@ -20,19 +20,21 @@ const signed = logs.map((log) =>
   log.snapshots.map(({ version }) => parseSignedSnapshot(log.signedSnapshot(version))),
 );
 
-function createWorld(random: Random) {
+function createWorld(random: Random, earlier: readonly SignedSnapshot[] = []) {
   const disk = memoryDisk();
   const alerts: AlertInput[] = [];
-  const faults = { rate: 0 };
+  /** `error` is the response to every request for a proof that ends at the last version. */
+  const faults: { rate: number; error?: QedError } = { rate: 0 };
   const fails = () => random.chance(faults.rate);
   const withheld = () => Promise.reject(new QedError('version-unknown', 'withheld'));
   const clients = logs.map((log): Pick<LogClient, 'covering' | 'incremental' | 'tile' | 'failover'> => ({
     covering: withheld,
     failover: () => undefined,
-    incremental: (start, end) =>
-      fails()
-        ? withheld()
-        : Promise.resolve(fails() ? { start, end, hashes: [] } : log.incremental(start, end)),
+    incremental(start, end) {
+      if (faults.error && end === SIZE - 1) return Promise.reject(faults.error);
+      if (fails()) return withheld();
+      return Promise.resolve(fails() ? { start, end, hashes: [] } : log.incremental(start, end));
+    },
     tile: (name) => Promise.resolve(tileBytes(log.balloon.view, name)),
   }));
 
@@ -52,6 +54,7 @@ function createWorld(random: Random) {
       conditions: { set: () => undefined, open: () => [], waited: () => ({}) },
       now: () => 0,
       provers: () => clients.map((client, at) => ({ url: `node${at}`, client })),
+      before: (version) => Promise.resolve(earlier.findLast(({ snapshot }) => snapshot.version <= version)),
       onFailure: () => undefined,
       signal: new AbortController().signal,
     });
@@ -96,6 +99,18 @@ it.each([1, 2, 3, 4, 8])('has conclusive evidence of a fork from size %i', async
   await tracker.verify(signed[0]![size - 1]!);
   await tracker.verify(signed[1]![SIZE - 1]!);
   expect(verifyEvidence(forks()[0]?.evidence, trust, NATIVE).conclusive).toBe(true);
+});
+
+it.each([
+  ['decline, it proves a fork from an earlier snapshot', 'version-unknown', undefined, 1],
+  ['are unreachable, it returns the error and keeps the head', 'unreachable', 'unreachable', 0],
+] as const)('if all nodes %s', async (_, code, outage, forkCount) => {
+  const { faults, restart, forks } = createWorld(seededRandom(1), [signed[0]![8]!]);
+  const tracker = await restart();
+  await tracker.verify(signed[0]![SIZE - 1]!);
+  faults.error = new QedError(code, 'no proof');
+  expect((await tracker.verify(signed[1]![9]!))?.code).toBe(outage);
+  expect([forks().length, tracker.unproven()]).toEqual([forkCount, 1 - forkCount]);
 });
 
 it.each([

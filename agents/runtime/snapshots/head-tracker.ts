@@ -2,6 +2,7 @@
 //
 // One valid proof from any node is sufficient, because proofs cannot be forged. A snapshot without
 // one is saved and retried, because the log may be withholding the proof until the agent restarts.
+// The relations of two heads are in docs/reference/spec.md, section 8, "Comparing checkpoints".
 import { QedError } from '../../../src/core/base/errors.ts';
 import { Mutex } from '../../../src/core/base/mutex.ts';
 import { type SignedSnapshot } from '../../../src/core/protocol/proofs/proof.ts';
@@ -52,6 +53,19 @@ interface HeadTrackerOptions extends WatchContext {
 }
 
 type Outcome = Step<SnapshotHead>['outcome'];
+
+/** The result of asking the nodes for the proof between two heads. */
+type Attempt =
+  /** A valid proof shows that the newer head extends the older one. */
+  | { readonly kind: 'extends' }
+  /** A valid proof shows a fork, which has been reported. */
+  | { readonly kind: 'forked' }
+  /** Every proof was invalid, which has been reported. */
+  | { readonly kind: 'invalid' }
+  /** A node responded with an error, as one does that lags or was rolled back. */
+  | { readonly kind: 'declined' }
+  /** No node responded, which says nothing about the log. */
+  | { readonly kind: 'unreachable'; readonly error: QedError };
 
 const CAPACITY = 4_096;
 /** Stores serve snapshots faster than the log proves them. */
@@ -132,11 +146,11 @@ export class HeadTracker {
   async verify(signed: SignedSnapshot): Promise<QedError | undefined> {
     const head = headOf(this.options.log, signed);
     const isKnown = isSameTree(head, verifiedAt(this.state, head.size));
-    const result = isKnown ? 'consistent' : await this.requests.run(() => this.settle(head));
+    const outage = isKnown ? undefined : await this.requests.run(() => this.settle(head));
     const queued = this.state.pending.find((one) => isSameTree(one.head, head));
     if (queued) this.failed.add(queued.head);
     await this.flush();
-    return result instanceof QedError && result.kind === 'unavailable' ? result : undefined;
+    return outage;
   }
 
   /** Must be called regularly. */
@@ -224,24 +238,30 @@ export class HeadTracker {
     return { ...pair, ...(await fetchPrefix(hash, pair.older, pair.newer, proofSource(client, hash))) };
   }
 
-  private async settle(head: SnapshotHead): Promise<Outcome | QedError> {
+  /** Proves a head against the verified one, if necessary. Returns why no node responded. */
+  private async settle(head: SnapshotHead): Promise<QedError | undefined> {
     const outcome = this.submit(head);
-    if (outcome === 'consistent' || outcome === 'forked' || this.options.signal.aborted) return outcome;
-    const result = await this.prove(pairOf(this.state.verified!, head));
-    if (!(result instanceof QedError) || result.kind === 'unavailable') return result;
-    // Nodes that are behind the verified head can still prove a fork from an earlier snapshot.
-    for (const upTo of [head.size - 1, head.size - 2]) {
-      const earlier = await this.options.before?.(upTo);
-      if (earlier === undefined) break;
-      const found = await this.prove(pairOf(headOf(this.options.log, earlier), head));
-      if (found === 'forked' || found === 'invalid') return found;
-      if (earlier.snapshot.version < head.size - 1) break;
-    }
-    return result;
+    const isSettled = outcome === 'consistent' || outcome === 'forked';
+    if (isSettled || this.options.signal.aborted) return undefined;
+    const attempt = await this.prove(pairOf(this.state.verified!, head));
+    if (attempt.kind === 'declined') await this.proveFromEarlier(head);
+    return attempt.kind === 'unreachable' ? attempt.error : undefined;
   }
 
-  /** Asks each node in turn. Returns an error if none returned a proof, valid or invalid. */
-  private async prove(pair: Pair<SnapshotHead>): Promise<Outcome | QedError> {
+  /** Nodes that are behind the verified head can still prove a fork from an earlier snapshot. */
+  private async proveFromEarlier(head: SnapshotHead): Promise<void> {
+    for (const upTo of [head.size - 1, head.size - 2]) {
+      const earlier = await this.options.before?.(upTo);
+      if (earlier === undefined) return;
+      const { kind } = await this.prove(pairOf(headOf(this.options.log, earlier), head));
+      if (kind === 'forked' || kind === 'invalid') return;
+      // The second turn would find the same snapshot.
+      if (earlier.snapshot.version < head.size - 1) return;
+    }
+  }
+
+  /** Asks each node in turn, until one returns a valid proof. */
+  private async prove(pair: Pair<SnapshotHead>): Promise<Attempt> {
     const { provers, raise } = this.options;
     const invalid = new Map<string, Proof<SnapshotHead>>();
     let error = new QedError('unreachable', 'cannot fetch a proof: no node of the log is known');
@@ -256,14 +276,15 @@ export class HeadTracker {
       const outcome = this.apply({ kind: 'proof', ...proof });
       if (outcome === 'consistent')
         for (const faulty of invalid.keys()) raise(invalidProofAlert(faulty, pair));
-      if (outcome !== 'invalid') return outcome;
+      if (outcome !== 'invalid') return { kind: outcome === 'forked' ? 'forked' : 'extends' };
       invalid.set(url, proof);
       client.failover();
     }
     const [first] = invalid.values();
-    if (first === undefined) return error;
+    if (first === undefined)
+      return error.kind === 'unavailable' ? { kind: 'unreachable', error } : { kind: 'declined' };
     if (!(await this.findFork(pair))) this.report(first);
-    return 'invalid';
+    return { kind: 'invalid' };
   }
 
   /** An invalid proof is not conclusive, but the snapshots that cover the two versions may be. */
