@@ -49,6 +49,21 @@ export const RELATIONS = {
 } as const;
 export type PairRelation = keyof typeof RELATIONS;
 
+/**
+ * The outcome of an event that only one file has, by what the two files prove about it.
+ * - `absent`: the newer file should have the event.
+ * - `displaced`: the newer file need not have it, but has another entry at its version.
+ * - `surplus`: the older file should have the event.
+ */
+const UNPAIRED = {
+  /** The files are not proof. */
+  nothing: { absent: 'missing', displaced: 'missing', surplus: 'extra' },
+  /** The files are proof, but a tenant with another name never had these events. */
+  entries: { absent: 'missing', displaced: 'replaced', surplus: 'extra' },
+  /** The files are proof about one tenant. */
+  events: { absent: 'removed', displaced: 'replaced', surplus: 'inserted' },
+} as const satisfies Record<string, Record<string, Outcome>>;
+
 /** Receives the outcome of a row of one file, and the row of the same event in the other, or -1. */
 export type OutcomeSink = (file: ReadExport, row: number, outcome: Outcome, partner: number) => void;
 
@@ -121,20 +136,20 @@ export function nameEvents(
     for (const column of ['payload', 'digest'] as const)
       joinContent(older, newer, column, (row, partner) => pair(row, partner, 'rewritten'));
 
-  const isProof = relation === 'proof';
-  // A rebuilt log gives a tenant a new ID. A tenant with another name never had these events.
-  const isAboutTenant =
-    isProof &&
-    (!haveOtherTenants(olderFile.selection, newerFile.selection) ||
-      tenantName(olderFile) === tenantName(newerFile));
+  const { absent, displaced, surplus } = UNPAIRED[provenBy(olderFile, newerFile, relation)];
   for (const row of unpairedRows(older)) {
-    let outcome: Outcome = 'not-compared';
-    if (isReplaced[row] === 1) outcome = isProof ? 'replaced' : 'missing';
-    if (isExpected(olderFile, row, newerFile)) outcome = isAboutTenant ? 'removed' : 'missing';
-    sink(olderFile, row, outcome, NO_PARTNER);
+    const uncovered = isReplaced[row] === 1 ? displaced : 'not-compared';
+    sink(olderFile, row, isExpected(olderFile, row, newerFile) ? absent : uncovered, NO_PARTNER);
   }
-  for (const row of insertedRows(older, newer))
-    sink(newerFile, row, isAboutTenant ? 'inserted' : 'extra', NO_PARTNER);
+  for (const row of insertedRows(older, newer)) sink(newerFile, row, surplus, NO_PARTNER);
+}
+
+function provenBy(older: ReadExport, newer: ReadExport, relation: PairRelation): keyof typeof UNPAIRED {
+  if (relation !== 'proof') return 'nothing';
+  // A rebuilt log gives a tenant a new ID, so the name counts too.
+  const isOneTenant =
+    !haveOtherTenants(older.selection, newer.selection) || tenantName(older) === tenantName(newer);
+  return isOneTenant ? 'events' : 'entries';
 }
 
 /** True if `other` lacks an event of the chains and versions that it proves complete. */

@@ -85,6 +85,14 @@ describe('under one key', () => {
       expect(await compare([exportOf(before), labelExport(later(logOf(after)), { order })])).toBe(expected);
   });
 
+  it('does not say that a tenant removed or inserted the events of one with another name', async () => {
+    const files = [
+      labelExport(logOf('ab', new ReferenceLog(), { tenant: 'acme' }), { tenant: 'acme' }),
+      labelExport(later(logOf('xy', new ReferenceLog(), { tenant: 'globex' })), { tenant: 'globex' }),
+    ];
+    expect(await compare(files)).toBe('failed, missing ab, extra xy');
+  });
+
   it('proves another entry at a version, even if neither file is complete', async () => {
     const files = [matchesExport(logOf('abc'), [1]), matchesExport(logOf('axcd'), [1])];
     expect(await compare(files)).toBe('failed, replaced b');
