@@ -1,5 +1,5 @@
 // Runs the auditor as a process that starts first and joins itself. A store serves a fork signed
-// with the log's key. Also covers restart after a kill.
+// with the signing key. Also covers restart after a kill.
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
 import { join } from 'node:path';

@@ -1,5 +1,5 @@
 // Runs the monitor as a process that starts before the log and is killed later. An attacker with
-// the log's key submits a fork to its witness.
+// the signing key submits a fork to its witness.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';

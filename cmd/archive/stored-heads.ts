@@ -152,7 +152,7 @@ function openStored(trust: TrustRoot, json: unknown): OpenedSnapshot {
     if (!hasCode(cause, 'trust-outdated')) throw cause;
     throw new QedError('trust-outdated', `cannot compare with the stored head: ${reasonOf(cause)}`, {
       cause,
-      hint: `The log has changed its key. Pass its new trust file. To copy an archive of ${trust.log.name}, or read one that is revoked or has lost events, keep this trust file and add --heads with a new file.`,
+      hint: `The log has changed its signing key. Pass its new trust file. To copy an archive of ${trust.log.name}, or read one that is revoked or has lost events, keep this trust file and add --heads with a new file.`,
     });
   }
 }

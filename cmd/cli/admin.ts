@@ -53,7 +53,7 @@ export function parseResponse<Schema extends z.ZodType>(schema: Schema, json: un
 
 export const UNVERIFIED = "This is the node's unverified report.";
 
-/** Prints the result of a change that the command has no log key to confirm. */
+/** Prints the result of a change that the command has no public key to confirm. */
 export function printUnverified(context: ProcessContext, isJson: boolean, json: unknown, text: string): void {
   print(context, isJson, { ...fieldsOf(json), verified: false }, `${text}\n${UNVERIFIED}`);
 }

@@ -22,7 +22,7 @@ export const SUMMARIES = {
   erase: 'Erase stored payloads on all nodes; their digests and proofs remain',
   member: 'Remove a member, transfer leadership, or print a policy',
   rebuild: 'Make a node fetch its data from the cluster at its next start',
-  recover: 'Continue the log under a new key and origin',
+  recover: 'Continue the log under a new signing key and origin',
   generate: 'Generate keys and certificates',
   demo: 'Explore a temporary log with generated events',
   lab: 'Run an interactive teaching cluster in browser tabs',

@@ -177,7 +177,7 @@ describe.each([
         incomplete('the trust file has 10'),
       );
       expect(await compare(keep(rewritten, 8), recovered, { trust })).toMatchObject(
-        failed('with a later key'),
+        failed('with a later signing key'),
       );
     });
 

@@ -137,7 +137,7 @@ function rejectOtherKeys(heads: Heads, trust: TrustRoot): void {
   const [changed] = changedKeys(heads, trust);
   if (!changed) return;
   throw new QedError('vkey-unknown', `the stored head is for the key ${changed.first}, not ${changed.vkey}`, {
-    hint: 'An origin never changes its key. If the log was recreated on purpose, run qed client get or qed audit with --forget.',
+    hint: 'An origin never changes its signing key. If the log was recreated on purpose, run qed client get or qed audit with --forget.',
   });
 }
 

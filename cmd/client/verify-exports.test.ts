@@ -68,7 +68,7 @@ it.each(STRATEGIES)('names the one removed event after %s', async (strategy) => 
 
   const unconfirmed = await verify({ ...dispute, keys: [] });
   expect(unconfirmed).toMatchObject(saying(2, REMOVED_ACTION));
-  expect(unconfirmed.text).toContain('Its key is unconfirmed');
+  expect(unconfirmed.text).toContain('Its public key is unconfirmed');
   expect(unconfirmed.text).not.toMatch(/proof|prove/);
 });
 

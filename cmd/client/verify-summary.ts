@@ -31,7 +31,7 @@ export function briefOf({ content, verdict, concernsStoredHead }: ComparedFile):
   const isRewritten = verdict.checks.some(({ name, status }) => name === 'comparison' && status === 'failed');
   if (isRewritten) return { headline: `the log contradicts ${subject}`, caveats: [] };
   if (verdict.checks.some(({ name, code }) => name === 'signature' && code === 'history-lost'))
-    return { headline: 'signed by the old key, but since declared lost', caveats: [] };
+    return { headline: 'signed by the old signing key, but since declared lost', caveats: [] };
   if (!hasPassed(verdict.status))
     return {
       headline:

@@ -17,7 +17,7 @@ export const demoCommand: Command<typeof options> = {
   options,
   examples: [['$0 demo', 'then open the printed link; Ctrl-C deletes the log']],
   async run(flags, context) {
-    // Each run has a new log key, and the console pins one key per port.
+    // Each run has a new signing key, and the console pins one vkey per port.
     const http = readListenAddress('--http-addr', flags['http-addr'], 0);
     const stop = new AbortController();
     void waitForShutdown().then(() => stop.abort());

@@ -13,7 +13,7 @@ import { SUMMARIES } from '../cli/summaries.ts';
 import { deploymentCommand } from './deployment.ts';
 
 const keypairOptions = {
-  out: { alias: 'o', type: 'string', default: './log_key.pem', describe: 'File for the private key' },
+  out: { alias: 'o', type: 'string', default: './log_key.pem', describe: 'File for the signing key' },
   origin: { type: 'string', describe: 'Name of the log', defaultDescription: 'qed.local/<key>' },
 } as const;
 
@@ -30,7 +30,7 @@ const certsOptions = {
 
 const keypair: Command<typeof keypairOptions> = {
   command: 'keypair',
-  describe: 'Generate an Ed25519 log key',
+  describe: 'Generate an Ed25519 signing key',
   options: keypairOptions,
   examples: [
     [
@@ -39,7 +39,7 @@ const keypair: Command<typeof keypairOptions> = {
     ],
   ],
   epilogue:
-    'Set QED_KEY_PASSPHRASE or QED_KEY_PASSPHRASE_FILE to encrypt the private key. qed start then needs the same passphrase.',
+    'Set QED_KEY_PASSPHRASE or QED_KEY_PASSPHRASE_FILE to encrypt the signing key. qed start then needs the same passphrase.',
   hasVerdict: false,
   run({ out, origin }) {
     const passphrase = readPassphrase();
@@ -48,7 +48,7 @@ const keypair: Command<typeof keypairOptions> = {
       type: LOG_KEY,
       passphrase,
     });
-    console.log(`private key  ${out}   (keep it secret; back it up: the log cannot sign without it)`);
+    console.log(`signing key  ${out}   (keep it secret; back it up: the log cannot sign without it)`);
     console.log(`vkey         ${vkeyPath}   (distribute it to verifiers)`);
     console.log(vkey);
   },

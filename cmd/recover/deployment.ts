@@ -185,7 +185,7 @@ function readStandby(folder: string, verifier: Verifier | undefined): SigningKey
   chmodSync(path, SECRET_MODE);
   const privateKey = readPrivateKey(path, readPassphrase());
   if (equalBytes(publicKeyOf(privateKey), verifier.publicKey)) return { privateKey, verifier };
-  throw new QedError('key-malformed', `${path} is not the key that the trust file lists`, {
+  throw new QedError('key-malformed', `${path} is not the signing key that the trust file lists`, {
     hint: `Copy the subfolder ${OFFLINE} back from your saved folder.`,
   });
 }

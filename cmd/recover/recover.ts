@@ -26,16 +26,17 @@ const options = {
   ...hiddenStartOptions,
   path: startOptions.path,
   raftpath: startOptions.raftpath,
-  'private-key': { ...startOptions['private-key'], describe: 'The new log key' },
+  'private-key': { ...startOptions['private-key'], describe: 'The new signing key' },
   origin: { ...startOptions.origin, describe: 'The new origin' },
   archive: {
     ...startOptions.archive,
-    describe: 'Archive that the node will start with; the new key takes it over',
+    describe: 'Archive that the node will start with; the new signing key takes it over',
   },
   trust: trustOption,
   deployment: {
     type: 'string',
-    describe: 'Folder of qed generate deployment; it supplies --path, --trust, --archive and the new key',
+    describe:
+      'Folder of qed generate deployment; it supplies --path, --trust, --archive and the new signing key',
   },
   from: { type: 'string', describe: 'Archive to restore into an empty data directory; it is only read' },
   to: {
@@ -43,7 +44,7 @@ const options = {
     describe:
       'Copy what is intact in a damaged data directory to this one (default if it does not open: PATH-recovered)',
   },
-  revoke: { type: 'boolean', default: false, describe: 'Mark the old key as stolen' },
+  revoke: { type: 'boolean', default: false, describe: 'Mark the old signing key as stolen' },
   head: { type: 'string', describe: 'File with a checkpoint from your own auditor; --from stops there' },
   ...headOptions,
   'accept-data-loss': {
@@ -60,12 +61,12 @@ export const recoverCommand: Command<typeof options> = {
   describe: SUMMARIES.recover,
   options,
   epilogue:
-    'Use it to change the key or engine, or after losing quorum, etcd or all disks, or after damage without a second copy. Stop all nodes, and run it on one. ' +
+    'Use it to change the signing key or engine, or after losing quorum, etcd or all disks, or after damage without a second copy. Stop all nodes, and run it on one. ' +
     'It prints the new trust file; repeat it if it is interrupted. It accepts all flags of qed start, and compares ' +
-    'the data with --etcd-endpoints, --archive and --mirror-url. The new key takes over --archive. See docs/guides/recovery.md.',
+    'the data with --etcd-endpoints, --archive and --mirror-url. The new signing key takes over --archive. See docs/guides/recovery.md.',
   examples: [
     ['$0 recover --deployment /etc/qed --accept-data-loss', 'after one machine has lost its disk'],
-    ['$0 recover --trust key-1.pem.pub -y key-2.pem > trust.txt', 'change the key of a single node'],
+    ['$0 recover --trust key-1.pem.pub -y key-2.pem > trust.txt', 'change the signing key of a single node'],
     [
       '$0 recover --trust key-1.pem.pub -y key-2.pem --from s3://backups/audit --archive s3://backups/audit --accept-data-loss > trust.txt',
       'after losing all disks',
@@ -84,7 +85,7 @@ async function recoverNode(flags: Flags, context: ProcessContext): Promise<void>
   const { trust, 'private-key': keyPath } = flags;
   if (trust === undefined) throw usage('--trust is required', { hint: "Pass the log's current trust file." });
   if (keyPath === undefined)
-    throw usage('--private-key is required', { hint: 'Create a new key with qed generate keypair.' });
+    throw usage('--private-key is required', { hint: 'Create a new signing key with qed generate keypair.' });
   const { readLogKey } = await import('../../src/server/runtime/startup/identity.ts');
   const identity = { origin: flags.origin, passphrase: readPassphrase() };
   const signer = readLogKey(keyPath, identity, readTrust(trust).next);

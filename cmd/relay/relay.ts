@@ -100,7 +100,7 @@ function readDatabaseUrl(url = ''): string {
 function readApiKey(apiKey: string | undefined): string {
   if (apiKey === undefined)
     throw usage('the relay needs an API key, because its events have tenants', {
-      hint: 'Set QED_API_KEY to a key of the log with the scopes append and read.',
+      hint: 'Set QED_API_KEY to an API key of the log with the scopes append and read.',
     });
   readWholeCredential(apiKey, undefined);
   return apiKey;

@@ -51,7 +51,7 @@ export const startOptions = {
   'private-key': {
     alias: 'y',
     type: 'string',
-    describe: 'Ed25519 log key; generated in the data directory by default',
+    describe: 'Ed25519 signing key; generated in the data directory by default',
   },
   origin: {
     type: 'string',

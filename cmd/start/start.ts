@@ -43,7 +43,7 @@ export const startCommand: Command<typeof startOptions> = {
     ['$0 start -k "$KEY" --http-addr :8800', 'accept remote clients; requires an API key'],
     [
       '$0 start -p /var/lib/qed -y ~/.ssh/qed_ed25519 --origin example.org/audit',
-      'use a custom origin and key',
+      'use a custom origin and signing key',
     ],
     [
       'QED_API_KEY=… QED_LOG=warn $0 start --config qed.json',

@@ -32,7 +32,7 @@ secrets:
   feed: qed-feed
   # With relay.enabled: QED_API_KEY with the scopes append and read, and DATABASE_URL.
   relay: qed-relay
-  # Set to true if the log key is encrypted. Its secret then also needs the entry `passphrase`.
+  # Set to true if the signing key is encrypted. Its secret then also needs the entry `passphrase`.
   logKeyEncrypted: false
 
 tls:

@@ -51,7 +51,7 @@ x-node-environment: &node-environment
   # For the heads file, because the home directory is read-only.
   XDG_CONFIG_HOME: /tmp
 
-# The store and agents never get the log's private key or its admin API key.
+# The store and agents never get the log's signing key or its admin API key.
 x-agent: &agent
   <<: *service
   depends_on: [node0]

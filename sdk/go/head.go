@@ -201,7 +201,7 @@ func (h *head) checkContinuity(signed SignedSnapshot, since int64, prefix *versi
 	err := h.checkConsistency(*newest, signed, prefix, fetch)
 	if past := h.trust.pastOf(h.trust.keyOf(newest.Checkpoint)); past != nil && past.isRevoked && CodeOf(err) == "consistency-mismatch" {
 		return withHint(fail("key-revoked", "the log does not extend the head, which a thief may have signed with the revoked key of %s", past.key.name),
-			"Do not trust the events that you read with that key. Keep a copy of the head, then delete it.")
+			"Do not trust the events that you read with that public key. Keep a copy of the head, then delete it.")
 	}
 	return err
 }

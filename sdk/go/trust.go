@@ -46,7 +46,7 @@ func parseTrust(text string) (*trust, error) {
 func (t trust) checked() (*trust, error) {
 	for i, key := range t.keys {
 		if key.kind != logKey {
-			return nil, fail("key-malformed", "%s is a cosigner key, not a log key", key.name)
+			return nil, fail("key-malformed", "%s is the vkey of a cosigner, not of a log", key.name)
 		}
 		if slices.ContainsFunc(t.keys[:i], func(other *verifierKey) bool { return other.name == key.name }) {
 			return nil, badTrust("the origin %s is listed twice", key.name)
@@ -70,7 +70,7 @@ const (
 	useStored
 )
 
-// openHead verifies a checkpoint, except for its cosignatures. Nothing else selects a log key.
+// openHead verifies a checkpoint, except for its cosignatures. Nothing else selects a public key.
 func (t *trust) openHead(note string, use headUse) (Snapshot, error) {
 	origin, head, err := parseCheckpoint(note)
 	if err != nil {
@@ -79,7 +79,7 @@ func (t *trust) openHead(note string, use headUse) (Snapshot, error) {
 	key := t.keyOf(note)
 	if key == nil {
 		err := fail("trust-outdated", "the origin %q is not trusted: expected %s", origin, t.log.name)
-		return head, withHint(err, "If the log has changed its key, get the new trust file from its operator.")
+		return head, withHint(err, "If the log has changed its signing key, get the new trust file from its operator.")
 	}
 	_, signatures, err := openNote(note, []*verifierKey{key})
 	switch past := t.pastOf(key); {

@@ -1,7 +1,7 @@
 // The log client: appends events, fetches proofs and verifies every response.
 //
-// A result with `verified: true` is signed by the log key, is consistent with every snapshot this
-// client has verified, and matches the request. A failed check throws a `verification` error;
+// A result with `verified: true` is signed by the signing key, is consistent with every snapshot
+// this client has verified, and matches the request. A failed check throws a `verification` error;
 // a check that could not run throws another kind. Without trust, results have `verified: false`.
 //
 // Retried appends are logged once. A withheld payload, an inconclusive receipt or a denied tenant

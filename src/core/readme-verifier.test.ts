@@ -105,7 +105,7 @@ it('rejects a change of any value, except the copies that it computes itself', (
   ]);
 });
 
-it("rejects another event's proof, and another log's key", () => {
+it("rejects another event's proof, and another signing key", () => {
   const [payload, other] = PRESENT as [string, string];
   expect(() => verify(payload, proofs.get(other))).toThrow('the hyper tree does not have');
   expect(() => verify(payload, proofs.get(ABSENT[0]!))).toThrow('verification failed');

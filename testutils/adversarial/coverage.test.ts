@@ -12,7 +12,7 @@ import { SDK_SCENARIOS } from './sdk-scenarios.ts';
 const commands = (...names: string[]): string[] => names.map((name) => `qed ${name}`);
 
 /**
- * Commands that trust the management connection. Once a command accepts a log key, it needs a
+ * Commands that trust the management connection. Once a command accepts a public key, it needs a
  * scenario.
  */
 const MANAGEMENT = [
@@ -83,7 +83,7 @@ it('has a scenario or an exemption for every operation', async () => {
   expect([...new Set(covered), ...Object.values(WITHOUT_SCENARIO).flat()].sort()).toEqual(operations.sort());
 });
 
-it.each(MANAGEMENT)('qed %s has no log key to verify with', async (name) => {
+it.each(MANAGEMENT)('qed %s has no public key to verify with', async (name) => {
   const help = await helpOf(name);
   expect(help).toContain('--mgmt-endpoint');
   expect(help).not.toContain('--vkey');

@@ -1,4 +1,4 @@
-// An attacker with the log key shows a second history to a user who has verified the first.
+// An attacker with the signing key shows a second history to a user who has verified the first.
 import { generateKeyPairSync } from 'node:crypto';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

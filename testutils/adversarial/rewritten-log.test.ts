@@ -1,4 +1,4 @@
-// The operator, who holds the log key and can write to the bucket, replaces a small log with
+// The operator, who holds the signing key and can write to the bucket, replaces a small log with
 // another history. Only what they cannot replace exposes that: locked objects and saved
 // checkpoints.
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';

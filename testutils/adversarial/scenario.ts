@@ -7,7 +7,7 @@ import { type Network } from './proxy.ts';
 import { isSame } from './is-same.ts';
 
 /**
- * - `key`: only the log key is trusted.
+ * - `key`: only the public key is trusted.
  * - `pinned`: an early checkpoint was verified before, so consistency proofs are required.
  * - `fresh`: a witness policy and a maximum age, which only the current state satisfies.
  */

@@ -1,4 +1,4 @@
-// Someone with the log key removes one row from the archive's state snapshot, so that the
+// Someone with the signing key removes one row from the archive's state snapshot, so that the
 // revocation of an admin key seems to have changed nothing.
 import { join } from 'node:path';
 import { encodeManifest } from '../../src/server/archive/manifest.ts';

@@ -56,7 +56,12 @@ const NODE_FILES: Readonly<Record<string, FileKind>> = {
   'node.json': { folder: '.', pattern: /^node\.json$/, holds: 'identity' },
   'node key': { folder: '.', pattern: /^node_key\.pem$/, holds: 'identity' },
   // The nodes of a test cluster share this file.
-  'log key': { folder: '..', pattern: /^log_key_1\.pem$/, holds: 'identity', isIn: ({ peers }) => !peers[0] },
+  'signing key': {
+    folder: '..',
+    pattern: /^log_key_1\.pem$/,
+    holds: 'identity',
+    isIn: ({ peers }) => !peers[0],
+  },
 };
 
 const OBJECTS: Readonly<Record<string, FileKind>> = {

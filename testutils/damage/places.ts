@@ -1,5 +1,5 @@
 // The places of the damage matrix. Each is a directory that is built once, and copied for a case:
-// the log key, the data directories of stopped nodes, and perhaps an archive and its backup.
+// the signing key, the data directories of stopped nodes, and perhaps an archive and its backup.
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseManifest, type Manifest } from '../../src/server/archive/manifest.ts';

@@ -118,7 +118,7 @@ describeInBrowser((browserPath) => {
 
     const errors = collectPageErrors(page, VERIFIER);
     await page.goto(VERIFIER);
-    await page.getByLabel('Log key').fill(keys.join('\n'));
+    await page.getByLabel('Public key').fill(keys.join('\n'));
     await choose(fileOf('march', older));
     await chooseNewest(fileOf('april', newer));
     expect(await result()).toEqual({ title: expect.stringMatching(title) as string, tone });
@@ -144,7 +144,7 @@ describeInBrowser((browserPath) => {
     expect((await result()).title).toMatch(/^Not compared yet/);
     await press('Mark as newest: april');
     expect(await result()).toMatchObject({ tone: 'warn' });
-    await page.getByLabel('Log key').fill(keys[0]!);
+    await page.getByLabel('Public key').fill(keys[0]!);
     expect(await result()).toEqual({ title: expect.stringMatching(REMOVED.title) as string, tone: 'bad' });
     expect(await findA11yViolations(page)).toEqual([]);
 
@@ -165,7 +165,7 @@ describeInBrowser((browserPath) => {
     const payloads = [REMOVED_ACTION, ...Array.from({ length: 1_000 }, (_, at) => `decoy ${at}`)];
     log.append(payloads.map((payload) => ({ payload, tenant: 'acme' })));
     await page.goto(VERIFIER);
-    await page.getByLabel('Log key').fill(log.signer.vkey);
+    await page.getByLabel('Public key').fill(log.signer.vkey);
     await chooseNewest(fileOf('april', shorter));
     await choose(fileOf('march', labelExport(log, { tenant: 'acme' })));
     expect(await result()).toEqual({
@@ -190,14 +190,14 @@ describeInBrowser((browserPath) => {
   it('does not blame an export after a recovery has lost its events', async () => {
     const { older, keys } = await playDispute('a recovery from an old backup');
     await page.goto(VERIFIER);
-    await page.getByLabel('Log key').fill(keys[0]!);
+    await page.getByLabel('Public key').fill(keys[0]!);
     await choose(fileOf('march', older));
     await press('Add another key');
     await page.getByLabel('Key 2').fill('mistyped');
     expect((await result()).title).toMatch(/^Not verified yet/);
     await page.getByLabel('Key 2').fill(keys[1]!);
     expect(await result()).toEqual({
-      title: expect.stringContaining('The old key signed') as string,
+      title: expect.stringContaining('The old signing key signed') as string,
       tone: 'warn',
     });
     expect(await visibleText()).not.toMatch(JARGON);

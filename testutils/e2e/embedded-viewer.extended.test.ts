@@ -479,7 +479,7 @@ describeInBrowser((browserPath) => {
     expect(await findA11yViolations(page)).toEqual([]);
 
     await page.goto(`${log.url}/verifier.html`);
-    await page.getByLabel('Log key or trust file').fill(log.vkey);
+    await page.getByLabel('Public key or trust file').fill(log.vkey);
     await page.getByLabel('choose files').setInputFiles(path);
     expect(await page.locator('.note', { hasText: 'could not' }).innerText()).toContain('--compare');
   });

@@ -160,7 +160,7 @@ describeInBrowser((browserPath) => {
         await page.context().setOffline(true);
         await page.goto(`file://${verifier}`);
       },
-      () => page.getByLabel('Log key').fill(key),
+      () => page.getByLabel('Public key').fill(key),
       () => page.getByLabel('choose files').setInputFiles(file),
     ];
     for (const interact of interactions) await interact();

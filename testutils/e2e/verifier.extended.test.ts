@@ -65,7 +65,7 @@ describeInBrowser((browserPath) => {
               await page.locator(`[name=${name}]`).fill(value);
             await page.getByRole('button', { name: 'Compare', exact: true }).click();
           }
-          const key = page.getByLabel('Log key or trust file');
+          const key = page.getByLabel('Public key or trust file');
 
           await choose(honest);
           await expectTitle('Not verified yet');

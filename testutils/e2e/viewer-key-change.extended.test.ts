@@ -1,5 +1,5 @@
-// A reader returns to the viewer after an honest change of the log's key. The dishonest changes are
-// in dispute.extended.test.ts.
+// A reader returns to the viewer after an honest change of the signing key. The dishonest changes
+// are in dispute.extended.test.ts.
 import { type Browser } from 'playwright-core';
 import { createClient } from '../../src/client/client.ts';
 import { type Server } from '../../src/server/api/server.ts';

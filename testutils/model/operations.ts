@@ -266,7 +266,7 @@ async function restore({ deployment, model }: Context): Promise<void> {
   await deployment.untilArchived(model.events.length);
   await deployment.bootstrap();
   model.appendSystem('recovery', '');
-  // Tokens depend on the log key, which a recovery replaces.
+  // Tokens depend on the signing key, which a recovery replaces.
   model.keys.endTokens();
   if (model.keys.change('active', 'suspended')) model.appendSystem('credential', '');
   if (deployment.isEmbedded) for (let i = 1; i < NODES.length; i++) model.appendSystem('membership', WRITER);

@@ -401,7 +401,7 @@ async function readTarget({ files, trust, isArchive, statePath }: AuditOptions):
   const target = await readHead(files, trust, mayBePast ? 'saved' : 'live');
   if (target.key !== trust.next) return target;
   throw new QedError('trust-outdated', `the log continues as ${target.origin}, under its standby key`, {
-    hint: 'An audit needs the new trust file, which says where that key took over. Get it from the operator.',
+    hint: 'An audit needs the new trust file, which says where that signing key took over. Get it from the operator.',
   });
 }
 

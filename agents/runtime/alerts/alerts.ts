@@ -1,7 +1,7 @@
 // Operator alerts. Each is signed by the agent, deduplicated, and persisted until it is delivered
 // to every receiver. If the disk fails, alerts wait in memory instead.
 //
-//   tampering     conflicting signatures by the log's key prove misbehaviour
+//   tampering     conflicting signatures by the signing key prove misbehaviour
 //   inconsistent  components disagree, with no proof of which is at fault
 //   stale         the log has stalled or serves an old snapshot
 //   outage        a component does not respond

@@ -23,7 +23,7 @@ it.each(['given', 'observed'])('pins the key that was first %s', async (how) => 
 });
 
 it.each([
-  ["the log's key", own!, []],
+  ["the log's public key", own!, []],
   ['another key of the same origin', other!, [{ kind: 'inconsistent' }]],
   [
     'another origin',

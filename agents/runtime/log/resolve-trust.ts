@@ -23,7 +23,7 @@ export interface TrustResolver {
   readonly log: TrustedLog | undefined;
   /** Resolves when the log is known. */
   readonly known: Promise<TrustedLog>;
-  /** Pins an advertised vkey if it is a valid log key, and no log is known yet. */
+  /** Pins an advertised vkey if it is valid for a log, and no log is known yet. */
   readonly observe: (vkey: string, how: TrustSource) => void;
 }
 

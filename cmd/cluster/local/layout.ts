@@ -2,7 +2,7 @@
 //
 //   cluster.json        the nodes and their ports, which never change
 //   delay               the delay between the nodes in milliseconds, for those that restart
-//   keys/               the log key with its vkey, and the API key
+//   keys/               the signing key with its vkey, and the API key
 //   data/<node>/        the data directory of a node
 //   logs/<node>.log     stdout and stderr
 //   logs/<node>.trace   Raft trace, for qed cluster watch

@@ -1,4 +1,4 @@
-{{- /* The store, and the agents that watch the log. They get its trust file, never its key. */}}
+{{- /* The store, and the agents that watch the log. They get its trust file, never its signing key. */}}
 {{- $nodes := "$(NODE_URLS)" }}
 {{- $store := printf "http://%s-store:8888" .Release.Name }}
 {{- $trustMap := printf "%s-trust" .Release.Name }}

@@ -14,7 +14,7 @@ spec:
   endpoints:
     - port: metrics
       # The alert rules select a log's targets by these two labels. `log` is not the origin,
-      # because after a key change the old origin would look like a log with all nodes down.
+      # because after a recovery the old origin would look like a log with all nodes down.
       relabelings:
         - { targetLabel: job, replacement: qed }
         - { targetLabel: log, replacement: "{{ .Release.Namespace }}/{{ .Release.Name }}" }

@@ -1,6 +1,6 @@
 """The trust file: a C2SP tlog-policy with `next` and `past` lines (docs/reference/spec.md).
 
-`open_head` is the only function that selects a log key.
+`open_head` is the only function that selects a public key.
 """
 
 from __future__ import annotations
@@ -53,9 +53,9 @@ class Trust:
 
     def __post_init__(self) -> None:
         if any(key.kind != LOG_KEY for key in self.keys):
-            raise QedError("key-malformed", "expected a log key, not a cosigner key")
+            raise QedError("key-malformed", "expected the vkey of a log, not of a cosigner")
         origins, keys = {key.name for key in self.keys}, {key.public_key for key in self.keys}
-        _need(len(origins) == len(keys) == len(self.keys), "an origin or key is listed twice")
+        _need(len(origins) == len(keys) == len(self.keys), "an origin or public key is listed twice")
         # Witnesses would cosign two histories under two origins.
         _need(not (self.next and self.quorum), 'a next line requires "quorum none"')
 
@@ -117,7 +117,7 @@ def offline_error(trust: Trust, head: Head) -> QedError | None:
 
 def outdated(origin: str, expected: Key) -> IncompleteError:
     message = f"cannot verify the origin {origin[:255]!r}: expected {expected.name}"
-    hint = "Check the endpoint. If the log has a new key, get its trust file from the operator."
+    hint = "Check the endpoint. If the log has a new signing key, get its trust file from the operator."
     return IncompleteError("trust-outdated", message, hint)
 
 
@@ -171,7 +171,7 @@ class _Parser:
         match keyword, len(words):
             case "log", 1 | 2 if self.log is None:
                 self.log = parse_vkey(words[0])
-                _need(self.log.kind == LOG_KEY, "a log line needs a log key")
+                _need(self.log.kind == LOG_KEY, "a log line needs a log's vkey")
             case "next", 1 if self.next is None:
                 self.next = parse_vkey(words[0])
             case "past", 3 | 4:

@@ -141,7 +141,7 @@ function describeStoredHead(detail: Extract<CaveatDetail, { code: 'stored-head' 
 const UNTRUSTED_WORDS: Readonly<Record<UntrustedCause, string>> = {
   unsigned: 'which no key in --trust has signed',
   cut: 'which --trust declares lost in a recovery',
-  revoked: 'where a revoked key has signed another history',
+  revoked: 'where a revoked signing key has signed another history',
 };
 
 function describeArchived(detail: Extract<CaveatDetail, { code: 'archived-checkpoints' }>): string {

@@ -40,7 +40,7 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'query-mismatch': 'The proof does not match the query.',
   'note-malformed': 'The signed note or checkpoint is not in canonical form.',
   'note-unsigned': 'The note is not signed by a trusted key.',
-  'signature-invalid': 'A signature attributed to a trusted key is invalid.',
+  'signature-invalid': 'A signature attributed to a trusted public key is invalid.',
   'origin-mismatch': 'The checkpoint belongs to another log.',
   'snapshot-mismatch': 'The snapshot does not match the checkpoint.',
   'history-mismatch': 'The history proof does not match the signed history digest.',
@@ -82,7 +82,7 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'trust-outdated':
     'The log has another origin than expected. Check the endpoint, or get the new trust file from the operator.',
   'key-revoked':
-    'A revoked key signed the proof or the stored head. Check a proof with qed verify --compare or --refresh; set a head aside.',
+    'A revoked signing key signed the proof or the stored head. Check a proof with qed verify --compare or --refresh; set a head aside.',
   unreachable: 'No endpoint responded in time. Check the endpoints and the network.',
   'server-failed':
     'The server reported a failure or sent an invalid response. Check its logs and any proxies.',

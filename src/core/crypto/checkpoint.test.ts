@@ -37,7 +37,7 @@ const open = (candidate: string | Uint8Array) => openCheckpoint(candidate, log.v
 const openTimes = (candidate: string | Uint8Array, keys: readonly Verifier[] = cosigners) =>
   openCosignatures(candidate, keys, nativeVerify);
 
-/** Arbitrary text signed by the log key, as a faulty or malicious log could produce. */
+/** Arbitrary text signed by the signing key, as a faulty or malicious log could produce. */
 function signedByLog(anyText: string, { id, name } = log.verifier): string {
   return formatNote(anyText, [{ name, id, signature: sign(logKey, encodeUtf8(anyText)) }]);
 }

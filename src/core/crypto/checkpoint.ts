@@ -47,8 +47,8 @@ export interface Cosignature {
 const EMPTY_TREE_ROOT = '47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU=';
 
 /**
- * Returns the checkpoint in a note. Throws unless the log's key has signed the note and the origin
- * is the log's name.
+ * Returns the checkpoint in a note. Throws unless the signing key has signed the note and the
+ * origin is the log's name.
  */
 export function openCheckpoint(
   note: string | Uint8Array,
@@ -56,7 +56,7 @@ export function openCheckpoint(
   verify: Verify = portableVerify,
 ): Checkpoint {
   if (log.type !== LOG_KEY) {
-    throw new QedError('key-malformed', `${log.name} is a cosigner key, not a log key`);
+    throw new QedError('key-malformed', `${log.name} is the vkey of a cosigner, not of a log`);
   }
   const checkpoint = parseCheckpoint(openNote(note, [log], verify).text);
   if (checkpoint.origin !== log.name) {
@@ -83,7 +83,7 @@ export function openCosignatures(
   verify: Verify = portableVerify,
 ): readonly Cosignature[] {
   const log = cosigners.find(({ type }) => type === LOG_KEY);
-  if (log) throw new QedError('key-malformed', `${log.name} is a log key, not a cosigner key`);
+  if (log) throw new QedError('key-malformed', `${log.name} is the vkey of a log, not of a cosigner`);
   const { text, signatures } = parseNote(note);
   const isValid = (cosigner: Verifier, signature: Uint8Array) =>
     cosigner.type === ML_DSA_COSIGNER_KEY

@@ -373,7 +373,7 @@ describe('key generation', () => {
   const mode = (path: string) => statSync(path).mode & 0o777;
 
   it.each([
-    ['a plain log key', LOG_KEY, undefined],
+    ['a plain signing key', LOG_KEY, undefined],
     ['an encrypted node key', COSIGNER_KEY, 'correct horse'],
   ] as const)('writes %s and its vkey', (_name, type, passphrase) => {
     const path = join(folder, 'new');

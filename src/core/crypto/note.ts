@@ -37,7 +37,7 @@ export interface NoteSignature {
   readonly name: string;
   readonly id: number;
   /**
-   * The signature: 64 bytes for a log key. For a cosigner key, u64(time) and then the Ed25519 or
+   * The signature: 64 bytes for a log. For a cosigner, u64(time) and then the Ed25519 or
    * ML-DSA-44 signature.
    */
   readonly signature: Uint8Array;

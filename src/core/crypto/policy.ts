@@ -26,7 +26,7 @@ import {
 } from './vkey.ts';
 
 export interface Policy {
-  /** The logs that the policy names. Empty if the log key is configured separately. */
+  /** The logs that the policy names. Empty if the log's vkey is configured separately. */
   readonly logs: readonly PolicyKey[];
   readonly witnesses: readonly PolicyKey[];
   readonly quorum: Quorum;
@@ -214,7 +214,7 @@ quorum nodes
 `;
 }
 
-/** True if the policy applies to this log: it lists the log's key, or lists no logs. */
+/** True if the policy applies to this log: it lists the log's vkey, or lists no logs. */
 export function coversLog({ logs }: Policy, log: Verifier): boolean {
   return logs.length === 0 || logs.some(({ verifier }) => isSameKey(log, verifier));
 }

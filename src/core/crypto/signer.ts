@@ -1,4 +1,4 @@
-// Signs checkpoints with a log key and cosigns them with a node key. Signers format the message
+// Signs checkpoints with a signing key and cosigns them with a node key. Signers format the message
 // themselves, so they cannot sign arbitrary text.
 import { type KeyObject } from 'node:crypto';
 import { formatCheckpoint, type Checkpoint } from './checkpoint.ts';
@@ -32,7 +32,7 @@ export interface Cosigner {
   readonly cosign: (checkpoint: Checkpoint, timeSeconds: number) => string;
 }
 
-/** Creates the signer for a log's key, whose name is the log's origin. */
+/** Creates the signer for a signing key, whose name is the log's origin. */
 export function createLogSigner(origin: string, privateKey: KeyObject): LogSigner {
   const verifier = createVerifier(origin, LOG_KEY, publicKeyOf(privateKey));
   const { name, id } = verifier;

@@ -19,7 +19,7 @@ import {
 import { checkPublicKey } from './ed25519.ts';
 import { ML_DSA_PUBLIC_KEY_BYTES } from './ml-dsa.ts';
 
-/** The type of a log key, which signs the note text as is. */
+/** The type of a log's signing key, which signs the note text as is. */
 export const LOG_KEY = 0x01;
 /**
  * The type of a node's or witness's key, which signs a checkpoint together with a time

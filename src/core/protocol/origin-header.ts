@@ -15,7 +15,7 @@ export function originHeader(origin: string): Readonly<Record<string, string>> {
 export function checkOriginHeader(value: string, origin: string): void {
   if (decode(value) === origin) return;
   throw new QedError('trust-outdated', `the request is for another origin than ${origin}`, {
-    hint: 'Check the endpoint. If the log has changed its key, get the new trust file from its operator.',
+    hint: 'Check the endpoint. If the log has changed its signing key, get the new trust file from its operator.',
   });
 }
 

@@ -1,4 +1,4 @@
-// Opens signed checkpoints under a trust file. This is the only place that selects a log key.
+// Opens signed checkpoints under a trust file. This is the only place that selects a vkey.
 import { describeVersions } from '../base/describe-versions.ts';
 import { QedError } from '../base/errors.ts';
 import { openCheckpoint, parseCheckpoint, type Checkpoint } from '../crypto/checkpoint.ts';
@@ -86,7 +86,7 @@ export function historyLost({ origin, size }: Checkpoint, cut: PastKey): QedErro
 
 export function unlistedOrigin({ log }: TrustRoot, origin: string): QedError {
   return new QedError('trust-outdated', `the origin ${origin} is not trusted: expected ${log.name}`, {
-    hint: 'Check that this is the right log. If it has changed its key, get the new trust file from its operator.',
+    hint: 'Check that this is the right log. If it has changed its signing key, get the new trust file from its operator.',
   });
 }
 

@@ -102,9 +102,10 @@ function checked(trust: TrustRoot): TrustRoot {
   checkCovers(policy, trust.log);
   const keys = keysOf(trust);
   for (const [at, { name, type, publicKey }] of keys.entries()) {
-    if (type !== LOG_KEY) throw new QedError('key-malformed', `${name} is a cosigner key, not a log key`);
+    if (type !== LOG_KEY)
+      throw new QedError('key-malformed', `${name} is the vkey of a cosigner, not of a log`);
     if (keys.slice(0, at).some((other) => other.name === name || equalBytes(other.publicKey, publicKey)))
-      throw malformed(`the origin or key of ${name} is listed twice`);
+      throw malformed(`the origin or public key of ${name} is listed twice`);
   }
   if (past.some(({ size }, at) => size < (past[at + 1]?.size ?? 0)))
     throw malformed('past lines must be ordered by size, largest first');

@@ -1,4 +1,4 @@
-// The position of a feed. The file also has the log's key and a verified head, so a resumed feed
+// The position of a feed. The file also has the log's vkey and a verified head, so a resumed feed
 // detects a log that was replaced, rolled back or forked, and rewinds after a recovery.
 import { readFileSync } from 'node:fs';
 import { z } from 'zod';

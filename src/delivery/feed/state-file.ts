@@ -1,4 +1,4 @@
-// The positions of a list's feeds. Like a cursor, the file also has the log's key and a verified
+// The positions of a list's feeds. Like a cursor, the file also has the log's vkey and a verified
 // head. It is always replaced as a whole, so a removed feed leaves nothing in it.
 import { readFileSync } from 'node:fs';
 import { z } from 'zod';

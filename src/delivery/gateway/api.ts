@@ -42,7 +42,7 @@ export async function buildGatewayApi(gateway: Gateway, options: GatewayApiOptio
   app.addHook('preHandler', (request, _reply, done) => {
     done(request.headers[ORIGIN_HEADER] === undefined ? undefined : notANode());
   });
-  // A client without the log's key asks for this first.
+  // A client without the log's public key asks for this first.
   app.get('/info', open, () => Promise.reject(notANode()));
 
   const acceptPart: AddPart = (key, events) => gateway.take(toSpoolRequest(key, events));

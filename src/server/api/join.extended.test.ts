@@ -8,7 +8,7 @@ import { joining, OPERATOR_KEY as KEY } from '../../../testutils/fixtures/server
 import Fastify from 'fastify';
 import { withNodes, add } from './cluster.suite.ts';
 
-it('rejects a join with a wrong log key, a wrong node key or no API key', () =>
+it('rejects a join with a wrong signing key, a wrong node key or no API key', () =>
   withNodes(async (cluster) => {
     const a = await cluster.start('a');
     const b = await cluster.start('b', joining(a));
@@ -41,7 +41,7 @@ it('rejects a join with a wrong log key, a wrong node key or no API key', () =>
     expect(b.node.cluster.members().map(({ nodeId }) => nodeId)).toEqual(['a', 'b', 'c', 'e']);
   }));
 
-it('does not join a server that cannot prove it has the log key', () =>
+it('does not join a server that cannot prove it has the signing key', () =>
   withNodes(async (cluster) => {
     const a = await cluster.start('a');
     const { vkey } = a.node.identity.signer;

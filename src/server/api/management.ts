@@ -85,7 +85,7 @@ function memberRoutes(app: App, node: Node): void {
     const joiner = checkNode(record);
     checkLogKey(identity.signer.vkey, vkey, 'this address');
     if (!macEquals(mac, identity.joinMac.ofRequest(nonce, joiner)))
-      throw new QedError('node-mismatch', `node ${joiner.nodeId} does not hold the log key`);
+      throw new QedError('node-mismatch', `node ${joiner.nodeId} does not hold the signing key`);
     checkReachable(node, joiner.raftAddr, request.ip);
     const joined = await admin.join(joiner);
     await logMembership(node, request, 'join', joiner.nodeId);

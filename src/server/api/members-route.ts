@@ -11,7 +11,7 @@ import { nodeStatus, statusOf, type StatusOptions } from './node-status.ts';
 
 const membersResponse = z
   .strictObject({
-    vkey: z.string().describe('the key of the log'),
+    vkey: z.string().describe('the public key of the log'),
     nodeId: z.string(),
     nodeKey: z.string(),
     leaderId: z.string().nullable(),

@@ -30,7 +30,7 @@ export const nodeStatus = z.object({
     .array(z.object({ address: z.string(), wasAdmitted: z.boolean().describe('for an election') }))
     .readonly()
     .optional()
-    .describe('peers of the last hour that hold the log key, but never joined'),
+    .describe('peers of the last hour that hold the signing key, but never joined'),
   lost: z
     .object({ entries: ranges, payloads: ranges.describe('each lacks some payloads') })
     .optional()

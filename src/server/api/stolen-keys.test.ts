@@ -66,7 +66,7 @@ it('lets the signing key and the node key of a removed member neither read nor j
     const { problems, warnings } = await diagnosisOf(a);
     expect(warnings[0]).toMatchObject({
       code: 'stranger-refused',
-      message: 'a: refused a peer at 127.0.0.1 that holds the log key but is not a member',
+      message: 'a: refused a peer at 127.0.0.1 that holds the signing key but is not a member',
     });
     expect(problems.map(({ code }) => code)).not.toContain('stranger-admitted');
 

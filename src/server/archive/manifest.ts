@@ -1,7 +1,8 @@
 // The manifest and its catalog pages, which name every object of an archive and its SHA-256.
 //
-// The manifest is a note signed by the log key: a header line and one line of JSON. The signature
-// authenticates storage to nodes. Clients and auditors verify against the checkpoint instead.
+// The manifest is a note signed by the signing key: a header line and one line of JSON. The
+// signature authenticates storage to nodes. Clients and auditors verify against the checkpoint
+// instead.
 import { createHash } from 'node:crypto';
 import { z } from 'zod';
 import { QedError } from '../../core/base/errors.ts';

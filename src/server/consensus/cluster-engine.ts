@@ -101,7 +101,9 @@ export interface ClusterEngine extends Engine {
   readonly transferLeadership: (nodeId?: string, signal?: AbortSignal) => Promise<void>;
   /** Describes each configured etcd endpoint that is not healthy. Never rejects. */
   readonly checkEtcd?: () => Promise<readonly string[]>;
-  /** Recent peers that hold the log key, but never joined. The etcd engine reads no certificate. */
+  /**
+   * Recent peers that hold the signing key, but never joined. The etcd engine reads no certificate.
+   */
   readonly strangers?: () => readonly Stranger[];
   /** Injects a network fault for testing. */
   readonly setFault: (nodeId: string, fault: Fault) => void;

@@ -19,7 +19,7 @@ export interface LogOptions extends Pick<ClientOptions, 'allowIncomplete'> {
   readonly path: string;
   /** The name of a new log. Default: derived from its key. */
   readonly origin?: string | undefined;
-  /** The log's private key file. Default: `log_key.pem`, generated in the data directory. */
+  /** The log's signing key file. Default: `log_key.pem`, generated in the data directory. */
   readonly privateKey?: string | undefined;
   /** The passphrase of encrypted key files. */
   readonly passphrase?: string | undefined;

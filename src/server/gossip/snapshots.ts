@@ -1,8 +1,8 @@
 // Distributes signed snapshots over gossip, one topic per log. Each message is one line of
 // canonical JSON.
 //
-// The topic is `qed/snapshots/v1/<origin>`. A message is forwarded if it is signed by the log's key
-// and is one of:
+// The topic is `qed/snapshots/v1/<origin>`. A message is forwarded if it is signed by the signing
+// key and is one of:
 // - a new snapshot;
 // - a conflicting snapshot for a known version, which is evidence of a fork;
 // - a periodic repeat of the latest snapshot, which serves as a heartbeat;

@@ -86,9 +86,12 @@ async function inspectObjects(store: ObjectStore, { key }: Keys): Promise<Found 
 
 /** A key that signs two recoveries signs two histories, which is proof of tampering. */
 function spentKey({ name }: Verifier, where: string): QedError {
-  return usage(`cannot recover: the key of ${name} has already signed ${where}, and cannot be reused`, {
-    hint: 'If the node of that recovery still has its data, start it. Otherwise use the newest trust file and its standby key, or create a key with qed generate keypair --origin NEW_ORIGIN -o FILE, and pass it as --private-key.',
-  });
+  return usage(
+    `cannot recover: the signing key of ${name} has already signed ${where}, and cannot be reused`,
+    {
+      hint: 'If the node of that recovery still has its data, start it. Otherwise use the newest trust file and its standby key, or create a signing key with qed generate keypair --origin NEW_ORIGIN -o FILE, and pass it as --private-key.',
+    },
+  );
 }
 
 /** Where the data ends. */
@@ -113,7 +116,7 @@ export function checkCut(subject: string, { size, wasArchived }: Extent, request
   if (size === 0)
     throw refusal(
       'it has no entries, so every event would be declared lost',
-      `Use --from with an archive or a backup. If no copy of the log is left, start a new one with the new key and an empty --path.`,
+      `Use --from with an archive or a backup. If no copy of the log is left, start a new one with the new signing key and an empty --path.`,
     );
   // A thief can extend or destroy the archive, which must not prevent the recovery.
   if (head !== undefined || isRevoked) return;

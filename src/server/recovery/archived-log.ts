@@ -1,4 +1,4 @@
-// Answers the read API from an archive, without a node or the private key. The trees are restored
+// Answers the read API from an archive, without a node or the signing key. The trees are restored
 // to a scratch directory, and every proof refers to the checkpoint that the log has signed.
 import { QedError } from '../../core/base/errors.ts';
 import { type Logger } from '../../core/base/logger.ts';

@@ -306,7 +306,7 @@ function savedPlan({
   if (!plan || (state === 'recovered' && !isSameKey)) return undefined;
   if (isSameKey && plan.isRevoked === isRevoked) return plan;
   throw new QedError('node-mismatch', `cannot recover ${path}: a recovery with other options has begun`, {
-    hint: `Finish it with the key ${plan.vkey}, ${plan.isRevoked ? 'with' : 'without'} --revoke. To revoke the old key afterwards, append "revoked" to its past line in the trust file.`,
+    hint: `Finish it with the signing key of ${plan.vkey}, ${plan.isRevoked ? 'with' : 'without'} --revoke. To revoke the old signing key afterwards, append "revoked" to its past line in the trust file.`,
   });
 }
 
@@ -321,8 +321,8 @@ function vkeyOf(path: string): string {
 function checkUnused({ trustRoot: { log, past }, key }: Pick<Context, 'trustRoot' | 'key'>): void {
   for (const { name, publicKey } of [log, ...past.map(({ verifier }) => verifier)]) {
     if (name !== key.name && !equalBytes(publicKey, key.publicKey)) continue;
-    throw usage(`cannot recover: the origin or key of ${name} cannot be reused`, {
-      hint: 'Create a key with qed generate keypair --origin NEW_ORIGIN, and update --private-key and --origin.',
+    throw usage(`cannot recover: the origin or signing key of ${name} cannot be reused`, {
+      hint: 'Create a signing key with qed generate keypair --origin NEW_ORIGIN, and update --private-key and --origin.',
     });
   }
 }
@@ -347,7 +347,7 @@ function isRevokedKey(vkey: string, { trustRoot, isRevoked = false }: Context): 
 }
 
 function headRequired(): QedError {
-  return usage('cannot recover: a revoked key does not authenticate an archive', {
+  return usage('cannot recover: a revoked signing key does not authenticate an archive', {
     hint: 'Pass --from with --head, a checkpoint that your own auditor has verified.',
   });
 }
@@ -535,7 +535,7 @@ async function takeOverArchive(
     return [];
   } catch (error) {
     if (!(error instanceof QedError)) throw error;
-    const message = `the new key has not taken over the archive: ${error.message}`;
+    const message = `the new signing key has not taken over the archive: ${error.message}`;
     if (needsArchive)
       throw new QedError(error.code, message, {
         hint: `${error.hint ?? 'Repeat this command.'} To continue without that archive, pass a new location as --archive.`,

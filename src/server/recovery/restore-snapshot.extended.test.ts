@@ -59,7 +59,7 @@ it('salvages the other payloads if one object is missing', () =>
     expect(await restore(options)).toMatchObject({ before: 0, payloads: { present: 352, withheld: 256 } });
   }));
 
-it('trusts no snapshot in a manifest that the log key has not signed', () =>
+it('trusts no snapshot in a manifest that the signing key has not signed', () =>
   withTestCluster(async (cluster) => {
     const { options, store } = await stoppedLog(cluster);
     const manifest = Buffer.from(store.content.get('manifest')!).toString();

@@ -390,7 +390,7 @@ describe('on a real directory', () => {
       });
     }));
 
-  it('rejects a changed origin, log key or node id', () =>
+  it('rejects a changed origin, signing key or node id', () =>
     withTempDir(async (path) => {
       const mine = join(path, 'mine.pem');
       const other = join(path, 'other.pem');

@@ -32,7 +32,9 @@ export function LogState({ log, newest }: { readonly log: LogConnection; readonl
       <p>
         The log has {formatCount(version + 1, 'entry', 'entries')}; the newest was logged{' '}
         {formatAgo(time, now)}.{' '}
-        {log.pinnedKey.by === 'person' ? 'You entered its key.' : 'Its key was pinned at your first visit.'}{' '}
+        {log.pinnedKey.by === 'person'
+          ? 'You entered its public key.'
+          : 'Its public key was pinned at your first visit.'}{' '}
         This page comes from the node that it verifies: see <a href="#/trust">the limits of these checks</a>.
       </p>
       {error?.code === 'consistency-mismatch' && <ErrorNotice error={error} />}

@@ -150,15 +150,15 @@ function KeyMismatchWarning({ log: { info, pinnedKey, trust }, onAccept }: KeyMi
   // One click must not discard the user's trust file because of an unsigned response.
   const isEntered = pinnedKey.by === 'person';
   return (
-    <Note tone="warn" title="The log key has changed">
+    <Note tone="warn" title="The log's public key has changed">
       <p>
-        The node reports a different key from the one {isEntered ? 'you entered' : 'pinned'} at{' '}
+        The node reports a different public key from the one {isEntered ? 'you entered' : 'pinned'} at{' '}
         {formatInstant(pinnedKey.since)}. Unless you created a new log, get the trust file from the operator
         and enter it under <a href="#/trust">Trust</a>.
       </p>
       {!isEntered && (
         <button type="button" onClick={() => onAccept({ text: info.vkey, by: 'node', since: Date.now() })}>
-          Accept the new key
+          Accept the new public key
         </button>
       )}
     </Note>

@@ -1,4 +1,4 @@
-// Trust settings: the log key and the limits of in-browser verification.
+// Trust settings: the public key and the limits of in-browser verification.
 import { useState } from 'preact/hooks';
 import { type QedError } from '../../core/base/errors.ts';
 import { formatVkey } from '../../core/crypto/vkey.ts';
@@ -37,8 +37,8 @@ export function TrustPage({ log, onChoice }: Props) {
           the node that it verifies. <strong>A malicious node could serve a modified page.</strong>
         </p>
         <p>
-          Use it for browsing. For anything important, verify with an independently obtained client and a key
-          from the operator:
+          Use it for browsing. For anything important, verify with an independently obtained client and a
+          public key from the operator:
         </p>
         <pre>
           qed client membership --event "…" --endpoint {location.origin} --trust "{vkey}"
@@ -49,18 +49,18 @@ export function TrustPage({ log, onChoice }: Props) {
         </p>
       </section>
       <section>
-        <h2>Log key</h2>
+        <h2>Public key</h2>
         <code>{vkey}</code>
         <p>
           {pinnedKey.by === 'person'
-            ? `You entered this key at ${formatInstant(pinnedKey.since)}.`
-            : `The node reported this key at your first visit, ${formatInstant(pinnedKey.since)}. Compare it with the one that its operator publishes.`}
+            ? `You entered this public key at ${formatInstant(pinnedKey.since)}.`
+            : `The node reported this public key at your first visit, ${formatInstant(pinnedKey.since)}. Compare it with the one that its operator publishes.`}
           {trust.policy !== undefined &&
             ' Every snapshot also requires the witness quorum of your trust file.'}
         </p>
         <form onSubmit={onSubmit((form) => take(fieldOf(form, 'key')))}>
           <label>
-            A different key, or a trust file
+            A different public key, or a trust file
             <textarea
               name="key"
               rows={3}
@@ -75,14 +75,14 @@ export function TrustPage({ log, onChoice }: Props) {
             </button>
             <input
               type="file"
-              aria-label="Key or trust file"
+              aria-label="Public key or trust file"
               onChange={({ currentTarget: { files } }) => void files?.[0]?.text().then(take)}
             />
           </div>
         </form>
         {error && <ErrorNotice error={error} />}
         <p class="quiet">
-          This browser stores the key and the latest verified snapshot to detect rollbacks.{' '}
+          This browser stores the public key and the latest verified snapshot to detect rollbacks.{' '}
           <button type="button" class="link" onClick={() => onChoice(undefined)}>
             Forget both
           </button>

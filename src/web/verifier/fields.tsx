@@ -15,7 +15,7 @@ export function KeyFields({ keys, onInput }: KeyFieldsProps) {
   return (
     <>
       <h2>
-        <label for="trust-0">1. Log key or trust file</label>
+        <label for="trust-0">1. Public key or trust file</label>
       </h2>
       {keys.map(({ trusts, problem }, i) => (
         <div key={i}>

@@ -57,7 +57,7 @@ function Verifier() {
       <KeyFields keys={keys} onInput={(field, text) => setKeys(keys.toSpliced(field, 1, readKeys(text)))} />
       <FileFields chosen={chosen} onChange={setChosen} />
       <div aria-live="polite">
-        {files.length > 0 && needsKey && <Note tone="warn" title="Not verified yet: enter the log key" />}
+        {files.length > 0 && needsKey && <Note tone="warn" title="Not verified yet: enter the public key" />}
         {needsNewest && <Note tone="warn" title="Not compared yet: add or mark the newest export" />}
         {isReady && !outcome && !error && (
           <Note tone="plain" title={progress?.text ?? 'Verifying…'}>

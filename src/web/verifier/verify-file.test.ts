@@ -98,7 +98,7 @@ it.each([false, true])(
     const cut = { size: 2, root: new Uint8Array(32) };
     const trust = toTrustRoot(continueTrust(log.signer.vkey, otherLog.trust.log, cut, isRevoked));
     const { title, tone, plainDetail } = await verifySavedFile(proof, trust, 0);
-    expect(title).toMatch(/^The old key signed .* lost$/);
+    expect(title).toMatch(/^The old signing key signed .* lost$/);
     expect([tone, plainDetail?.includes('revoked')]).toEqual(['warn', isRevoked]);
   },
 );

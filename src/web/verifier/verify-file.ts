@@ -74,7 +74,7 @@ export function describeFile(
     };
   const lost = verdict.checks.find(({ code }) => code === 'history-lost');
   if (lost) {
-    const title = 'The old key signed this file, but the log has since declared events lost';
+    const title = 'The old signing key signed this file, but the log has since declared events lost';
     const isRevoked = heads.some((head) => pastOf(trust, head)?.isRevoked);
     const thief = isRevoked ? 'That key was also revoked, so a thief may have used it. ' : '';
     const plainDetail = `${thief}Keep this file, and add a newer export to see which events are gone.`;

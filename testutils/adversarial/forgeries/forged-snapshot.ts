@@ -1,4 +1,4 @@
-// Edits state snapshots, as someone with the log key can. No entry changes.
+// Edits state snapshots, as someone with the signing key can. No entry changes.
 import { encodeManifest, refOf } from '../../../src/server/archive/manifest.ts';
 import { MANIFEST } from '../../../src/server/archive/object-names.ts';
 import { ByteWriter } from '../../../src/core/base/bytes.ts';

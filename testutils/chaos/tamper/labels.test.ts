@@ -1,5 +1,5 @@
 // Tests the client over HTTP against a server that omits or injects a labelled event. The attacker
-// holds the log key and adjusts the rest of the response to match.
+// holds the signing key and adjusts the rest of the response to match.
 import { createClient } from '../../../src/client/client.ts';
 import { concat, encodeU64, encodeHex } from '../../../src/core/crypto/encoding.ts';
 import { type ErrorCode } from '../../../src/core/base/errors.ts';

@@ -1,4 +1,4 @@
-// A malicious server: the real HTTP API over an in-memory log. It holds the log key, so all
+// A malicious server: the real HTTP API over an in-memory log. It holds the signing key, so all
 // signatures are valid. At runtime it can fork or roll back the log, and alter or withhold
 // responses.
 //

@@ -327,11 +327,14 @@ describe('a signed snapshot', () => {
   });
 });
 
-it.each<unknown>([log.signer.vkey, undefined, null, {}])('rejects %p in place of a parsed log key', (key) => {
-  const verify = () => verifySignedSnapshot(latest, { log: key as Verifier }, NATIVE);
-  expect(codeOf(verify)).toBe('bad-request');
-  expect(verify).toThrow('trust.log must be the result of parseVkey');
-});
+it.each<unknown>([log.signer.vkey, undefined, null, {}])(
+  'rejects %p in place of a parsed public key',
+  (key) => {
+    const verify = () => verifySignedSnapshot(latest, { log: key as Verifier }, NATIVE);
+    expect(codeOf(verify)).toBe('bad-request');
+    expect(verify).toThrow('trust.log must be the result of parseVkey');
+  },
+);
 
 describe('cosignatures', () => {
   const checkpoint: Checkpoint = { origin, size: 7, root: hex(latest.snapshot.historyDigest) };

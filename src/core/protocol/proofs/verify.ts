@@ -34,7 +34,7 @@ import {
 import { checkVersion, checkDigest } from '../arguments.ts';
 
 export interface Trust {
-  /** The log's key. Its name is the origin that every checkpoint must have. */
+  /** The log's public key. Its name is the origin that every checkpoint must have. */
   readonly log: Verifier;
   /** The cosignatures that a checkpoint needs besides the log's own signature. By default none. */
   readonly policy?: Policy | undefined;

@@ -1,4 +1,4 @@
-// Evidence proves to third parties that a log's key signed conflicting statements. It is a JSON
+// Evidence proves to third parties that a signing key signed conflicting statements. It is a JSON
 // document that can be verified offline with only the log's vkey.
 //
 //   { "format": "qed-evidence/v2", "kind", "vkey", … }

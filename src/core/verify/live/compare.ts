@@ -269,7 +269,9 @@ function problemOf(relation: Relation, kept: Head | PastKey, live: Head): Proble
       const finding = `the log has signed another history of its first ${size} events`;
       return relation.evidence
         ? { ...failed(finding), evidence: relation.evidence }
-        : failed(`${finding}, with a later key. Evidence needs one key, so keep the file and the trust file`);
+        : failed(
+            `${finding}, with a later signing key. Evidence needs one key, so keep the file and the trust file`,
+          );
     }
     case 'shorter':
       return shorter(live.size, isSigned ? `has signed ${size} before` : `the trust file has ${size}`);
@@ -317,7 +319,7 @@ function unproven(error: unknown): Check {
   if (error.code === 'log-empty') return shorter(0, 'has signed more before');
   const meaning =
     error.code === 'trust-outdated'
-      ? 'It may be another log, or have a new key. Keep the file, and get the new trust file from the operator'
+      ? 'It may be another log, or have a new signing key. Keep the file, and get the new trust file from the operator'
       : `It may be down or faulty, or hide a rewrite. ${ADVICE}`;
   return incomplete(`the log gave no proof: ${reasonOf(error)}. ${meaning}`, error.code);
 }

@@ -120,7 +120,7 @@ interface Saved {
 const ACCEPTED_MAX = 1_024;
 
 export const FORGET_HINT =
-  'Do not trust the events that you read with that key. Keep a copy of the stored head, then delete it or pass --forget.';
+  'Do not trust the events that you read with that public key. Keep a copy of the stored head, then delete it or pass --forget.';
 
 export function createVerifiedHead({ trust, primitives, store, onEvidence }: HeadOptions): VerifiedHead {
   let state = initialState<OpenedSnapshot>(ACCEPTED_MAX);
@@ -214,7 +214,7 @@ export function createVerifiedHead({ trust, primitives, store, onEvidence }: Hea
     if (relation.kind === 'cut') return relation.cut;
     const version = kept.size - 1;
     if (relation.kind === 'shorter') throw rolledBack(`version ${live.size - 1} as its latest`, version);
-    const difference = `${live.origin} does not extend version ${version} of the earlier key`;
+    const difference = `${live.origin} does not extend version ${version} of the earlier signing key`;
     throw keyChangeError(relation, difference, FORGET_HINT) ?? notExtended(version, live.size - 1);
   }
 

@@ -69,7 +69,7 @@ export class FileHistory {
       if (!cut) continue;
       const versions = describeVersions(cut.size, head.size - 1);
       const thief = cut.isRevoked ? ', and revoked that key, which a thief may have used' : '';
-      const message = `the old key of ${head.origin} signed these events, but the log has since declared ${versions} lost in a recovery${thief}. Keep the file`;
+      const message = `the old signing key of ${head.origin} signed these events, but the log has since declared ${versions} lost in a recovery${thief}. Keep the file`;
       return { name: 'signature', status: 'incomplete', code: 'history-lost', message };
     }
     return undefined;

@@ -23,7 +23,7 @@ const ALGORITHMS = 'RS256 RS384 RS512 PS256 PS384 PS512 ES256 ES384 ES512 EdDSA 
 const SKEW_SECONDS = 60;
 /** The limit of OpenID Connect Core, section 2. */
 const SUBJECT_CHARS_MAX = 255;
-/** A random UUID (version 4) has no room for a name, and outlasts the log key. */
+/** A random UUID (version 4) has no room for a name, and outlasts the signing key. */
 const RANDOM_UUID = /^[\da-f]{8}-[\da-f]{4}-4[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}$/i;
 const PSEUDONYMS_MAX = 10_000;
 

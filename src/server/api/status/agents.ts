@@ -132,7 +132,7 @@ export async function reportAgents(
     if (!isAlertSigned(whole, fieldOf(json, 'note'), one.agent.vkey, nativeVerify))
       return 'it has no valid signature';
     if (stateOfAuthor(one)?.isConfirmed || isConclusive(fieldOf(whole, 'evidence'), log.vkey)) return null;
-    return 'its agent is unconfirmed or not connected, and it has no evidence against the key of this log';
+    return 'its agent is unconfirmed or not connected, and it has no evidence against the signing key of this log';
   }
 
   function judge(json: unknown, one: StoredAlert): Alert {

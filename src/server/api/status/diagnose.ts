@@ -140,7 +140,7 @@ function lossWarnings({ nodeId, status }: NodeSummary): Finding[] {
 }
 
 const STRANGER_HINT =
-  'Let only members reach --raft-addr. Unless the peer is a node of your own, replace the log key: see docs/guides/recovery.md. This report ends an hour after the last connection, or when the node restarts.';
+  'Let only members reach --raft-addr. Unless the peer is a node of your own, replace the signing key: see docs/guides/recovery.md. This report ends an hour after the last connection, or when the node restarts.';
 
 /** A refused stranger has changed nothing, and must not be able to block a rolling restart. */
 function strangerWarnings({ nodeId, status }: NodeSummary): Finding[] {
@@ -159,7 +159,7 @@ function strangerFaults({ strangers = [] }: NodeStatus): Fault[] {
 
 function describeStrangers(strangers: NonNullable<NodeStatus['strangers']>): string {
   const addresses = new Set(strangers.map(({ address }) => address));
-  return `a peer at ${[...addresses].join(', ')} that holds the log key but is not a member`;
+  return `a peer at ${[...addresses].join(', ')} that holds the signing key but is not a member`;
 }
 
 function expiryWarnings({ expiringKeys = [] }: NodeStatus): Finding[] {

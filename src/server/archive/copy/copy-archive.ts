@@ -1,5 +1,5 @@
 // Copies an archive to a backup, which may be the last copy of the log. Neither damage to the
-// source nor the log key may empty it: only logged erasures and expiry remove payloads,
+// source nor the signing key may empty it: only logged erasures and expiry remove payloads,
 // and a gap (gaps.ts) is copied only where the backup has no intact entries.
 //
 // A run rereads a part of the copy (reread.ts), uploads the missing and damaged objects, verifies

@@ -1,6 +1,6 @@
 // The system events of a gap, according to a state snapshot. Nothing proves them, but without its
-// tenant secret and retention policies no later event could be verified. They give the log key no
-// new power over a copy: it could log the same policy, and a gap never replaces intact entries.
+// tenant secret and retention policies no later event could be verified. They give the signing key
+// no new power over a copy: it could log the same policy, and a gap never replaces intact entries.
 import { QedError } from '../../../core/base/errors.ts';
 import { systemEventsIn } from '../../state/snapshot/rows.ts';
 import { type SystemRow } from '../../state/system-rows.ts';

@@ -17,9 +17,13 @@ export function openOwnManifest(bytes: Uint8Array, keys: readonly Verifier[], lo
     if (!(cause instanceof QedError)) throw cause;
     if (cause.code === 'note-unsigned') {
       const { name } = parseNote(bytes).signatures[0]!;
-      throw new QedError('archive-foreign', `${location} is the archive of another log or key (${name})`, {
-        hint: 'Use another directory or prefix. Or, if the node has not run since a recovery, repeat the same qed recover command with this location as --archive.',
-      });
+      throw new QedError(
+        'archive-foreign',
+        `${location} is the archive of another log or signing key (${name})`,
+        {
+          hint: 'Use another directory or prefix. Or, if the node has not run since a recovery, repeat the same qed recover command with this location as --archive.',
+        },
+      );
     }
     throw new QedError('archive-damaged', `the manifest of ${location} is corrupt`, {
       cause,

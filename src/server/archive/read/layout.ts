@@ -108,7 +108,7 @@ function checkSigner({ name }: PageSource, bytes: Uint8Array, checkpoint: string
     checkSignerListed(bytes, trust);
     const { signatures } = openNote(bytes, keys.slice(0, keys.indexOf(key) + 1), nativeVerify);
     if (signatures.every(({ name: origin }) => origin !== key.name && pastOf(trust, { origin })?.isRevoked))
-      throw new QedError('key-revoked', 'the key that took it over is revoked', {
+      throw new QedError('key-revoked', 'the signing key that took it over is revoked', {
         hint: `Use the archive of ${trust.log.name}.`,
       });
   } catch (cause) {

@@ -154,7 +154,7 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
       logThrottled(
         logger,
         'error',
-        `a peer at ${address} holds the log key, but is not a member: run qed status`,
+        `a peer at ${address} holds the signing key, but is not a member: run qed status`,
       );
   }
 
@@ -170,7 +170,7 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
       logThrottled(
         logger,
         'warn',
-        `admitted an unknown peer at ${address} for an election: it holds the log key`,
+        `admitted an unknown peer at ${address} for an election: it holds the signing key`,
       );
   }
 

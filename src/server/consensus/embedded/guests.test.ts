@@ -1,4 +1,4 @@
-// A thief of the log key poses as a leader to a node that has none.
+// A thief of the signing key poses as a leader to a node that has none.
 import {
   LOG_PRIVATE_KEY,
   startCluster,

@@ -348,13 +348,13 @@ class EtcdSession {
     if (!next.life)
       return new QedError(
         'node-mismatch',
-        `cannot authenticate etcd key ${this.#logKeys.log} with the log key`,
+        `cannot authenticate etcd key ${this.#logKeys.log} with the signing key`,
         {
           hint: 'Check --private-key and --etcd-prefix, and review write access to this prefix.',
         },
       );
     if (next.life.id !== this.#epoch.id)
-      return new QedError('engine-mismatch', 'etcd holds another cluster with the same log key', {
+      return new QedError('engine-mismatch', 'etcd holds another cluster with the same signing key', {
         hint: 'Check --etcd-prefix. If etcd lost its data, see docs/guides/recovery.md.',
       });
     const seen = Math.max(this.view?.last ?? 0, appliedIndex - this.#epoch.base);

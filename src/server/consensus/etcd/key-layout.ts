@@ -13,7 +13,7 @@
 // A record's index is its create revision plus `base`, the last index before this epoch. Record
 // keys are immutable, so etcd's history compaction does not affect them.
 //
-// The MAC is an HMAC whose secret requires the log key. Write access to etcd
+// The MAC is an HMAC whose secret requires the signing key. Write access to etcd
 // alone is not enough to add records or members.
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { z } from 'zod';

@@ -1,7 +1,7 @@
 // Creates a log's epoch in etcd, and registers nodes.
 //
-// Both require the log key, because other nodes verify the MAC on these values. A node id is bound
-// to one node key while the node is registered.
+// Both require the signing key, because other nodes verify the MAC on these values. A node id is
+// bound to one node key while the node is registered.
 import { randomBytes, type KeyObject } from 'node:crypto';
 import { nodeClock } from '../../../core/base/clock.ts';
 import { decodeJson, equalBytes } from '../../../core/crypto/encoding.ts';
@@ -84,7 +84,9 @@ export function checkNotDigestsOnly(options: Pick<RegistrationOptions, 'etcd' | 
   });
 }
 
-/** The members and last index of an epoch. Not authenticated, because the log key may be lost. */
+/**
+ * The members and last index of an epoch. Not authenticated, because the signing key may be lost.
+ */
 export function inspectEpoch(
   options: Pick<RegistrationOptions, 'etcd' | 'origin'>,
   epoch: Epoch,
@@ -151,8 +153,8 @@ async function readEpoch(client: EtcdClient, { log }: LogKeys, mac: MacFunction)
   checkFormat(decodeJson(kv.value), `the log at ${log} in etcd`);
   const epoch = parseEpoch(kv.value, mac);
   if (epoch) return epoch;
-  throw new QedError('node-mismatch', `cannot authenticate etcd key ${log} with the log key`, {
-    hint: 'Pass the log key of the other nodes with --private-key, or use another --etcd-prefix.',
+  throw new QedError('node-mismatch', `cannot authenticate etcd key ${log} with the signing key`, {
+    hint: 'Pass the signing key of the other nodes with --private-key, or use another --etcd-prefix.',
   });
 }
 

@@ -1,6 +1,6 @@
 // Peer authentication with mutual TLS 1.3. TLS proves possession of the node key, which is compared
-// with the pinned one. With the embedded engine, the log key signs the certificate, whose subject
-// is the member record. Peers that have missed its join may then admit it as a guest.
+// with the pinned one. With the embedded engine, the signing key signs the certificate, whose
+// subject is the member record. Peers that have missed its join may then admit it as a guest.
 import { createPublicKey, type KeyObject, type X509Certificate } from 'node:crypto';
 import {
   connect,
@@ -44,7 +44,9 @@ export function createCredentials(
   return { ...pem, secureContext: createSecureContext(tlsOptions(pem)) };
 }
 
-/** The member record in a certificate, if the log key has signed it for the certificate's key. */
+/**
+ * The member record in a certificate, if the signing key has signed it for the certificate's key.
+ */
 export function certifiedMember(certificate: X509Certificate, logKey: KeyObject): MemberRecord | undefined {
   const key = nodeKeyOf(certificate);
   if (!key || !certificate.verify(createPublicKey(logKey))) return undefined;

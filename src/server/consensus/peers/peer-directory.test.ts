@@ -39,7 +39,7 @@ function directoryAfter(elections: number, more: Partial<PeerDirectoryOptions> =
 const roleOf = (directory: PeerDirectory, id: number) => directory.callersOf(member(id).nodeKey)[0]?.role;
 const idsOf = (records: readonly MemberRecord[]) => records.map(({ id }) => id);
 
-it('accepts only a certificate that the log key has signed for the same node key', () => {
+it('accepts only a certificate that the signing key has signed for the same node key', () => {
   const logKey = keyOf(99);
   const record = member(5, `${'h'.repeat(253)}:1`);
   const read = (...args: Parameters<typeof createCredentials>) =>

@@ -6,10 +6,10 @@
 // election may need its vote for a peer that it does not know. So it also admits guests, which may
 // ask for its vote and replicate to it. A guest is either
 // - reported by a member whose log is newer, or
-// - certified by the log key (mutual-tls.ts), while this node is stranded: it has not heard from a
-//   known leader for much longer than a restart or an election takes.
+// - certified by the signing key (mutual-tls.ts), while this node is stranded: it has not heard
+//   from a known leader for much longer than a restart or an election takes.
 //
-// Raft believes any leader, so a thief of the log key can write to the log of a stranded node.
+// Raft believes any leader, so a thief of the signing key can write to the log of a stranded node.
 import { equalBytes } from '../../../core/crypto/encoding.ts';
 import { NONE, type Message, type MessageType } from '../raft/message.ts';
 import {

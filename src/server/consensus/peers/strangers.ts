@@ -1,4 +1,4 @@
-// Remembers strangers for the operator: peers that hold the log key, but have never joined. No I/O.
+// Remembers strangers for the operator: peers that hold the signing key, but never joined. No I/O.
 //
 // A member whose join this node has missed looks the same at first. So an unknown peer is only a
 // suspect until the leader's member table, read after the peer has connected, lacks it too.

@@ -1,7 +1,7 @@
 // Lets a node that is far behind catch up. It does not copy a database, but fetches the entries it
 // lacks from any peer, with their headers and payloads.
 //
-// Peers are untrusted. The peer's latest snapshot must be signed by the log's key, and the local
+// Peers are untrusted. The peer's latest snapshot must be signed by the signing key, and the local
 // log must be a prefix of it. The replay verifies everything else.
 // A malicious peer only costs time: the node keeps its progress and tries another.
 //

@@ -457,7 +457,7 @@ function checkContinues(cursor: number, { store, version, snapshot }: OutboxOpti
     'consistency-mismatch',
     `the history at version ${cursor} differs from the published one`,
     {
-      hint: 'The data belongs to a different log with the same key. Restore the data that matches the published checkpoint.',
+      hint: 'The data belongs to a different log with the same signing key. Restore the data that matches the published checkpoint.',
     },
   );
 }

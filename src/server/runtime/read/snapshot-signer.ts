@@ -34,7 +34,7 @@ export interface SnapshotSigner {
 
 /**
  * Caches the latest signed snapshot, so concurrent and later requests share one signature. This is
- * the only place where a node signs with the log key. `check` throws if signing is disabled.
+ * the only place where a node signs with the signing key. `check` throws if signing is disabled.
  */
 export function createSnapshotSigner(
   balloon: Pick<Balloon, 'size' | 'snapshotAt'>,

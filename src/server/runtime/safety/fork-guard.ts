@@ -2,9 +2,9 @@
 // looks intact, so a node queries external sources before it first signs, and keeps checking the
 // checkpoints that it receives.
 //
-// Evidence is a checkpoint signed by the log's key that conflicts with the local log or is ahead of
-// it. Being ahead counts only after the node has caught up with its cluster. On such evidence the
-// node stops serving.
+// Evidence is a checkpoint signed by the signing key that conflicts with the local log or is ahead
+// of it. Being ahead counts only after the node has caught up with its cluster. On such evidence
+// the node stops serving.
 import { setMaxListeners } from 'node:events';
 import { sleep } from '../../../core/base/sleep.ts';
 import { openCheckpoint } from '../../../core/crypto/checkpoint.ts';
@@ -167,9 +167,9 @@ function waitingFor(names: readonly string[]): QedError {
 
 function rollback(seen: number | 'other', from: string, size: number): QedError {
   const what = seen === 'other' ? 'a conflicting history' : `${seen} events, but the local log has ${size}`;
-  return new QedError('head-rollback', `${from} reports that the log key has signed ${what}`, {
+  return new QedError('head-rollback', `${from} reports that the signing key has signed ${what}`, {
     hint:
       'The data was rolled back or is corrupt, or another server uses the key. Restore the newest copy, or fetch it from a peer ' +
-      '(qed rebuild). Otherwise continue under a new key with qed recover.',
+      '(qed rebuild). Otherwise continue under a new signing key with qed recover.',
   });
 }

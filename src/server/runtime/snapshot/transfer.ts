@@ -114,8 +114,8 @@ export function fetchRange(peer: Peer, signal: AbortSignal): Promise<VersionRang
 }
 
 /**
- * The merged gaps of the peers that respond. A member has the log's key, so it could sign the same
- * list.
+ * The merged gaps of the peers that respond. A member has the signing key, so it could sign the
+ * same list.
  */
 export async function fetchGaps(peers: readonly Peer[], signal: AbortSignal): Promise<Gaps> {
   const asked = peers.map((peer) => call(peer, PEER_API.snapshotGaps, {}, { signal }).catch(() => []));

@@ -42,7 +42,7 @@ const directoryState = z.strictObject({
     // Bootstraps a cluster at its next start, on either engine.
     'recovered',
   ]),
-  /** The log key that the data belongs to. */
+  /** The public key of the log that the data belongs to. */
   vkey: z.string(),
   /** The restore has relied on that key for a state snapshot. */
   isFromSnapshot: z.boolean().optional(),
@@ -84,6 +84,6 @@ export function readOnlyError(operation: string): QedError {
   return new QedError(
     'read-only',
     `cannot ${operation}: the log was restored from an archive that may lack acknowledged events`,
-    { hint: 'Continue it under a new key with qed recover. See docs/guides/recovery.md.' },
+    { hint: 'Continue it under a new signing key with qed recover. See docs/guides/recovery.md.' },
   );
 }

@@ -1,4 +1,4 @@
-// Tests how a new node chooses its origin and log key.
+// Tests how a new node chooses its origin and signing key.
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { codeOf } from '../../../../testutils/fixtures/error-code.ts';

@@ -27,7 +27,7 @@ import { fieldOf, parseStored } from '../../../core/base/json.ts';
 const LOG_KEY_FILE = 'log_key.pem';
 
 const LOST_FILES = 'see "Lost keys and identity" in docs/guides/recovery.md';
-const LOST_LOG_KEY = `Pass the log's key file as --private-key; every node has the same. If all copies are lost, continue under a new key with qed recover; ${LOST_FILES}.`;
+const LOST_LOG_KEY = `Pass the log's signing key file as --private-key; every node has the same. If all copies are lost, continue under a new signing key with qed recover; ${LOST_FILES}.`;
 const LOST_NODE_KEY = `Restore node_key.pem from a backup. If it is lost, the node needs a new identity; ${LOST_FILES}.`;
 const LOST_NODE_FILE = `Restore it from a backup. Or delete it, and start with the node's original settings; ${LOST_FILES}.`;
 
@@ -40,7 +40,7 @@ export interface Identity {
   readonly cosigner: Cosigner;
   /** Authenticates the node to its peers. */
   readonly nodeKey: KeyObject;
-  /** Proves possession of the log key to peers. */
+  /** Proves possession of the signing key to peers. */
   readonly joinMac: JoinMac;
   /** The advertised host, if it was auto-detected when joining. */
   readonly host: string | undefined;
@@ -57,11 +57,11 @@ export interface IdentityOptions {
   /** The detected host under which peers reach the node. It is saved at the first start. */
   readonly host?: string | undefined;
   /**
-   * The log of the cluster that the node is about to join. The node must have the same log key, and
-   * takes over the origin.
+   * The log of the cluster that the node is about to join. The node must have the same signing key,
+   * and takes over the origin.
    */
   readonly cluster?: ClusterLogName | undefined;
-  /** Accepts a log key other than the stored one, because the data is about to be replaced. */
+  /** Accepts a signing key other than the stored one, because the data is about to be replaced. */
   readonly isRebuilt?: boolean | undefined;
 }
 
@@ -117,7 +117,7 @@ export function openIdentity(options: IdentityOptions): Identity {
 type LogKey = Pick<Identity, 'origin' | 'logKey' | 'signer'>;
 
 /**
- * The log key that `openIdentity` would use, or undefined if it would generate one. Writes
+ * The signing key that `openIdentity` would use, or undefined if it would generate one. Writes
  * nothing, and needs no lock. Throws if the data belongs to another key.
  */
 export function findLogKey(options: IdentityOptions): LogKey | undefined {
@@ -213,14 +213,14 @@ export function saveIdentity(path: string, identity: Identity): void {
   writeNodeFile(join(path, 'node.json'), fileOf(identity));
 }
 
-/** Throws unless both have the same log key and origin. */
+/** Throws unless both have the same signing key and origin. */
 export function checkLogKey(theirs: string, ours: string, url: string): void {
   if (theirs === ours) return;
   throw new QedError(
     'node-mismatch',
     `the cluster at ${url} serves the log ${theirs}, this node has ${ours}`,
     {
-      hint: "Pass the cluster's log key as --private-key, and a --path that is empty or belongs to that log.",
+      hint: "Pass the cluster's signing key as --private-key, and a --path that is empty or belongs to that log.",
     },
   );
 }
@@ -241,7 +241,7 @@ function checkStoredKey(path: string, stored: string, given: string): void {
   if (stored === given) return;
   throw new QedError(
     'node-mismatch',
-    `the data in ${path} has the origin and log key ${stored}, not ${given}`,
+    `the data in ${path} has the origin and public key ${stored}, not ${given}`,
     {
       hint: 'Check --private-key and --origin. To change them, run qed recover on one node, then qed rebuild on the others.',
     },
@@ -255,11 +255,11 @@ function ensureOwnKeyFile({ path, passphrase, origin, cluster }: IdentityOptions
   if (existsSync(ownPath)) return ownPath;
   if (cluster !== undefined && stored === undefined) {
     throw new QedError('key-missing', `the cluster at ${cluster.url} serves the log ${cluster.vkey}`, {
-      hint: "Pass that log's key file as --private-key: all nodes of a cluster sign with the same key.",
+      hint: "Pass that log's signing key file as --private-key: all nodes of a cluster sign with the same key.",
     });
   }
   if (stored !== undefined) {
-    throw new QedError('key-missing', `cannot open ${path}: missing the private key for ${stored}`, {
+    throw new QedError('key-missing', `cannot open ${path}: missing the signing key for ${stored}`, {
       hint: LOST_LOG_KEY,
     });
   }

@@ -1,6 +1,6 @@
-// Mutual authentication for joins. Each side proves possession of the log key with an HMAC under a
-// dedicated secret derived from it, so a MAC cannot be mistaken for a log signature. The joining
-// node's nonce binds the response to its request.
+// Mutual authentication for joins. Each side proves possession of the signing key with an HMAC
+// under a dedicated secret derived from it, so a MAC cannot be mistaken for a log signature. The
+// joining node's nonce binds the response to its request.
 import { createHmac, timingSafeEqual, type KeyObject } from 'node:crypto';
 import { decodeHex } from '../../../core/crypto/encoding.ts';
 import { formatJson, type JoinResponse, type NodeRecord } from '../../consensus/peers/members.ts';

@@ -1,7 +1,7 @@
 // Joins a cluster. Tries the management addresses in turn, indefinitely: first to identify the log,
 // then to request membership. Network errors are retried; rejections are not.
 //
-// Both sides must prove possession of the log key (join-mac.ts).
+// Both sides must prove possession of the signing key (join-mac.ts).
 import { randomBytes } from 'node:crypto';
 import { setTimeout as wait } from 'node:timers/promises';
 import { z } from 'zod';
@@ -103,7 +103,7 @@ export function findCluster(options: JoinOptions, joinContext: JoinContext): Pro
   });
 }
 
-/** Requests membership, authenticating with the log key. */
+/** Requests membership, authenticating with the signing key. */
 export function joinCluster(
   options: JoinOptions,
   node: NodeRecord,
@@ -122,7 +122,7 @@ export function joinCluster(
     checkLogKey(vkey, signer.vkey, url);
     const joined = checkJoinResponse(rest);
     if (macEquals(found, joinMac.ofResponse(nonce, joined))) return joined;
-    throw new QedError('node-mismatch', `cannot join ${url}: the server does not hold the log key`, {
+    throw new QedError('node-mismatch', `cannot join ${url}: the server does not hold the signing key`, {
       hint: 'Check that --join-addr points to a member of this cluster.',
     });
   });

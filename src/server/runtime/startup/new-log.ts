@@ -22,7 +22,7 @@ export interface ArchivedLog {
 export interface NewLogOptions {
   readonly path: string;
   readonly store: ObjectStore;
-  /** The node's log key. Undefined if the node would generate one. */
+  /** The node's signing key. Undefined if the node would generate one. */
   readonly key: Verifier | undefined;
   /** True if the engine has the log already, so that the node will join it. */
   readonly hasCluster: () => Promise<boolean>;

@@ -77,7 +77,7 @@ export async function prepareEtcd(context: StartupContext): Promise<EngineOpener
   };
 }
 
-/** Values in etcd are authenticated with a secret derived from the log key. */
+/** Values in etcd are authenticated with a secret derived from the signing key. */
 export function etcdTarget(
   etcd: EtcdConfig,
   { origin, logKey }: Pick<Identity, 'origin' | 'logKey'>,

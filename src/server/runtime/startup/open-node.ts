@@ -1,6 +1,6 @@
 // Opens a node from its data directory. The first start bootstraps or joins a cluster; later starts
-// use the stored membership. A join that fails on the node id or log key leaves nothing that would
-// block a retry.
+// use the stored membership. A join that fails on the node id or signing key leaves nothing that
+// would block a retry.
 import { existsSync } from 'node:fs';
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';

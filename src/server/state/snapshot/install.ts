@@ -55,7 +55,7 @@ export interface DownloadOptions {
   readonly sources: readonly SegmentSource[];
   /** The first version to download. Earlier segments stay evicted, unless the trees need them. */
   readonly from: number;
-  /** The gaps that the log's key vouches for. A source with any other gap is damaged. */
+  /** The gaps that the signing key vouches for. A source with any other gap is damaged. */
   readonly lost?: Gaps | undefined;
   /** Installs the snapshot unverified. Only for `openUnverifiedCopy`, on which no node starts. */
   readonly skipsVerification?: boolean | undefined;

@@ -1,9 +1,9 @@
 // Verifies an unpacked state snapshot against its entries.
 //
-// A manifest's signature shows only that someone with the log key wrote the snapshot, and no root
-// covers its rows. Without this check, that person could revive a revoked key, lift a legal hold or
-// hide a payload, and leave no trace in the log. So every entry and header is read once and hashed
-// up to the history digest, and the rows are derived again by the rules of a replay. This is
+// A manifest's signature shows only that someone with the signing key wrote the snapshot, and no
+// root covers its rows. Without this check, that person could revive a revoked key, lift a legal
+// hold or hide a payload, and leave no trace in the log. So every entry and header is read once and
+// hashed up to the history digest, and the rows are derived again by the rules of a replay. This is
 // several times cheaper than a replay, because it hashes each tree only once and reads no payloads.
 //
 // A gap (gaps.ts) leaves only the roots of its bundles. Its system events are then taken from the

@@ -45,15 +45,15 @@ export function KeyChange({ vkey, visits, continuity }: KeyChangeProps) {
   const earlier = visits.map((visit) => <div key={visit.vkey}>{visit.vkey}</div>);
   const keys = (
     <>
-      <Facts facts={{ 'Earlier key': earlier, 'New key': vkey }} />
+      <Facts facts={{ 'Earlier public key': earlier, 'New public key': vkey }} />
       <button type="button" onClick={confirm}>
-        My provider has confirmed the new key
+        My provider has confirmed the new public key
       </button>
     </>
   );
   if (continuity === 'unproven')
     return (
-      <Note tone="warn" title="The log's key has changed">
+      <Note tone="warn" title="The log's public key has changed">
         <p>
           This page cannot tell whether the events that you saw under the earlier key are still here. Ask your
           provider to confirm the new key in writing. Then choose Export, save the verifiable file, and
@@ -69,7 +69,7 @@ export function KeyChange({ vkey, visits, continuity }: KeyChangeProps) {
   return (
     <details class="key-change">
       <summary>
-        The log's key has changed.{' '}
+        The log's public key has changed.{' '}
         {continuity === 'proven'
           ? `The log continues the history that this browser saw ${when}.`
           : 'Comparing the log with your last visit…'}

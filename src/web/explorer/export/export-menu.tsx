@@ -141,7 +141,7 @@ function Result({ file, isVerifiable, onSave }: ResultProps) {
               <a href="verifier.html" target="_blank" rel="noreferrer">
                 offline verifier
               </a>
-              . An auditor should get the log key from an independent source. This page uses:
+              . An auditor should get the log's public key from an independent source. This page uses:
             </p>
             <code class="export-key">{formatVkey(trust.log)}</code>
           </>

@@ -390,7 +390,9 @@ describe('keys', () => {
     const trust = trustAfter(KEY, continued, 2, isRevoked);
     const { verdict } = await verifyFile(older, { allowIncomplete: true }, trust, NATIVE);
     expect(verdict.status).toBe('incomplete');
-    expect(verdict.checks[0]!.message).toMatch(/old key .* signed these events, .* declared version 2 lost/);
+    expect(verdict.checks[0]!.message).toMatch(
+      /old signing key .* signed these events, .* declared version 2 lost/,
+    );
     expect(verdict.checks[0]!.message.includes('thief')).toBe(isRevoked);
   });
 
