@@ -1,8 +1,8 @@
 // `npm run chaos faults -- --faults 30 --seed 1 [--etcd] [--s3]`: injects faults into three nodes,
 // a gateway and an archive under load, with tiny segments, eviction, erasure and expiry. `--s3`
 // puts the archive in SeaweedFS. Checks liveness after each fault, and safety at the end. The
-// properties are listed in docs/guides/cluster.md. The seed determines the faults, but not their
-// timing. `--only clock,disk` selects faults by their names in cases.ts, and `--faults each`
+// properties are listed in docs/design/measurements.md. The seed determines the faults, but not
+// their timing. `--only clock,disk` selects faults by their names in cases.ts, and `--faults each`
 // injects each kind once.
 import { randomBytes } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
