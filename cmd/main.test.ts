@@ -24,6 +24,16 @@ it("the help begins with the commands of the README's six steps", () => {
   expect(Array.from(table.matchAll(/`(\w+)`/g), ([, name]) => name)).toEqual(names.slice(0, 10));
 });
 
+it("the help's first screen says what qed is, how to try and deploy it, and the everyday commands", async () => {
+  const lines = (await captureOutput(() => run(['--help']))).split('\n');
+  expect(lines.filter((line) => line.length > 100)).toEqual([]);
+  // A terminal of 24 rows and 80 columns wraps the longer lines.
+  const screen = lines.flatMap((line) => line.match(/.{1,80}/g) ?? ['']).slice(0, 24);
+  const commands = names.slice(0, 10).map((name) => `qed ${name} `);
+  for (const text of ['An audit log', 'qed demo', 'docs/guides/production.md', ...commands])
+    expect(screen.join('\n')).toContain(text);
+});
+
 it('the help loads no command', async () => {
   const loaders = Object.values(GROUPS).flatMap((group) =>
     Object.keys(group).map((name) => jest.spyOn(group, name)),

@@ -82,7 +82,9 @@ function formatHelp(): string {
   const describe = (name: string): string => `  qed ${name.padEnd(15)}${summaries.get(name)!}`;
   return [
     'qed <command>',
-    'An audit log that proves nobody has changed it. Most applications need only the first ten commands.',
+    `An audit log that proves nobody has changed it.
+To try it, run qed demo. To deploy it, read docs/guides/production.md.
+Most applications need only the first ten commands.`,
     ...Object.entries(GROUPS).map(([title, group]) =>
       [`${title}:`, ...Object.keys(group).map(describe)].join('\n'),
     ),
