@@ -56,7 +56,7 @@ import { allowCrossOriginReads, rejectUnknownHost, rejectCrossOrigin } from './c
 import { JoinedRequest } from './connections/joined-request.ts';
 import { LASTING_REFUSALS, type Metrics } from './metrics.ts';
 import { trackOpenRequests, type OpenRequests } from './connections/open-requests.ts';
-import { paceConnections } from './connections/pacing.ts';
+import { paceConnections, type Pacing } from './connections/pacing.ts';
 import { oneAtATime } from './connections/pipelining.ts';
 import {
   consistencyOf,
@@ -189,12 +189,35 @@ export const REAUTHORIZE_AFTER_MS = 100;
 /** From `createApp`: every route is authorized by its `config.scope`. */
 export type App = FastifyInstance;
 
+/** Hooks of one kind run in the order in which these parts add them. */
 export async function createApp(options: AppOptions): Promise<App> {
   const limits = { ...defaultLimits(), ...options.limits };
-  const { logger, metrics } = options;
+  const { access, logger, metrics } = options;
   const server = createListener(options.tls, limits);
-  const pacing = paceConnections(server);
-  const app = Fastify({
+  const pacing = paceConnections(server, logger);
+  const app = createFastify(server, pacing, logger, limits);
+  const memoryLimits = createMemoryLimits(limits);
+  app.decorate('policies', new Map<string, Permission>());
+  app.decorate('turns', createTurns());
+  app.decorate('authFailures', new AuthFailures(logger, limits.authFailuresMax));
+  app.decorate('appendErrors', metrics?.appendErrors);
+  const openRequests = trackConnections(app, pacing, options, limits);
+  if (options.logsRequests) logRequests(app);
+  prepareRoutes(app, access, openRequests, limits);
+  keepBodiesRaw(app);
+  answerErrors(app);
+  if (options.corsOrigins) allowCrossOriginReads(app, options.corsOrigins);
+  decorateWithCredential(app, access);
+  admitRequests(app, options, openRequests, memoryLimits);
+  reserveMemory(app, memoryLimits);
+  measureRequests(app, metrics);
+  if (limits.rateMax > 0) await limitRate(app, limits.rateMax);
+  drainOnClose(app, limits.drainMs, logger);
+  return app;
+}
+
+function createFastify(server: Server, pacing: Pacing, logger: FastifyBaseLogger, limits: HttpLimits): App {
+  return Fastify({
     serverFactory: (listener) => server.on('request', oneAtATime(listener, pacing)),
     loggerInstance: logger,
     logController: new LogController({ disableRequestLogging: true }),
@@ -203,32 +226,43 @@ export async function createApp(options: AppOptions): Promise<App> {
     // Only the request log needs ids, and generates its own.
     genReqId: () => '',
     bodyLimit: Math.min(QUERY_BYTES_MAX, limits.bodyBytesMax),
-    // Route schemas are hidden from Fastify (see below), so compilers would only slow startup.
+    // Route schemas are hidden from Fastify (see prepareRoutes), so compilers would only slow startup.
     schemaController: { compilersFactory: { buildValidator: noCompiler, buildSerializer: noCompiler } },
     return503OnClosing: false,
     frameworkErrors: sendError,
     clientErrorHandler: rejectConnection,
   });
-  const isReplica = options.access().barrier !== undefined;
-  app.decorate('policies', new Map<string, Permission>());
-  app.decorate('turns', createTurns());
-  app.decorate('authFailures', new AuthFailures(logger, limits.authFailuresMax));
-  app.decorate('appendErrors', metrics?.appendErrors);
+}
+
+/** Limits the number of connections, and ends open requests with their credential. */
+function trackConnections(
+  app: App,
+  pacing: Pacing,
+  { access, logger }: AppOptions,
+  limits: HttpLimits,
+): OpenRequests {
   const connectionsMax = affordableConnections(limits.connectionsMax);
   const atLimit = `${connectionsMax} connections are open on one port: closing those of whoever has the most`;
   const connections = limitConnections(app.server, connectionsMax, () =>
     logThrottled(logger, 'warn', atLimit),
   );
-  const openRequests = trackOpenRequests(connections, pacing, options.access, limits);
+  const openRequests = trackOpenRequests(connections, pacing, access, limits);
   app.decorate('openRequests', openRequests);
   app.addHook('onClose', (_app, done) => {
     openRequests.close();
     app.authFailures.flush();
     done();
   });
-  if (options.logsRequests) logRequests(app);
-  // Routes validate raw bodies themselves (append-bodies.ts). Schemas are only for OpenAPI, and are
-  // hidden so that Fastify does not validate each request again.
+  return openRequests;
+}
+
+/**
+ * Gives each route the checks and the turn that its `config` asks for. Routes validate raw bodies
+ * themselves (append-bodies.ts). Schemas are only for OpenAPI, and are hidden so that Fastify does
+ * not validate each request again.
+ */
+function prepareRoutes(app: App, access: () => Access, openRequests: OpenRequests, limits: HttpLimits): void {
+  const isReplica = access().barrier !== undefined;
   app.addHook('onRoute', (route) => {
     const scope = route.config?.scope;
     if (scope === undefined) throw new QedError('bug', `the route ${route.url} declares no scope`);
@@ -242,81 +276,82 @@ export async function createApp(options: AppOptions): Promise<App> {
     const schema = consistency === 'linearizable' ? documentStale(route.schema) : route.schema;
     route.config = { ...route.config, consistency, schema };
     delete route.schema;
-    route.handler = inTurn(route.handler, route.config.skipsTurn, isWrite && scope !== 'anyone');
+    route.handler = inTurn(app, access, route.handler, route.config.skipsTurn, isWrite && scope !== 'anyone');
   });
-  function inTurn(
-    handler: RouteHandlerMethod,
-    exception: TurnException | undefined,
-    isWrite: boolean,
-  ): RouteHandlerMethod {
-    return function (request, reply) {
-      // After a disconnect, the body is no longer reserved, and may be only partly decompressed.
-      checkConnected(reply);
-      if (!needsTurn(request, exception)) return handler.call(this, request, reply);
-      const work = app.turns.start(request, async () => {
-        // Revocation does not end a pinned request, which could otherwise outwait it in the queue.
-        if (isWrite && reply.elapsedTime >= REAUTHORIZE_AFTER_MS)
-          checkAccess(
-            options.access(),
-            scopeOf(request),
-            await credentialOf(options.access(), request.headers),
-          );
-        checkConnected(reply);
-        // A handler that returns nothing answers later. Awaiting its reply waits for that.
-        return handler.call(this, request, reply) ?? reply;
-      });
-      return keepReserved(reply.raw, work);
-    };
-  }
   function pin(_request: FastifyRequest, reply: FastifyReply, done: () => void): void {
     openRequests.pin(reply);
     done();
   }
+}
+
+function inTurn(
+  app: App,
+  access: () => Access,
+  handler: RouteHandlerMethod,
+  exception: TurnException | undefined,
+  isWrite: boolean,
+): RouteHandlerMethod {
+  return function (request, reply) {
+    // After a disconnect, the body is no longer reserved, and may be only partly decompressed.
+    checkConnected(reply);
+    if (!needsTurn(request, exception)) return handler.call(this, request, reply);
+    const work = app.turns.start(request, async () => {
+      // Revocation does not end a pinned request, which could otherwise outwait it in the queue.
+      if (isWrite && reply.elapsedTime >= REAUTHORIZE_AFTER_MS)
+        checkAccess(access(), scopeOf(request), await credentialOf(access(), request.headers));
+      checkConnected(reply);
+      // A handler that returns nothing answers later. Awaiting its reply waits for that.
+      return handler.call(this, request, reply) ?? reply;
+    });
+    return keepReserved(reply.raw, work);
+  };
+}
+
+function keepBodiesRaw(app: App): void {
   app.removeAllContentTypeParsers();
   app.addContentTypeParser([...MEDIA_TYPES], { parseAs: 'buffer' }, (_request, body, done) =>
     done(null, body),
   );
+}
+
+function answerErrors(app: App): void {
   app.setErrorHandler(sendError);
   app.setNotFoundHandler(({ method, url }) => {
     throw new QedError('not-found', `no route for ${method} ${url.split('?')[0]!.slice(0, 100)}`, {
       hint: 'Check the port: the API is at --http-addr (default 8800, see GET /openapi.json), management at --mgmt-addr (8700).',
     });
   });
-  if (options.corsOrigins) allowCrossOriginReads(app, options.corsOrigins);
-  const headers = {
-    ...plainHeaders,
-    ...(options.tls ? { 'strict-transport-security': 'max-age=31536000' } : {}),
-  };
-  const memoryLimits = {
-    known: createBodyMemoryLimit(limits.bodiesBytesMax, BODY_COPIES),
-    unauthenticated: createBodyMemoryLimit(limits.unauthenticatedBytesMax),
-    responses: createBodyMemoryLimit(limits.responsesBytesMax),
-    reads: createBodyMemoryLimit(limits.readsBytesMax),
-    tenantResponses: createTenantShare(limits.readsBytesMax / 4, 'unread responses'),
-  };
-  /** True for append and admin requests, or with a valid key. Call only after authorization. */
-  function isAuthenticated(request: FastifyRequest): boolean {
-    return isWritePermission(scopeOf(request)) || hasValidKey(request.credential);
-  }
-  function memoryLimitFor(request: FastifyRequest): BodyMemoryLimit {
-    return isAuthenticated(request) ? memoryLimits.known : memoryLimits.unauthenticated;
-  }
-  const { allowedHosts = [] } = options;
+}
+
+function decorateWithCredential(app: App, access: () => Access): void {
   app.decorateRequest('credential');
   app.decorateRequest('reauthorize', async function () {
     const scope = scopeOf(this);
     const consistency = consistencyOf(this);
     if (consistency === 'linearizable') {
-      const { barrier } = options.access();
+      const { barrier } = access();
       const at = pinnedVersion(this);
       await (at === undefined ? barrier?.current() : barrier?.recent(at));
     }
     const confirmsKey = consistency ? consistency === 'stale' : isAdministrative(scope);
-    this.credential = await credentialOf(options.access(), this.headers, confirmsKey);
-    checkAccess(options.access(), scope, this.credential);
+    this.credential = await credentialOf(access(), this.headers, confirmsKey);
+    checkAccess(access(), scope, this.credential);
     checkPublicAccess(this, scope);
   });
-  // Rejects unauthorized requests before reading their body.
+}
+
+/** Sets the default headers, and rejects unauthorized requests before reading their body. */
+function admitRequests(
+  app: App,
+  options: AppOptions,
+  openRequests: OpenRequests,
+  memoryLimits: MemoryLimits,
+): void {
+  const { allowedHosts = [] } = options;
+  const headers = {
+    ...plainHeaders,
+    ...(options.tls ? { 'strict-transport-security': 'max-age=31536000' } : {}),
+  };
   app.addHook('onRequest', (request, reply, done) => {
     reply.headers(headers);
     request.credential = ANONYMOUS;
@@ -354,16 +389,41 @@ export async function createApp(options: AppOptions): Promise<App> {
     const bytes = bodyBytesOf(request.raw) ?? 0;
     if (bytes > SHORT_BODY_BYTES) {
       checkBodySize(bytes, request.routeOptions.bodyLimit);
-      memoryLimitFor(request).check(bytes, credential);
+      bodyLimitFor(memoryLimits, request).check(bytes, credential);
     }
   }
+}
+
+type MemoryLimits = ReturnType<typeof createMemoryLimits>;
+
+function createMemoryLimits(limits: HttpLimits) {
+  return {
+    known: createBodyMemoryLimit(limits.bodiesBytesMax, BODY_COPIES),
+    unauthenticated: createBodyMemoryLimit(limits.unauthenticatedBytesMax),
+    responses: createBodyMemoryLimit(limits.responsesBytesMax),
+    reads: createBodyMemoryLimit(limits.readsBytesMax),
+    tenantResponses: createTenantShare(limits.readsBytesMax / 4, 'unread responses'),
+  };
+}
+
+/** True for append and admin requests, or with a valid key. Call only after authorization. */
+function isAuthenticated(request: FastifyRequest): boolean {
+  return isWritePermission(scopeOf(request)) || hasValidKey(request.credential);
+}
+
+function bodyLimitFor({ known, unauthenticated }: MemoryLimits, request: FastifyRequest): BodyMemoryLimit {
+  return isAuthenticated(request) ? known : unauthenticated;
+}
+
+/** Counts large bodies and responses against the memory limits while they are in flight. */
+function reserveMemory(app: App, memoryLimits: MemoryLimits): void {
   const refusedMidway = new WeakSet<FastifyRequest>();
   app.addHook('preParsing', (request, reply, body, done) => {
     if ((bodyBytesOf(request.raw) ?? Infinity) <= SHORT_BODY_BYTES) {
       done(null, body);
       return;
     }
-    const counted = memoryLimitFor(request).reserveStreaming(body, reply.raw, request.credential);
+    const counted = bodyLimitFor(memoryLimits, request).reserveStreaming(body, reply.raw, request.credential);
     counted.once('error', () => {
       refusedMidway.add(request);
       body.unpipe().resume();
@@ -387,30 +447,36 @@ export async function createApp(options: AppOptions): Promise<App> {
     }
     done();
   });
+}
+
+function measureRequests(app: App, metrics: AppOptions['metrics']): void {
   app.addHook('onResponse', (request, reply, done) => {
     const route = request.routeOptions.url ?? 'none';
     const seconds = reply.elapsedTime / 1000;
     metrics?.requestSeconds.observe({ route, method: request.method, status: reply.statusCode }, seconds);
     done();
   });
-  if (limits.rateMax > 0) {
-    await app.register(rateLimit, {
-      max: limits.rateMax,
-      timeWindow: 1000,
-      // Tenants and their viewers behind one proxy must not use up each other's limit.
-      keyGenerator: (request) => {
-        const address = proxiedStrangerOf(request) ?? normalizeIP(request.ip);
-        return isBound(request.credential) ? `${address} ${ownerOf(request.credential)}` : address;
-      },
-      errorResponseBuilder: () =>
-        new QedError('rate-limited', `rate limit of ${limits.rateMax} requests per second exceeded`),
-    });
-  }
+}
+
+async function limitRate(app: App, rateMax: number): Promise<void> {
+  await app.register(rateLimit, {
+    max: rateMax,
+    timeWindow: 1000,
+    // Tenants and their viewers behind one proxy must not use up each other's limit.
+    keyGenerator: (request) => {
+      const address = proxiedStrangerOf(request) ?? normalizeIP(request.ip);
+      return isBound(request.credential) ? `${address} ${ownerOf(request.credential)}` : address;
+    },
+    errorResponseBuilder: () =>
+      new QedError('rate-limited', `rate limit of ${rateMax} requests per second exceeded`),
+  });
+}
+
+function drainOnClose(app: App, drainMs: number, logger: FastifyBaseLogger): void {
   app.addHook('preClose', (done) => {
-    if (app.server.listening) drain(app.server, limits.drainMs, logger);
+    if (app.server.listening) drain(app.server, drainMs, logger);
     done();
   });
-  return app;
 }
 
 /**

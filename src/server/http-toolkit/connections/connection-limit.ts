@@ -8,6 +8,7 @@ import { type Server, type Socket } from 'node:net';
 import { Server as TlsServer } from 'node:tls';
 import { FairPool, RANK, type Owner, type Rank } from './fair-pool.ts';
 import { Handshakes } from './handshakes.ts';
+import { missingInternals } from './socket-reads.ts';
 
 export interface Connections {
   /** Charges an open connection to an owner, if there is one, and marks it as just used. */
@@ -22,11 +23,12 @@ export function limitConnections(server: Server, max: number, onEvict?: () => vo
   const accepted = new Map<string, Socket>();
   const rawSockets = new WeakMap<Socket, Socket>();
   const handshakes = new Handshakes();
+  const pacesHandshakes = server instanceof TlsServer && missingInternals().length === 0;
 
   server.on('connection', (socket: Socket) => {
     const key = connectionKey(socket);
     accepted.set(key, socket);
-    if (server instanceof TlsServer) handshakes.add(socket);
+    if (pacesHandshakes) handshakes.add(socket);
     socket.once('close', () => {
       handshakes.delete(socket);
       pool.delete(socket);

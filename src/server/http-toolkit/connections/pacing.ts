@@ -3,9 +3,10 @@ import { type Server } from 'node:http';
 import { type Socket } from 'node:net';
 import { Server as TlsServer } from 'node:tls';
 import { nodeClock } from '../../../core/base/clock.ts';
+import { logThrottled, type Logger } from '../../../core/base/logger.ts';
 import { type Owner } from './fair-pool.ts';
 import { Pacer } from './pacer.ts';
-import { observeReads, readsOf, type SocketReads } from './socket-reads.ts';
+import { missingInternals, observeReads, readsOf, type SocketReads } from './socket-reads.ts';
 
 export interface Pacing {
   /** Charges a connection's input to an owner from now on. Without one, nothing changes. */
@@ -14,7 +15,16 @@ export interface Pacing {
   readonly start: (socket: Socket, start: () => void) => void;
 }
 
-export function paceConnections(server: Server): Pacing {
+const NO_PACING: Pacing = { assign: () => undefined, start: (_socket, start) => start() };
+
+/** Paces nothing if this version of Node cannot suspend reads, and then warns `logger`. */
+export function paceConnections(server: Server, logger?: Logger): Pacing {
+  const missing = missingInternals();
+  if (missing.length > 0) {
+    const warning = `connections are not paced, so one client can slow down the others: Node ${process.version} has changed ${missing.join(' and ')}; upgrade qed, or use an earlier version of Node`;
+    if (logger) logThrottled(logger, 'warn', warning);
+    return NO_PACING;
+  }
   const pacer = new Pacer(nodeClock);
   const connections = new WeakMap<Socket, SocketReads>();
   server.on(server instanceof TlsServer ? 'secureConnection' : 'connection', (socket: Socket) => {

@@ -1,7 +1,9 @@
 // Observes and suspends the reads of an HTTP server's socket. Node's public API can do neither: its
 // parser reads without `data` events, and undoes `pause` after each request. So this file uses two
-// of Node's internals, and connections.test.ts fails if they change.
-import { type Socket } from 'node:net';
+// of Node's internals. A listener asks `missingInternals` at startup, and does without this file if
+// any is missing. connections.test.ts fails if their behaviour changes.
+import { createServer } from 'node:http';
+import { Socket } from 'node:net';
 
 export interface SocketReads {
   /** Leaves further input in the kernel, even if the event loop has already polled the socket. */
@@ -20,6 +22,24 @@ interface HttpSocket extends Socket {
 }
 
 const READ_BYTES_MAX = 64 * 1024;
+
+/** The names of the internals that this version of Node lacks. Uses no network. */
+export function missingInternals(): readonly string[] {
+  // A socket has its native stream from `connect` on, and this lookup never lets it go further.
+  const socket = new Socket().connect({ host: 'probe.invalid', port: 1, lookup: () => undefined });
+  try {
+    createServer().emit('connection', socket);
+    const { parser, _handle: handle } = socket as Partial<HttpSocket>;
+    const hasParser = typeof parser?.[parser.constructor.kOnExecute] === 'function';
+    const hasHandle =
+      typeof handle?.reading === 'boolean' &&
+      typeof handle.readStart === 'function' &&
+      typeof handle.readStop === 'function';
+    return [...(hasParser ? [] : ['socket.parser']), ...(hasHandle ? [] : ['socket._handle'])];
+  } finally {
+    socket.destroy();
+  }
+}
 
 /** Calls `onRead` after each read is parsed. The server must have attached its parser. */
 export function observeReads(socket: Socket, onRead: (bytes: number) => void): void {
