@@ -62,7 +62,7 @@ async function open(
     {
       console: pages,
       now: Date.now,
-      access: () => ({ keys: [singleKey(API_KEY)], publicPayloads: true }),
+      access: () => ({ keys: [singleKey(API_KEY)] }),
       ...options,
     },
   );
@@ -92,7 +92,7 @@ function changeInfo(page: Page, fields: object): Promise<unknown> {
 
 async function enterTrust(page: Page, url: string, text: string): Promise<void> {
   await page.goto(`${url}/#/trust`);
-  await page.getByLabel('A different key').fill(text);
+  await page.getByLabel('A different public key').fill(text);
   await page.getByRole('button', { name: 'Trust only this' }).click();
 }
 
@@ -104,6 +104,9 @@ function inBrowser(browserPath: string): void {
   afterAll(() => browser.close());
   const withLog = (work: (opened: Opened) => Promise<void>, options?: Parameters<typeof open>[2]) =>
     open(browser, work, options);
+  /** A log without API keys, whose console needs no sign-in. */
+  const withOpenLog = (work: (opened: Opened) => Promise<void>) =>
+    withLog(work, { access: () => ({ keys: [] }) });
 
   it('shows the first event, and looks up exact events and versions', () =>
     withLog(async ({ page, url, client, errors }) => {
@@ -129,12 +132,12 @@ function inBrowser(browserPath: string): void {
   it.each([API_KEY, ''])('shows a command that sends the first event (API key: %j)', (key) =>
     withLog(
       async ({ page, url }) => {
-        await page.goto(url);
+        await page.goto(key === '' ? url : `${url}/#api-key=${key}`);
         const env = { PATH: process.env['PATH'], QED_API_KEY: key };
         await promisify(exec)(await page.locator('.copyable pre').innerText(), { env });
         await waitForVerdict(page, 'verified', /^1 event/);
       },
-      { access: () => ({ keys: key === '' ? [] : [singleKey(key)], publicPayloads: true }) },
+      { access: () => ({ keys: key === '' ? [] : [singleKey(key)] }) },
     ),
   );
 
@@ -148,7 +151,7 @@ function inBrowser(browserPath: string): void {
     }));
 
   it('shows a lookup result only with the input that produced it', () =>
-    withLog(async ({ page, url, client }) => {
+    withOpenLog(async ({ page, url, client }) => {
       await client.add('logged');
       await page.goto(url);
       await lookUp(page, 'Event', 'logged');
@@ -229,10 +232,9 @@ function inBrowser(browserPath: string): void {
         body: JSON.stringify({ ranges: [[0, 0]], reason: 'requested by its subject' }),
       });
       expect(erased.status).toBeLessThan(300);
-      await page.goto(url);
+      await page.goto(`${url}/#api-key=${API_KEY}`);
       await waitForText(page, /^Erased Reason: requested by its subject/);
       expect(await page.getByText('a secret').count()).toBe(0);
-      await page.goto(`${url}/#api-key=${API_KEY}`);
       await page.getByRole('link', { name: 'Administration' }).click();
       await page.getByRole('link', { name: 'Activity' }).click();
       await waitForVerdict(page, 'verified', /^0 events for label:qed:credential/);
@@ -252,7 +254,7 @@ function inBrowser(browserPath: string): void {
     }));
 
   it('reports a missing payload as withheld until it expires', () =>
-    withLog(async ({ page, url, client }) => {
+    withOpenLog(async ({ page, url, client }) => {
       const lifetimeMs = 86_400_000;
       await fetch(`${url}/retention`, {
         method: 'POST',
@@ -273,7 +275,7 @@ function inBrowser(browserPath: string): void {
     }));
 
   it('rejects an altered membership proof', () =>
-    withLog(async ({ page, url, client }) => {
+    withOpenLog(async ({ page, url, client }) => {
       await client.add('one');
       await client.add('two');
       await page.goto(url);
@@ -311,7 +313,7 @@ function inBrowser(browserPath: string): void {
   );
 
   it('reports an unreachable node and recovers', () =>
-    withLog(async ({ page, url, client }) => {
+    withOpenLog(async ({ page, url, client }) => {
       await client.add('one');
       await page.goto(url);
       await waitForVerdict(page, 'verified', /^1 event/);
@@ -326,13 +328,13 @@ function inBrowser(browserPath: string): void {
     }));
 
   it('warns if the key changed, and offers to replace only a key that the node reported', () =>
-    withLog(async ({ page, url, vkey, client }) => {
+    withOpenLog(async ({ page, url, vkey, client }) => {
       await client.add('one');
       await page.goto(url);
       await waitForVerdict(page, 'verified', /^1 event/);
       await changeInfo(page, { vkey: 'example.org/log+3c0a4d52+AQ==' });
       await page.reload();
-      const accept = page.getByRole('button', { name: 'Accept the new key' });
+      const accept = page.getByRole('button', { name: 'Accept the new public key' });
       await accept.waitFor();
       await enterTrust(page, url, vkey);
       await waitForText(page, 'from the one you entered');
@@ -340,14 +342,14 @@ function inBrowser(browserPath: string): void {
     }));
 
   it('reports an entered key that it cannot store', () =>
-    withLog(async ({ page, url, vkey }) => {
+    withOpenLog(async ({ page, url, vkey }) => {
       await page.addInitScript('Storage.prototype.setItem = () => { throw new Error("full"); }');
       await enterTrust(page, url, vkey);
       await waitForText(page, 'so it is not in use');
     }));
 
   it('verifies only the cosignatures of its policy, and only on its own history', () =>
-    withLog(async ({ page, url, vkey, client }) => {
+    withOpenLog(async ({ page, url, vkey, client }) => {
       const witness = createCosigner('witness.example', keyOfSeed(9));
       const cosign = async (log: Client) => {
         const { checkpoint } = await log.snapshot();
@@ -375,7 +377,7 @@ function inBrowser(browserPath: string): void {
     }));
 
   it('does not believe that a log is empty after it has seen events', () =>
-    withLog(async ({ page, url, client }) => {
+    withOpenLog(async ({ page, url, client }) => {
       await client.add('one');
       await page.goto(url);
       await waitForVerdict(page, 'verified', /^1 event/);
@@ -392,7 +394,7 @@ function inBrowser(browserPath: string): void {
     }));
 
   it('blocks script injection and cross-origin requests', () =>
-    withLog(async ({ page, url, client }) => {
+    withOpenLog(async ({ page, url, client }) => {
       // An XSS payload.
       await client.add('<img src=x onerror="globalThis.isOpen = true">');
       await page.goto(url);
@@ -422,7 +424,7 @@ function inBrowser(browserPath: string): void {
     }));
 
   it('opens on a field that the events have', () =>
-    withLog(async ({ page, url, client }) => {
+    withOpenLog(async ({ page, url, client }) => {
       await client.record({ action: 'user.login', actor: { id: 'usr_1' } });
       await page.goto(url);
       expect(await page.locator('.field-list [aria-expanded=true]').innerText()).toBe('action');
@@ -432,12 +434,12 @@ function inBrowser(browserPath: string): void {
     withLog(async ({ page, url, client }) => {
       await client.add('one');
       await client.add('two');
-      await page.goto(url);
+      await page.goto(`${url}/#api-key=${API_KEY}`);
       await lookUp(page, 'Event', 'one');
       await waitForText(page, 'Save the proof');
       expect(await findA11yViolations(page)).toEqual([]);
       for (const [name, text] of [
-        ['Administration', 'Enter an API key'],
+        ['Administration', 'API keys'],
         ['Activity', /^No events/],
         ['Trust', 'What you can trust'],
       ] as const) {
@@ -445,6 +447,10 @@ function inBrowser(browserPath: string): void {
         await waitForText(page, text);
         expect({ name, found: await findA11yViolations(page) }).toEqual({ name, found: [] });
       }
+      await page.getByRole('link', { name: 'Administration', exact: true }).click();
+      await page.getByRole('button', { name: 'Sign out' }).click();
+      await waitForText(page, 'Enter an API key');
+      expect(await findA11yViolations(page)).toEqual([]);
     }));
 
   it('sends requests from the API documentation page', () =>

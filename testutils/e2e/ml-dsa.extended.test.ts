@@ -4,9 +4,8 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { type Page } from 'playwright-core';
 import { createClient } from '../../src/client/client.ts';
-import { singleKey } from '../../src/server/http-toolkit/auth.ts';
 import { mlDsaWitness, requiring, witnessedBy } from '../fixtures/ml-dsa-witness.ts';
-import { API_KEY, withTestServer } from '../fixtures/test-server.ts';
+import { withTestServer } from '../fixtures/test-server.ts';
 import { ROOT } from '../project/sources.ts';
 import { withPageAt } from './browser.ts';
 import { builtConsole, describeInBrowser, waitForText } from './pages.ts';
@@ -28,7 +27,7 @@ describeInBrowser((browserPath) => {
     withTestServer(
       async ({ url, vkey }) => {
         const trust = `log ${vkey}\n${requiring(witness.vkey)}`;
-        const client = createClient({ endpoints: [url], trust, apiKey: API_KEY });
+        const client = createClient({ endpoints: [url], trust });
         await client.add('one');
         const proof = await (await client.membership('one')).save();
         await withPageAt(browserPath, 'about:blank', (page) => {
@@ -38,7 +37,7 @@ describeInBrowser((browserPath) => {
         });
       },
       {
-        access: () => ({ keys: [singleKey(API_KEY)], publicPayloads: true }),
+        access: () => ({ keys: [] }),
         now: Date.now,
         console: builtConsole(),
         witnesses: witnessedBy(witness),
@@ -60,7 +59,7 @@ describeInBrowser((browserPath) => {
       }
       const calls = (text: string) => [
         `verifyFile(${JSON.stringify(proof)}, {}, ${JSON.stringify(text)})`,
-        `createClient(${JSON.stringify({ endpoints: [url], trust: text, apiKey: API_KEY })}).membership('one')`,
+        `createClient(${JSON.stringify({ endpoints: [url], trust: text })}).membership('one')`,
       ];
       for (const call of calls(vkey)) expect(await run(call)).toBe('accepted');
       expect(loads()).toBe(0);
@@ -83,7 +82,7 @@ describeInBrowser((browserPath) => {
       expect(await show()).toMatch(/example.net\/ml-dsa.*not verified/);
       expect(loads()).toBe(0);
       await page.goto(`${url}/#/trust`);
-      await page.getByLabel('A different key').fill(trust);
+      await page.getByLabel('A different public key').fill(trust);
       await page.getByRole('button', { name: 'Trust only this' }).click();
       expect(await show()).not.toMatch(/not verified/);
       expect(loads()).toBeGreaterThan(0);
@@ -94,7 +93,7 @@ describeInBrowser((browserPath) => {
       await page.goto(pathToFileURL(join(ROOT, 'dist/web/verifier.html')).href);
       const file = { name: 'proof.json', mimeType: 'text/plain', buffer: Buffer.from(proof) };
       await page.getByLabel('choose files').setInputFiles(file);
-      const key = page.getByLabel('Log key or trust file');
+      const key = page.getByLabel('Public key or trust file');
       await key.fill(trust);
       await page.locator('.note.good').waitFor();
       await key.fill(trust.replace(witness.vkey, mlDsaWitness(2).vkey));

@@ -22,7 +22,7 @@ import { outboxRoutes } from './outbox-routes.ts';
 import { proofRoutes } from './proof-routes.ts';
 import { rawAddRoute, tileRoutes } from './tile-routes.ts';
 import { traceRoute } from './trace-route.ts';
-import { hasImplicitPublicProofs } from '../http-toolkit/auth.ts';
+import { protectionOf } from '../http-toolkit/auth.ts';
 import { createAccess } from '../administration/credentials/access.ts';
 import { privateRoutes } from './private-file-routes.ts';
 import { scanRoutes } from './scan-routes.ts';
@@ -48,7 +48,7 @@ export interface ApiOptions extends AppOptions, InfoOptions, StatusOptions, Agen
 export async function buildApi(node: Node, given: ApiOptions): Promise<App> {
   const options = { ...given, access: createAccess(node, given.access) };
   const { outbox, access } = options;
-  if (hasImplicitPublicProofs(access()))
+  if (protectionOf(access()) === 'single-key' && !access().publicProofs)
     options.logger.info(
       'until the log has a logged API key or a tenant, anyone can read digests and confirm a guessed payload; to end that, run qed key create',
     );

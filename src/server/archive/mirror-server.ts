@@ -24,7 +24,7 @@ export function mirrorAccess({
   eventKeys = [],
   publicProofs = false,
 }: Pick<MirrorOptions, 'eventKeys' | 'publicProofs'>): Access {
-  return { keys: eventKeys, hasKeyFile: true, readsNeedKey: !publicProofs };
+  return { keys: eventKeys, hasKeyFile: true, readsNeedKey: !publicProofs, publicProofs };
 }
 
 export async function buildMirror(options: MirrorOptions): Promise<App> {

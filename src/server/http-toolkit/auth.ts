@@ -1,4 +1,10 @@
-// Authorization with scoped API keys.
+// Authorization with scoped API keys. It implements the table under "Confidentiality" in
+// docs/design/security.md, and "Requests" in section 7 of docs/reference/spec.md.
+//
+// A request passes two questions. `needsKey` decides whether strangers may make it, from the
+// `Protection` of the listener and the table `OPEN_TO_ANYONE`. If not, the credential must have one
+// of `SCOPES_FOR` its permission. The protection follows from the keys and tenants in use, not from
+// a setting, so that a trial needs no set-up and no forgotten flag exposes a log in production.
 //
 // The node stores only SHA-256 digests of keys. That is sufficient for long random keys (`openssl
 // rand -hex 32`), but short keys can be brute-forced. `isGuessable` detects them.
@@ -59,7 +65,7 @@ export type Resolver = (presented: string, isLinearizable: boolean) => Credentia
 
 /**
  * Checks a token of the OpenID Connect issuer. Never rejects. A valid token has only the scope
- * `read`, and a name that no key can have and that is the same on all nodes with this log key.
+ * `read`, and a name that no key can have and that is the same on all nodes with this signing key.
  * `isDenied` is asked about that name and about `oidc:SUBJECT`.
  */
 export type OidcAuthenticator = (
@@ -88,10 +94,8 @@ export interface Access {
   readonly hasKeyFile?: boolean;
   /** True if even snapshots need a key: for listeners that serve only their own process or user. */
   readonly readsNeedKey?: boolean;
-  /** True if `read` and `membership` need no key, even with logged keys or tenants. */
+  /** True if `read` and `membership` need no key, even on a private log. */
   readonly publicProofs?: boolean;
-  /** True if headers, payloads and index proofs need no key. Default: they need the read scope. */
-  readonly publicPayloads?: boolean;
   /** True once the log has a tenant secret. Private reads and administration then need a key. */
   readonly hasTenants?: boolean;
   /** True once any key was logged, even if all are revoked. */
@@ -132,6 +136,29 @@ const SCOPES_FOR: Readonly<Record<Permission, readonly Scope[]>> = {
   'read-tenant': ['read'],
   'read-private': ['read'],
   'tenant-secret': SCOPES,
+};
+
+/** How much a listener keeps from callers without a key. */
+export type Protection =
+  /** No key and no tenant, as in a first trial. */
+  | 'none'
+  /** The log has tenants, but this node was started without its key. */
+  | 'tenants-without-key'
+  /** Only the key of `--api-key`, as in the tutorial, whose agents read proofs without it. */
+  | 'single-key'
+  /** A key file, logged keys, single sign-on, or tenants and a key. */
+  | 'private'
+  /** The listener has keys, and `readsNeedKey`. */
+  | 'closed';
+
+/** The permissions that need no key. One that is not listed needs a key, so a new one is closed. */
+const OPEN_TO_ANYONE: Readonly<Record<Protection, readonly Permission[]>> = {
+  none: Object.keys(SCOPES_FOR) as Permission[],
+  // Without `admin`, because anyone could create a key for all tenants.
+  'tenants-without-key': ['anyone', 'verify', 'any-key', 'append'],
+  'single-key': ['anyone', 'verify', 'offsets', 'read', 'membership'],
+  private: ['anyone', 'verify'],
+  closed: ['anyone'],
 };
 
 /** A shorter key can be guessed. */
@@ -266,13 +293,11 @@ export function revealsDigests(permission: Permission): boolean {
   return permission === 'read' || permission === 'membership';
 }
 
-function isPrivate({ hasLoggedKeys = false, hasTenants = false, oidc }: Access): boolean {
-  return hasLoggedKeys || hasTenants || oidc !== undefined;
-}
-
-/** True if the node has keys, but serves entries without one although no flag asks for that. */
-export function hasImplicitPublicProofs(access: Access): boolean {
-  return hasKeys(access) && endsWithLoggedKey(access, 'read', ANONYMOUS);
+export function protectionOf(access: Access): Protection {
+  const { readsNeedKey, hasKeyFile, hasLoggedKeys, hasTenants, oidc } = access;
+  if (!hasKeys(access)) return hasTenants ? 'tenants-without-key' : 'none';
+  if (readsNeedKey) return 'closed';
+  return hasKeyFile || hasLoggedKeys || hasTenants || oidc ? 'private' : 'single-key';
 }
 
 /** True if the first logged key would end this access. */
@@ -284,17 +309,9 @@ function endsWithLoggedKey(access: Access, permission: Permission, credential: C
 }
 
 function needsKey(access: Access, permission: Permission): boolean {
-  if (permission === 'anyone') return false;
-  // Otherwise, on a node started without its local key, anyone could create a key for all tenants.
-  if (isAdministrative(permission) && access.hasTenants) return true;
-  if (isWritePermission(permission) || permission === 'any-key') return hasKeys(access);
-  if (access.readsNeedKey && hasKeys(access)) return true;
-  if (permission === 'verify') return false;
-  if (permission === 'offsets') return isPrivate(access);
-  // Public payloads include their entries.
-  if (revealsDigests(permission))
-    return isPrivate(access) && !access.publicProofs && needsKey(access, 'read-private');
-  return access.hasTenants === true || (hasKeys(access) && !access.publicPayloads);
+  const protection = protectionOf(access);
+  if (access.publicProofs && revealsDigests(permission)) return protection === 'closed';
+  return !OPEN_TO_ANYONE[protection].includes(permission);
 }
 
 export function checkAccess(access: Access, permission: Permission, credential: Credential): void {
@@ -339,11 +356,15 @@ export function checkAccess(access: Access, permission: Permission, credential: 
 }
 
 function missingKeyMessage(access: Access, permission: Permission): string {
-  if (revealsDigests(permission) && isPrivate(access) && !access.readsNeedKey) {
-    const cause = access.hasTenants ? 'tenants' : access.hasLoggedKeys ? 'logged keys' : 'single sign-on';
-    return `this request needs an API key with the scope read: the log has ${cause}, and the node runs without --public-proofs`;
-  }
+  if (revealsDigests(permission) && !access.readsNeedKey)
+    return `this request needs an API key with the scope read: the log has ${whyPrivate(access)}, and the node runs without --public-proofs`;
   return `${permission.startsWith('read-') ? 'reading events' : 'this request'} needs an API key`;
+}
+
+function whyPrivate({ hasTenants, hasLoggedKeys, oidc }: Access): string {
+  if (hasTenants) return 'tenants';
+  if (hasLoggedKeys) return 'logged keys';
+  return oidc ? 'single sign-on' : 'an API key file';
 }
 
 /** The first named tenant makes all events private, which would lock out a log without keys. */

@@ -66,7 +66,6 @@ export function createAccess(node: Node, local: () => Access): () => Access {
       hasKeyFile: given.hasKeyFile ?? false,
       readsNeedKey: given.readsNeedKey ?? false,
       publicProofs: given.publicProofs ?? false,
-      publicPayloads: given.publicPayloads ?? false,
       deniedKeys: given.deniedKeys,
       oidc: given.oidc,
       hasTenants: tenantSecret !== undefined,

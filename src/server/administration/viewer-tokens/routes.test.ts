@@ -244,8 +244,8 @@ it('validates the lifetime, tenant and label', () =>
       expect((await issue(api, 'root', body)).statusCode).toBe(400);
   }));
 
-it('requires a key with the scope read, even if payloads are public', () =>
-  withApi({ api: { access: () => ({ ...access(), publicPayloads: true }) } }, async (api) => {
+it('requires a key with the scope read, even if proofs are public', () =>
+  withApi({ api: { access: () => ({ ...access(), publicProofs: true }) } }, async (api) => {
     const writer = await keyFrom(api, '/keys', { name: 'writer', scopes: ['append'] });
     expect((await issue(api, writer)).statusCode).toBe(403);
     expect((await issue(api, 'wrong')).json()).toMatchObject({
