@@ -23,7 +23,7 @@ import { nativePrimitives as primitives } from '../../src/core/crypto/primitives
 import { ifValid, QedError } from '../../src/core/base/errors.ts';
 import { formatLine } from '../../src/server/gossip/snapshots.ts';
 import { rowKey, rowsOf } from '../../src/server/storage/numbered-rows.ts';
-import { del, put, type Span, type Store, type Write } from '../../src/server/storage/store.ts';
+import { del, put, type Store, type Write } from '../../src/server/storage/store.ts';
 import { openQueue } from '../runtime/delivery/queue.ts';
 import { openSnapshotIndex, textOf } from '../runtime/snapshots/snapshot-index.ts';
 import { originOf, requireOrigin } from '../runtime/snapshots/signatures.ts';
@@ -34,8 +34,6 @@ import { Thinning } from './thinning.ts';
 export interface SnapshotDatabaseOptions {
   /** Holds the snapshots. It is closed with the database. */
   readonly store: Store;
-  /** Frees the disk space of deleted rows. */
-  readonly compact?: (span: Span) => Promise<void>;
   /** The log to accept snapshots of. If set, the database is bound to it permanently. */
   readonly trust?: Trust | undefined;
   /** Bounds a store in memory. The oldest snapshots are deleted first, which agents report. */
@@ -77,8 +75,6 @@ const ALERTS_CHARS_MAX = 4_000_000;
 /** The first alerts with distinct evidence of tampering, which a flood must not evict. */
 const PROOFS_MAX = 32;
 const GAPS_MAX = 10_000;
-/** Thinning steps between compactions: about 60 MB of rows. */
-const COMPACTION_STEPS = 32;
 
 export async function openSnapshotDatabase(options: SnapshotDatabaseOptions) {
   const { store, trust, snapshotsMax = Infinity, alertsMax = 100_000 } = options;
@@ -96,9 +92,6 @@ export async function openSnapshotDatabase(options: SnapshotDatabaseOptions) {
   for await (const [key] of store.range({ from: rowKey(GAP, 0), to: Uint8Array.of(GAP + 1) }))
     noteGap(missing, readU64(key, 1)!, readU64(key, 1 + U64_BYTES)!);
   const thinning = new Thinning(store, SNAPSHOT, options.recentSnapshots ?? RECENT_SNAPSHOTS);
-  const thin = (): Promise<boolean> => thinning.step(index.versionLast ?? -1);
-  let compactedTo = thinning.progress.thinnedTo;
-  let steps = 0;
   let conflictCount = await countOf(store, CONFLICT);
   const proofs = new Set<string | undefined>();
   for await (const { value } of rowsOf(store, PROOF)) proofs.add(evidenceOf(textOf(value)));
@@ -147,7 +140,7 @@ export async function openSnapshotDatabase(options: SnapshotDatabaseOptions) {
       conflictCount += refused.size;
     });
     for (const { snapshot } of list) missing.delete(snapshot.version);
-    if (added.length > 0) await thin();
+    if (added.length > 0) await thinning.step();
     const excess = thinning.progress.total - snapshotsMax;
     if (excess > 0) {
       await thinning.evict(excess);
@@ -171,18 +164,6 @@ export async function openSnapshotDatabase(options: SnapshotDatabaseOptions) {
         }
       }
       return mutex.run(() => addAll(list, previous));
-    },
-    /** Takes one step through the rows of an earlier build. Returns true if more remain. */
-    thin: async () => {
-      const hasMore = await mutex.run(thin);
-      const { thinnedTo } = thinning.progress;
-      steps += 1;
-      // LevelDB compacts by the bytes written, so it would keep gigabytes of deleted rows.
-      if (thinnedTo > compactedTo && (!hasMore || steps % COMPACTION_STEPS === 0)) {
-        await options.compact?.([rowKey(SNAPSHOT, compactedTo), rowKey(SNAPSHOT, thinnedTo)]);
-        compactedTo = thinnedTo;
-      }
-      return hasMore;
     },
     /** Lines of JSON, from the first snapshot that covers version `from`. */
     list: async (from: number, limit: number) => {

@@ -9,7 +9,7 @@ import { formatAddress, listen, type ListenConfig } from '../../src/server/http-
 import { buildMetricsServer, type Health } from '../runtime/metrics-server.ts';
 import { watchWrites } from '../runtime/watch-writes.ts';
 import { buildStoreApi, createStoreMetrics, type StoreApiOptions } from './api.ts';
-import { openSnapshotDatabase, type SnapshotDatabase, type SnapshotDatabaseOptions } from './database.ts';
+import { openSnapshotDatabase, type SnapshotDatabaseOptions } from './database.ts';
 import { reasonOf } from '../../src/core/base/errors.ts';
 import { gauge } from '../../src/core/base/metrics.ts';
 import { Cleanup } from '../../src/core/base/cleanup.ts';
@@ -31,11 +31,7 @@ export async function serveStore(options: ServeOptions) {
   const { defer, close } = new Cleanup();
   defer(database.close);
   const stop = new AbortController();
-  const thinned = thinBacklog(database, options.logger, stop.signal);
-  defer(() => {
-    stop.abort();
-    return thinned;
-  });
+  defer(() => stop.abort());
   options.verifyDeferred?.().catch((error: unknown) => {
     if (stop.signal.aborted) return;
     health = 'degraded';
@@ -71,21 +67,5 @@ export async function serveStore(options: ServeOptions) {
   } catch (error) {
     await close();
     throw error;
-  }
-}
-
-/** Thins what an earlier build has left. Requests are served between the steps. */
-async function thinBacklog(
-  database: SnapshotDatabase,
-  logger: ServeOptions['logger'],
-  signal: AbortSignal,
-): Promise<void> {
-  try {
-    if (!(await database.thin())) return;
-    logger.info('counting and thinning the stored snapshots in the background');
-    while (await database.thin()) if (signal.aborted) return;
-    logger.info(`thinning is complete: the store has ${database.stats().snapshots} snapshots`);
-  } catch (error) {
-    logger.error({ err: error }, 'cannot thin the stored snapshots');
   }
 }

@@ -1,15 +1,9 @@
 // Tests what a store keeps under replays, false timestamps and crashes, and what thinning reads.
-import { readdirSync, statSync } from 'node:fs';
-import { join } from 'node:path';
-import { encodeUtf8 } from '../../src/core/crypto/encoding.ts';
 import { formatLine, parseLine } from '../../src/server/gossip/snapshots.ts';
 import { parseSignedSnapshot, type SignedSnapshot } from '../../src/core/protocol/proofs/proof.ts';
-import { openLevelStore } from '../../src/server/storage/level.ts';
 import { crashDisk, memoryDisk, openMemoryStore } from '../../src/server/storage/memory.ts';
-import { rowKey } from '../../src/server/storage/numbered-rows.ts';
-import { put, type Store } from '../../src/server/storage/store.ts';
+import { type Store } from '../../src/server/storage/store.ts';
 import { logOf } from '../../testutils/fakes/stub-log.ts';
-import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { openSnapshotDatabase, type SnapshotDatabase } from './database.ts';
 import { STEP_ROWS } from './thinning.ts';
 
@@ -84,10 +78,8 @@ it('keeps a snapshot for every 65,536 versions of a log whose clock has stopped'
   expect(await versionsOf(database)).toEqual([60_000, 120_000, 180_000]);
 });
 
-it('opens the store of an earlier build at once, and thins it in bounded steps through crashes', async () => {
+it('opens a store at once, and thins it in bounded steps through crashes', async () => {
   const disk = memoryDisk();
-  const rows = range(0, 4_000, 1).map((one, at) => put(rowKey(0x73, at), encodeUtf8(formatLine(one))));
-  await openMemoryStore(disk).write(rows);
   let read = 0;
   async function restart(writesKept: number): Promise<SnapshotDatabase> {
     crashDisk(disk, writesKept);
@@ -103,31 +95,17 @@ it('opens the store of an earlier build at once, and thins it in bounded steps t
     };
     read = 0;
     const database = await openSnapshotDatabase({ store, recentSnapshots: 100 });
-    expect(read).toBe(2);
+    expect(read).toBeLessThanOrEqual(2);
     return database;
   }
-  await (await restart(0)).add(range(4_000, 4_100, 1), 3_999);
-  for (let steps = 0; await (await restart(steps % 3)).thin(); steps++)
-    expect(read).toBeLessThanOrEqual(2 * STEP_ROWS + 3);
+  for (let from = 0; from < 4_100; from += 100) {
+    // A crash may undo the step after the last delivery. The next step makes up for it.
+    await (await restart(from % 3)).add(range(from, from + 100, 1), from === 0 ? null : from - 1);
+    expect(read).toBeLessThanOrEqual(STEP_ROWS + 3);
+  }
   const database = await restart(2);
   await database.add(range(0, 1_000), null);
   const kept = [...range(99, 4_099, 100), ...range(4_000, 4_100, 1)];
   expect(await versionsOf(database)).toEqual(kept.map(({ snapshot }) => snapshot.version));
   expect(database.stats().snapshots).toBe(140);
 });
-
-it('frees the disk space of what it thins in the store of an earlier build', () =>
-  withTempDir(async (path) => {
-    const earlier = await openLevelStore(path);
-    await earlier.write(
-      range(0, 2_000, 1).map((one, at) => put(rowKey(0x73, at), encodeUtf8(formatLine(one)))),
-    );
-    await earlier.close();
-    const bytes = () => readdirSync(path).reduce((sum, name) => sum + statSync(join(path, name)).size, 0);
-    const before = bytes();
-    const store = await openLevelStore(path);
-    const database = await openSnapshotDatabase({ store, compact: store.compact, recentSnapshots: 100 });
-    while (await database.thin());
-    await database.close();
-    expect(bytes()).toBeLessThan(before / 5);
-  }));

@@ -18,9 +18,7 @@ export const STEP_ROWS = 1_024;
 interface Progress {
   /** Versions below this are thinned. */
   thinnedTo: number;
-  /** Versions below this are counted. Only an earlier build leaves rows beyond it. */
-  countedTo: number;
-  /** Number of rows below `countedTo`. */
+  /** Number of rows. */
   total: number;
   /** Number of those rows from `thinnedTo` on. */
   recent: number;
@@ -44,7 +42,6 @@ export class Thinning {
     this.#recentMax = recentMax;
     this.#progress = {
       thinnedTo: read('thinnedTo'),
-      countedTo: read('countedTo'),
       total: read('total'),
       recent: read('recent'),
     };
@@ -79,9 +76,7 @@ export class Thinning {
       const period = periodOf(snapshot);
       const pinned = pins.get(period) ?? this.#pinned(period);
       if (pinned === undefined || (pinned === last && version > last)) pins.set(period, version);
-      if (next.countedTo > last) next.countedTo = Math.max(next.countedTo, version + 1);
       last = Math.max(last, version);
-      if (version >= next.countedTo) continue;
       next.total += 1;
       if (version >= next.thinnedTo) next.recent += 1;
     }
@@ -101,25 +96,9 @@ export class Thinning {
     await this.#commit({ ...this.#progress, total, recent: Math.min(this.#progress.recent, total) }, writes);
   }
 
-  /** Counts and thins up to `STEP_ROWS` rows each. Returns true if more remain. */
-  async step(versionLast: number): Promise<boolean> {
-    if (this.#progress.countedTo <= versionLast) await this.#count();
-    if (this.#progress.recent > this.#recentMax) await this.#thin();
-    return this.#progress.countedTo <= versionLast || this.#progress.recent > this.#recentMax;
-  }
-
-  async #count(): Promise<void> {
-    const next = { ...this.#progress };
-    const range = { from: next.countedTo, limit: STEP_ROWS };
-    for await (const { number } of rowsOf(this.#store, this.#kind, range)) {
-      next.countedTo = number + 1;
-      next.total += 1;
-      next.recent += 1;
-    }
-    await this.#commit(next, []);
-  }
-
-  async #thin(): Promise<void> {
+  /** Thins up to `STEP_ROWS` rows. */
+  async step(): Promise<void> {
+    if (this.#progress.recent <= this.#recentMax) return;
     const next = { ...this.#progress };
     // One more row is read, because a row's successor decides whether it is kept.
     const range = { from: next.thinnedTo, limit: Math.min(next.recent - this.#recentMax, STEP_ROWS) + 1 };

@@ -57,7 +57,6 @@ export const storeCommand: Command<typeof options> = {
     await runStore(flags, context, resolve(flags.path), {
       path: flags.path,
       store,
-      compact: store.compact,
       verifyDeferred: store.verifyDeferred,
       trust: { log: readTrust(flags.trust).log },
       keys: key === undefined ? [] : [singleKey(key)],
