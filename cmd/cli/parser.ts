@@ -6,12 +6,9 @@ import {
   checkNotEmpty,
   checkNotRepeated,
   checkValues,
-  checkVariableNames,
   ignoreNewLogVariables,
   recordInputs,
-  toDashed,
   withSources,
-  WRONG_NAMES,
   type TypedNames,
 } from './settings.ts';
 
@@ -39,7 +36,6 @@ export function createParser(given: readonly string[]): Argv {
       .check((flags, options: unknown) => {
         // `--version` is a boolean of yargs, and QED_VERSION often names a release.
         const { boolean, number, string, array, alias } = options as DeclaredNames;
-        checkVariableNames([...boolean, ...string]);
         checkValues(args, { number, boolean: boolean.filter((name) => name !== 'version') });
         checkNotEmpty(flags, string);
         const scalars = [...string, ...number].filter((name) => !array.includes(name));
@@ -179,10 +175,8 @@ function explainUnknown(
 
 function suggestFlag(wrong: string, flags: readonly string[]): string | undefined {
   const isAddress = wrong === 'port' || wrong === 'listen';
-  const synonyms = isAddress
-    ? ['http-addr', 'listen', 'bind', 'metrics-addr']
-    : [WRONG_NAMES.get(toDashed(wrong))];
-  return synonyms.find((name) => name !== undefined && flags.includes(name)) ?? nearest(wrong, flags);
+  const synonyms = isAddress ? ['http-addr', 'listen', 'bind', 'metrics-addr'] : [];
+  return synonyms.find((name) => flags.includes(name)) ?? nearest(wrong, flags);
 }
 
 /**

@@ -58,23 +58,6 @@ describe('settings', () => {
     });
   });
 
-  it.each([
-    [{ QED_STORE_EVENTS: 'false' }, {}, 'QED_STORE_PAYLOADS'],
-    [{ QED_NO_STORE_EVENTS: 'true' }, {}, 'QED_STORE_PAYLOADS'],
-    [{ QED_STATE: '/data' }, {}, 'QED_STATE_DIR'],
-    [{}, { 'store-events': false }, '--store-payloads'],
-    [{}, { storeEvents: false }, '--store-payloads'],
-  ])('rejects a wrong name instead of using the default: %j %j', async (env, config, meant) => {
-    await expect(parse([], env, config)).rejects.toMatchObject({
-      code: 'option-malformed',
-      hint: expect.stringContaining(meant) as string,
-    });
-  });
-
-  it("ignores a wrong name for another command's option", async () => {
-    expect(await parse([], { QED_SEND_EVENTS: 'false' })).toMatchObject({ verify: true });
-  });
-
   it.each(['--no-max-age', '--no-reason'])('rejects %s', async (arg) => {
     await expect(parse([arg])).rejects.toThrow('only a switch');
   });

@@ -8,19 +8,6 @@ import { readText, splitList, usage } from './flags.ts';
 const PREFIX = 'QED_';
 export const configOption = { describe: 'JSON file with options' };
 
-/**
- * Names that are not flags, each with the flag that it means. Ignoring one as a variable of another
- * command could store or send payloads, skip a check, or issue an API key that never expires.
- */
-export const WRONG_NAMES: ReadonlyMap<string, string> = new Map([
-  ['store-events', 'store-payloads'],
-  ['send-events', 'send-payloads'],
-  ['events', 'payloads'],
-  ['state', 'state-dir'],
-  ['expires', 'ttl'],
-  ['digest', 'event-digest'],
-]);
-
 /** Adds options that are read from flags, the environment and --config. */
 export function withSettings<Table extends Record<string, Options>>(
   command: Argv,
@@ -107,17 +94,6 @@ export function ignoreNewLogVariables(args: readonly string[], flags: Arguments)
   for (const name of ['preset', 'lifetime', 'minimum-age']) {
     const isFlag = args.some((arg) => toDashed(arg.split('=')[0]!) === `--${name}`);
     if (!isFlag && variableOf(name) in process.env) flags[name] = undefined;
-  }
-}
-
-/** Rejects a variable that has a wrong name for one of the command's options. */
-export function checkVariableNames(names: readonly string[]): void {
-  for (const given of variableNames()) {
-    const meant = WRONG_NAMES.get(given.replace(/^no-/, ''));
-    if (meant !== undefined && names.includes(meant))
-      throw usage(`unknown variable ${variableOf(given)}`, {
-        hint: `Unset it, and use ${variableOf(meant)} instead.`,
-      });
   }
 }
 
