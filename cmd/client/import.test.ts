@@ -159,7 +159,6 @@ it('imports an export with its tenants and given labels', () =>
       const csv = (await search(source, '--format=csv')).out;
       const reformatted = [
         csv,
-        csv.replace('payloadStatus,erasedBy,payload,payloadBase64', 'payload,erasedBy,event,eventBase64'),
         csv.replaceAll(',', ';'),
         text.replace(/.*\n/, ''),
         text.replaceAll(/^\{/gm, '{\n'),

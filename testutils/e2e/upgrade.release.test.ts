@@ -2,13 +2,12 @@
 // patched build that appends with a new record type.
 import { cpSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { decodeJwt } from 'jose';
 import { z } from 'zod';
 import { dataPath, logPath, urlOf, type Cluster, type ClusterNode } from '../../cmd/cluster/local/layout.ts';
 import { fetchJson, findLeader, untilAgree, untilSettled } from '../../cmd/cluster/local/node-status.ts';
 import { startNode, stopNode } from '../../cmd/cluster/local/processes.ts';
 import { sleep } from '../../src/core/base/sleep.ts';
-import { PEER_VERSION, PEER_VERSION_MIN, SINCE_VERSION } from '../../src/core/base/versions.ts';
+import { PEER_VERSION, PEER_VERSION_MIN } from '../../src/core/base/versions.ts';
 import { httpTransport } from '../../src/client/transport/transport-node.ts';
 import { encodeHex } from '../../src/core/crypto/encoding.ts';
 import { nativeDigest } from '../../src/core/crypto/hash-node.ts';
@@ -196,21 +195,18 @@ async function upgradeFromEarlier(earlier: Cluster, leader: ClusterNode): Promis
     while ((await untilSettled(earlier, LIMIT_MS)).node === leader) await restart(leader, earlier);
     expect(await clusterVersions()).toEqual(nodes.map(() => earlierVersion));
     existing.push(await appendOnceThroughAll(earlier));
-    // This log has no archive, but a node of peer version 4 cannot tell a relay so.
-    expect(await checkAsRelay(earlier, first)).toBe(Infinity);
-    expect(await checkAsRelay(earlier, leader)).toBe(earlierVersion === 4 ? 0 : Infinity);
-    // The earlier build could not apply the policy that keeps earlier events.
+    // This log has no archive, so a relay need not keep any row.
+    for (const node of [first, leader]) expect(await checkAsRelay(earlier, node)).toBe(Infinity);
+    // Both builds must apply a policy that keeps earlier events.
     const setLifetime = (days: number) => postTo(earlier, first, '/retention', { lifetimeMs: days * DAY_MS });
     expect(await setLifetime(1)).toContain('"policy"');
     await clientOf(earlier, [first]).add('expires in a day');
     existing.push('expires in a day');
-    if (earlierVersion < SINCE_VERSION.keepUntil)
-      expect(await setLifetime(2)).toContain('needs cluster version');
+    expect(await setLifetime(2)).toContain('"keepUntil"');
     await restart(leader, current);
     await untilClusterVersion(PEER_VERSION);
-    expect(await setLifetime(2)).toContain('"keepUntil"');
+    expect(await setLifetime(3)).toContain('"keepUntil"');
     await restart(first, current);
-    expect(decodeJwt(tokens.at(-1)!)).toHaveProperty('sig');
   } finally {
     await load.stop();
   }
@@ -218,7 +214,7 @@ async function upgradeFromEarlier(earlier: Cluster, leader: ClusterNode): Promis
   await expectEachOnce(current, [...existing, ...load.acknowledged]);
 }
 
-/** Sends one audit event to each upgraded node. Returns its payload, as an earlier build has it. */
+/** Sends one audit event to each upgraded node. Returns its payload, as the earlier build has it. */
 async function recordAcrossBuilds(
   cluster: Cluster,
   upgraded: readonly ClusterNode[],

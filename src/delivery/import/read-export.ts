@@ -61,8 +61,7 @@ export function resemblesExport(record: string): boolean {
     ['hyperDigest', 'indexDigest', 'headerDigest'],
     ['"history"', '"erasures"'],
     ['"history"', '"matches"', '"header"'],
-    // The column is `payloadBase64`, or `eventBase64` in files that an earlier build wrote.
-    ['erasedBy', 'Base64', 'eventDigest'],
+    ['erasedBy', 'payloadBase64', 'eventDigest'],
   ];
   return marks.some((words) => words.every((word) => record.includes(word)));
 }

@@ -126,7 +126,7 @@ describe('the last administrator', () => {
     const members = await startThree();
     const nodes = members.map(({ opened }) => opened!.node);
     await until('the version is raised', () =>
-      nodes.every(({ cluster }) => cluster.version() === PEER_VERSION),
+      members.every(({ opened }) => opened!.state.clusterVersion === PEER_VERSION),
     );
     const access = () => ({ keys: [] });
     const apps = await Promise.all(

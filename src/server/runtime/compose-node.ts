@@ -55,7 +55,6 @@ import { logThrottled, progressLog, withHint } from '../../core/base/logger.ts';
 import { nativeHash } from '../../core/crypto/hash-node.ts';
 import { createRouter, reportingErrors, type PeerRouter } from '../consensus/peers/peer-call.ts';
 import { lossesOf } from './maintenance/repair/losses.ts';
-import { createReadBarrier } from './read/read-barrier.ts';
 import { openTokenKeys } from './token-keys/token-keys.ts';
 
 export interface NodeParts {
@@ -143,11 +142,9 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
   const tokenKeys = await openTokenKeys({
     path: parts.tokenKeysPath,
     self: { nodeId: identity.nodeId, nodeKey: publicKeyOf(identity.nodeKey) },
-    clusterVersion: () => state.clusterVersion,
-    // These three are not called before the node has started.
+    // These two are not called before the node has started.
     members: () => engine.members(),
     peers: () => engine.peers(),
-    linearize: () => barrier.current(),
     logger,
   });
   const engine = await parts.openLog({
@@ -224,7 +221,6 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     health,
     close: () => closeNode(context, guards, runtime.tasks),
   };
-  const barrier = createReadBarrier(node);
 
   async function start(added: readonly Service[]): Promise<void> {
     services.push(

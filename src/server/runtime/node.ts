@@ -132,14 +132,14 @@ export interface TokenSignature {
 export interface TokenKeys {
   /**
    * Returns a signature that all members accept until `expiresAt`, at most an hour from now, unless
-   * this node is removed. Undefined during an upgrade from a release that would reject it.
+   * this node is removed.
    */
-  readonly sign: (digest: Uint8Array, expiresAt: number) => Promise<TokenSignature | undefined>;
+  readonly sign: (digest: Uint8Array, expiresAt: number) => Promise<TokenSignature>;
   /**
-   * True if a current member has signed the digest with a live key. No signature is needed until an
-   * hour after that upgrade. May ask the peers, and never rejects.
+   * True if a current member has signed the digest with a live key. May ask the peers, and never
+   * rejects.
    */
-  readonly accepts: (digest: Uint8Array, signature: TokenSignature | undefined) => Promise<boolean>;
+  readonly accepts: (digest: Uint8Array, signature: TokenSignature) => Promise<boolean>;
 }
 
 /** The wall clock, protected against jumps (clock-guard.ts). */

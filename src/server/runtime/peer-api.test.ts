@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { readSources, ROOT } from '../../../testutils/project/sources.ts';
-import { PEER_VERSION } from '../../core/base/versions.ts';
+import { PEER_VERSION, PEER_VERSION_MIN } from '../../core/base/versions.ts';
 import { call, createRouter, route, type PeerRoute } from '../consensus/peers/peer-call.ts';
 import { type FetchOptions, type Peer } from '../consensus/peers/peer.ts';
 import { encodeHex } from '../../core/crypto/encoding.ts';
@@ -44,6 +44,7 @@ it('docs/reference/peer-protocol.md lists every call', () => {
 it('gives each call its own name, and a version that exists', () => {
   for (const { name, since } of calls) {
     expect(calls.filter((other) => `${other.name}/`.startsWith(`${name}/`))).toHaveLength(1);
+    expect(since).toBeGreaterThanOrEqual(PEER_VERSION_MIN);
     expect(since).toBeLessThanOrEqual(PEER_VERSION);
   }
 });

@@ -28,13 +28,14 @@ it.each([
   await reopened.close();
 });
 
-it('tells a new log from one that has recorded the oldest version, and never lowers it', async () => {
+it('applies a version that peers no longer speak, and never lowers it', async () => {
   const state = await open();
+  const retired = PEER_VERSION_MIN - 1;
   const seen = [state.clusterVersion];
-  for (const [at, clusterVersion] of [PEER_VERSION_MIN, PEER_VERSION, PEER_VERSION_MIN].entries()) {
+  for (const [at, clusterVersion] of [retired, PEER_VERSION, retired].entries()) {
     await state.applyAll([{ index: at + 1, payload: encodeVersionChange({ clusterVersion }) }]);
     seen.push(state.clusterVersion);
   }
   await state.close();
-  expect(seen).toEqual([0, PEER_VERSION_MIN, PEER_VERSION, PEER_VERSION]);
+  expect(seen).toEqual([0, retired, PEER_VERSION, PEER_VERSION]);
 });

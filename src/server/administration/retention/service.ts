@@ -8,9 +8,7 @@ import {
 } from '../../../core/protocol/system-events/retention.ts';
 import { DEFAULT_TENANT_ID, tenantFromSecret } from '../../../core/protocol/tenant.ts';
 import { randomSeed } from '../../state/request.ts';
-import { hasCode, QedError } from '../../../core/base/errors.ts';
-import { sleep } from '../../../core/base/sleep.ts';
-import { SINCE_VERSION } from '../../../core/base/versions.ts';
+import { hasCode } from '../../../core/base/errors.ts';
 import { type LoggedPolicy } from '../../../core/protocol/system-events/log-view.ts';
 import { extensionAfter, shorterPeriods } from './extension.ts';
 
@@ -18,9 +16,6 @@ const LINEARIZE_MS = 10_000;
 const ATTEMPTS_MAX = 16;
 /** How many policies are searched for an event, before the next one is assumed to have one. */
 const SEARCHES_MAX = 32;
-/** How long to wait for the cluster version, which a new cluster raises just after its start. */
-const VERSION_WAIT_MS = 3_000;
-const VERSION_POLL_MS = 50;
 
 /** Omitted settings keep the values of the tenant's effective policy. */
 export interface RetentionChange {
@@ -103,7 +98,6 @@ async function compareAndSet(node: Node, change: RetentionChange, credential?: s
   const { tenant, lifetimeMs, salt = randomSeed() } = change;
   const current = policyOf(node, tenant);
   const { keptUntil, keepUntil } = await planExtension(node, change, current);
-  if (keepUntil > 0 && current?.keepUntil === undefined) await requireKeepUntil(node);
   const policy = {
     lifetimeMs: lifetimeMs ?? current?.lifetimeMs ?? 0,
     minimumAgeMs: change.minimumAgeMs ?? current?.minimumAgeMs ?? 0,
@@ -126,23 +120,4 @@ async function compareAndSet(node: Node, change: RetentionChange, credential?: s
     unaffectedTenants,
     ...(keepUntil < keptUntil && { previousKeepUntil: keptUntil }),
   };
-}
-
-/**
- * Throws unless every member can apply `keepUntil`. Logging the longer lifetime without it would
- * let the earlier events expire, which the caller does not expect and cannot undo. The refusal is
- * not `upgrade-required`: clients and proxies would retry that on an older node, which accepts it.
- */
-async function requireKeepUntil({ cluster }: Node): Promise<void> {
-  for (let waited = 0; cluster.version() < SINCE_VERSION.keepUntil; waited += VERSION_POLL_MS) {
-    if (waited >= VERSION_WAIT_MS)
-      throw new QedError(
-        'system-event-rejected',
-        `cannot set the lifetime: keeping earlier events longer needs cluster version ${SINCE_VERSION.keepUntil}, which the log has not reached`,
-        {
-          hint: 'Upgrade and start every node, then repeat this. Until then, qed retention set --hold keeps all events.',
-        },
-      );
-    await sleep(VERSION_POLL_MS);
-  }
 }

@@ -29,7 +29,7 @@ const claimsSchema = z.strictObject({
   tenantId: z.string().optional(),
   label: z.string().optional(),
   exp: z.int(),
-  sig: z.strictObject({ key: z.string().length(64), value: z.string().length(86) }).optional(),
+  sig: z.strictObject({ key: z.string().length(64), value: z.string().length(86) }),
 });
 
 type Claims = Omit<z.output<typeof claimsSchema>, 'sig'>;

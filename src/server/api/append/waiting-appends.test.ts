@@ -2,7 +2,7 @@
 import { administrators, postAs, withApi } from '../../../../testutils/fixtures/api-client.ts';
 import { createKey } from '../../../../testutils/fixtures/logged-keys.ts';
 import { payloadRequest } from '../../../../testutils/fixtures/records.ts';
-import { untilUpgraded, type TestApi } from '../../../../testutils/fixtures/test-node.ts';
+import { type TestApi } from '../../../../testutils/fixtures/test-node.ts';
 import { until } from '../../../../testutils/fixtures/wait-until.ts';
 
 /** Enough for the longest wait. */
@@ -15,7 +15,7 @@ function withLag(
   tenantRateMax?: number,
 ): Promise<void> {
   return withApi({ tenantRateMax, api: { access: administrators('root') } }, async (api) => {
-    await untilUpgraded(api.node);
+    await until('the cluster version is recorded', () => api.state.clusterVersion > 0);
     const isBehind = jest.spyOn(api.state.columns.builder, 'isBehind');
     isBehind.mockReturnValue(true);
     await work(api, () => isBehind.mockRestore());

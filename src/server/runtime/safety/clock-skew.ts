@@ -149,7 +149,7 @@ export function createClockSkewGuard(options: ClockSkewOptions): ClockSkewGuard 
 
 function clockWrong(time: number, reason: string): QedError {
   return new QedError('clock-wrong', `cannot propose a record dated ${formatTime(time)}: ${reason}`, {
-    hint: 'Correct the clock of the node that received the event, then retry. If it is correct, check the clocks of the other nodes and upgrade to a current release.',
+    hint: 'Correct the clock of the node that received the event, then retry. If it is correct, check the clocks of the other nodes.',
   });
 }
 

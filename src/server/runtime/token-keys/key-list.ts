@@ -19,14 +19,12 @@ const tokenKey = z.object({
 });
 const keyList = z.object({
   keys: z.array(tokenKey).max(KEYS_MAX),
-  /** When the last token from before an upgrade expires. Such tokens have no signature. */
-  unsignedUntil: z.int(),
 });
 
 export type TokenKey = z.output<typeof tokenKey>;
 export type KeyList = z.output<typeof keyList>;
 
-export const NO_KEYS: KeyList = { keys: [], unsignedUntil: 0 };
+export const NO_KEYS: KeyList = { keys: [] };
 
 /** Anything malformed counts as an empty list, which accepts no token. */
 export function parseKeyList(json: unknown): KeyList {
@@ -42,10 +40,6 @@ export function isLive({ expiresAt }: TokenKey, now: number): boolean {
   return isRunning(expiresAt, KEY_LIFETIME_MS, now);
 }
 
-export function acceptsUnsigned({ unsignedUntil }: KeyList, now: number): boolean {
-  return isRunning(unsignedUntil, TOKEN_MS_MAX, now);
-}
-
 /** Returns what is live in either list. A known key keeps its member and its expiry. */
 export function mergeKeyLists(known: KeyList, added: KeyList, now: number): KeyList {
   const byPublicKey = new Map([...added.keys, ...known.keys].map((key) => [key.publicKey, key]));
@@ -53,6 +47,5 @@ export function mergeKeyLists(known: KeyList, added: KeyList, now: number): KeyL
     .filter((key) => isLive(key, now))
     .sort((a, b) => b.expiresAt - a.expiresAt || a.publicKey.localeCompare(b.publicKey))
     .slice(0, KEYS_MAX);
-  const ends = [known, added].map((list) => (acceptsUnsigned(list, now) ? list.unsignedUntil : 0));
-  return { keys, unsignedUntil: Math.max(...ends) };
+  return { keys };
 }

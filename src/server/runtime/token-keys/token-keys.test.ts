@@ -36,15 +36,13 @@ function clusterOf(...names: string[]) {
       self: recordOf(name),
       members: () => names.map(recordOf),
       peers: () => names.filter((other) => other !== name).map(peerOf),
-      clusterVersion: (): number => cluster.version,
-      linearize: () => Promise.resolve(),
       logger: silent,
       ...more,
     });
     routers.set(name, createRouter(keys.routes!));
     return keys;
   }
-  const cluster = { version: 5, calls: 0, routers, open };
+  const cluster = { calls: 0, routers, open };
   return cluster;
 }
 
@@ -58,12 +56,7 @@ it('accepts each signature until its token expires, and no key for more than two
       if (now >= at + 2 * HOUR) expect(await a.accepts(DIGEST, signature)).toBe(false);
     }
   }
-  expect(new Set(issued.map(({ signature }) => signature!.key)).size).toBe(4);
-});
-
-it('signs without a leader once the cluster is upgraded', async () => {
-  const a = await clusterOf('a', 'b').open('a', { linearize: () => Promise.reject(new Error('no leader')) });
-  expect(await a.accepts(DIGEST, await a.sign(DIGEST, now + HOUR))).toBe(true);
+  expect(new Set(issued.map(({ signature }) => signature.key)).size).toBe(4);
 });
 
 it('drops a key that was drawn while the clock was ahead', async () => {
@@ -83,7 +76,7 @@ it('learns a key from any peer while its issuer hangs, with one call for all req
   cluster.calls = 0;
   expect(await Promise.all([1, 2, 3].map(() => c.accepts(DIGEST, signature)))).toEqual([true, true, true]);
   expect(await c.accepts(nativeDigest('other claims'), signature)).toBe(false);
-  expect(await c.accepts(DIGEST, { ...signature!, value: '!'.repeat(86) })).toBe(false);
+  expect(await c.accepts(DIGEST, { ...signature, value: '!'.repeat(86) })).toBe(false);
   expect(cluster.calls).toBe(2);
 });
 
@@ -106,77 +99,6 @@ it('keeps the newest keys that fit a response, and lets no peer prolong one', ()
   const list = mergeKeyLists(NO_KEYS, { ...NO_KEYS, keys }, now);
   expect(list.keys).toEqual(keys.slice(0, -1));
   expect(JSON.stringify(list).length).toBeLessThan(PEER_API.tokenKeys.limits.bytesMax);
-  const prolonged = { keys: [{ ...keys[0]!, expiresAt: now + 2 * HOUR }], unsignedUntil: now + 2 * HOUR };
+  const prolonged = { keys: [{ ...keys[0]!, expiresAt: now + 2 * HOUR }] };
   expect(mergeKeyLists(list, prolonged, now)).toEqual(list);
-});
-
-describe('a token without a signature', () => {
-  it.each([0, 4])('works during an upgrade from version %i, and for an hour after it', (version) =>
-    withTempDir(async (directory) => {
-      const path = join(directory, 'keys');
-      const cluster = clusterOf('a', 'b');
-      cluster.version = version;
-      const a = await cluster.open('a', { path });
-      const task = a.start!();
-      now += 48 * HOUR;
-      expect(await a.sign(DIGEST, now + HOUR)).toBeUndefined();
-      expect(await a.accepts(DIGEST, undefined)).toBe(true);
-      expect(cluster.calls).toBe(0);
-      cluster.version = 5;
-      await task.close();
-
-      now += HOUR - 1;
-      const nodes = [await cluster.open('a', { path }), await cluster.open('b')];
-      for (const node of nodes) expect(await node.accepts(DIGEST, undefined)).toBe(true);
-      now += 1;
-      for (const node of nodes) expect(await node.accepts(DIGEST, undefined)).toBe(false);
-    }),
-  );
-
-  it.each([
-    ['works on an upgraded', 4, true],
-    ['is rejected by a new or restored', 0, false],
-  ])('%s single node', async (_, version, isAccepted) => {
-    const a = await clusterOf('a').open('a', { clusterVersion: () => version });
-    expect(await a.sign(DIGEST, now + HOUR)).toBeDefined();
-    expect(await a.accepts(DIGEST, undefined)).toBe(isAccepted);
-  });
-
-  it('is rejected by a new member that has not replayed the upgrade yet', async () => {
-    const cluster = clusterOf('a', 'b');
-    cluster.version = 0;
-    const cutOff = await cluster.open('a', { linearize: () => Promise.reject(new Error('no leader')) });
-    const behind = await cluster.open('b', { linearize: () => Promise.resolve(void (cluster.version = 5)) });
-    cluster.version = 4;
-    expect(await cutOff.accepts(DIGEST, undefined)).toBe(false);
-    expect(await behind.accepts(DIGEST, undefined)).toBe(false);
-  });
-
-  it('stays rejected when a member starts with a state from before the upgrade', async () => {
-    const cluster = clusterOf('a', 'b');
-    const current = await cluster.open('a');
-    let applied = 4;
-    const behind = await cluster.open('b', {
-      clusterVersion: () => applied,
-      linearize: () => Promise.resolve(void (applied = 5)),
-    });
-    const task = behind.start!();
-    const whileBehind = await behind.accepts(DIGEST, undefined);
-    applied = 5;
-    await task.close();
-    expect(await current.accepts(DIGEST, undefined)).toBe(false);
-    expect(await behind.accepts(DIGEST, undefined)).toBe(false);
-    expect(whileBehind).toBe(false);
-  });
-
-  it('works on every member at once after an upgrade during which no token was used', async () => {
-    const cluster = clusterOf('a', 'b');
-    cluster.version = 4;
-    const task = (await cluster.open('a')).start!();
-    await new Promise(setImmediate);
-    cluster.version = 5;
-    const isAccepted = await (await cluster.open('b')).accepts(DIGEST, undefined);
-    await task.close();
-    expect(isAccepted).toBe(true);
-  });
 });

@@ -10,7 +10,6 @@ import { logThrottled, type Logger } from '../../../core/base/logger.ts';
 import { Lru } from '../../../core/base/lru.ts';
 import { Mutex } from '../../../core/base/mutex.ts';
 import { repeat } from '../../../core/base/sleep.ts';
-import { PEER_VERSION_MIN } from '../../../core/base/versions.ts';
 import { type MemberRecord } from '../../consensus/peers/members.ts';
 import { call, route } from '../../consensus/peers/peer-call.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
@@ -25,13 +24,11 @@ import { decodeJson, encodeHex } from '../../../core/crypto/encoding.ts';
 import { type Service, type TokenKeys } from '../node.ts';
 import { PEER_API } from '../peer-api.ts';
 import {
-  acceptsUnsigned,
   isLive,
   KEY_LIFETIME_MS,
   mergeKeyLists,
   NO_KEYS,
   parseKeyList,
-  TOKEN_MS_MAX,
   type KeyList,
   type TokenKey,
 } from './key-list.ts';
@@ -42,10 +39,6 @@ export interface TokenKeysOptions {
   readonly self: Pick<MemberRecord, 'nodeId' | 'nodeKey'>;
   readonly members: () => readonly Pick<MemberRecord, 'nodeKey'>[];
   readonly peers: () => readonly Peer[];
-  /** The version that the log has recorded, or 0. */
-  readonly clusterVersion: () => number;
-  /** Resolves when this node has applied everything that the cluster has acknowledged. */
-  readonly linearize: () => Promise<void>;
   readonly logger: Logger;
 }
 
@@ -59,7 +52,7 @@ const POLL_MS = 1_000;
 const CHECKED_SIGNATURES_MAX = 2_048;
 
 export async function openTokenKeys(options: TokenKeysOptions): Promise<TokenKeys & Service> {
-  const { path, self, members, peers, clusterVersion, logger } = options;
+  const { path, self, members, peers, logger } = options;
   const saving = new Mutex();
   /** A viewer sends one token with many requests. */
   const checked = new Lru<string, { readonly isValid: boolean }>(CHECKED_SIGNATURES_MAX);
@@ -68,31 +61,6 @@ export async function openTokenKeys(options: TokenKeysOptions): Promise<TokenKey
   const fetched = new Set<string>();
   let list = path === undefined ? NO_KEYS : await readKeyList(path);
   let own: OwnKey | undefined;
-
-  const isEarlierVersion = (): boolean => clusterVersion() < PEER_API.tokenKeys.since;
-  // A new or restored log has recorded no version yet, and has no tokens from an earlier release.
-  const ranEarlierRelease = (): boolean => isEarlierVersion() && clusterVersion() >= PEER_VERSION_MIN;
-  /** Set once the whole log, and not only this node's copy, is known to have an earlier version. */
-  let isUpgrading = false;
-
-  /** True if a member may run a release that has no signatures. Also sets `isUpgrading`. */
-  async function isMixedCluster(): Promise<boolean> {
-    if (!isEarlierVersion()) return false;
-    if (peers().length === 0) {
-      isUpgrading ||= ranEarlierRelease();
-      return false;
-    }
-    // A member passes through the earlier versions while it replays the log, and may restart there.
-    if (!isUpgrading) await options.linearize();
-    isUpgrading ||= isEarlierVersion();
-    return isEarlierVersion();
-  }
-
-  async function finishUpgrade(): Promise<void> {
-    if (!isUpgrading || isEarlierVersion()) return;
-    isUpgrading = false;
-    await add({ keys: [], unsignedUntil: Date.now() + TOKEN_MS_MAX });
-  }
 
   async function add(added: KeyList): Promise<void> {
     const before = JSON.stringify(list);
@@ -123,14 +91,13 @@ export async function openTokenKeys(options: TokenKeysOptions): Promise<TokenKey
 
   /** Fetches the keys from before this node started, so that their tokens outlive the issuer. */
   function fetchMissed(): void {
-    if (isEarlierVersion()) return;
     for (const peer of peers()) if (!fetched.has(peer.nodeId)) void sharedFetch(peer);
   }
 
   /** Tests the list, asking the peers if necessary. A silent peer delays only a negative answer. */
   async function confirm(condition: () => boolean): Promise<boolean> {
     if (condition()) return true;
-    const fetches = isEarlierVersion() ? [] : peers().map(sharedFetch);
+    const fetches = peers().map(sharedFetch);
     const all = Promise.all(fetches);
     await Promise.race([all, ...fetches.map((one) => one.then(() => (condition() ? undefined : all)))]);
     return condition();
@@ -143,7 +110,7 @@ export async function openTokenKeys(options: TokenKeysOptions): Promise<TokenKey
       nodeKey: encodeHex(self.nodeKey),
       expiresAt: Date.now() + KEY_LIFETIME_MS,
     };
-    const saved = add({ ...NO_KEYS, keys: [key] });
+    const saved = add({ keys: [key] });
     const announced = peers().map((peer) => call(peer, PEER_API.tokenKeysChanged, { nodeId: self.nodeId }));
     return { ...key, privateKey, published: Promise.allSettled([saved, ...announced]) };
   }
@@ -154,18 +121,12 @@ export async function openTokenKeys(options: TokenKeysOptions): Promise<TokenKey
 
   return {
     async sign(digest, expiresAt) {
-      if (await isMixedCluster()) return undefined;
       if (!own || !findLive(own.publicKey) || own.expiresAt < expiresAt) own = drawKey();
       const { publicKey, privateKey, published } = own;
       await published;
       return { key: publicKey, value: Buffer.from(sign(privateKey, digest)).toString('base64url') };
     },
-    async accepts(digest, signature) {
-      if (!signature) {
-        await isMixedCluster().catch(() => undefined);
-        return isUpgrading || confirm(() => acceptsUnsigned(list, Date.now()));
-      }
-      const { key, value } = signature;
+    async accepts(digest, { key, value }) {
       await confirm(() => findLive(key) !== undefined);
       const issuer = findLive(key)?.nodeKey;
       if (!members().some(({ nodeKey }) => encodeHex(nodeKey) === issuer)) return false;
@@ -174,10 +135,7 @@ export async function openTokenKeys(options: TokenKeysOptions): Promise<TokenKey
       })).isValid;
     },
     routes: [
-      route(PEER_API.tokenKeys, async () => {
-        await finishUpgrade();
-        return list;
-      }),
+      route(PEER_API.tokenKeys, () => list),
       route(PEER_API.tokenKeysChanged, async ({ nodeId }) => {
         const peer = peers().find((one) => one.nodeId === nodeId);
         // A running fetch may predate the new key, so this one is not shared.
@@ -186,16 +144,10 @@ export async function openTokenKeys(options: TokenKeysOptions): Promise<TokenKey
       }),
     ],
     start() {
-      const stop = repeat(POLL_MS, async () => {
-        // Not awaited, so that a missing leader does not delay a shutdown.
-        if (ranEarlierRelease()) isMixedCluster().catch(() => undefined);
-        await finishUpgrade();
-        fetchMissed();
-      });
+      const stop = repeat(POLL_MS, async () => fetchMissed());
       return {
         async close() {
           await stop();
-          await finishUpgrade();
           await saving.idle();
         },
       };

@@ -2,8 +2,7 @@
 //
 // A system event is alone in its batch, so the two cannot be logged atomically. Instead, the log
 // itself shows which one is due, and a node proposes nothing else until none is. Each is
-// conditional on being the first of its kind, so any number of nodes may propose it. Rules
-// have that condition since peer version 6, which all nodes that create the log must support.
+// conditional on being the first of its kind, so any number of nodes may propose it.
 import { withTimeout } from '../../../core/base/clock.ts';
 import { QedError } from '../../../core/base/errors.ts';
 import { rulesEvent } from '../../../core/protocol/system-events/label-rules.ts';
