@@ -214,7 +214,7 @@ async function upgradeFromEarlier(earlier: Cluster, leader: ClusterNode): Promis
   await expectEachOnce(current, [...existing, ...load.acknowledged]);
 }
 
-/** Sends one audit event to each upgraded node. Returns its payload, as the earlier build has it. */
+/** Sends one audit event to each upgraded node. Returns its payload from the earlier build. */
 async function recordAcrossBuilds(
   cluster: Cluster,
   upgraded: readonly ClusterNode[],

@@ -226,7 +226,7 @@ function createFastify(server: Server, pacing: Pacing, logger: FastifyBaseLogger
     // Only the request log needs ids, and generates its own.
     genReqId: () => '',
     bodyLimit: Math.min(QUERY_BYTES_MAX, limits.bodyBytesMax),
-    // Route schemas are hidden from Fastify (see prepareRoutes), so compilers would only slow startup.
+    // `prepareRoutes` hides the schemas from Fastify, so compilers would only slow startup.
     schemaController: { compilersFactory: { buildValidator: noCompiler, buildSerializer: noCompiler } },
     return503OnClosing: false,
     frameworkErrors: sendError,
