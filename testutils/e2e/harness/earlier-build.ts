@@ -6,8 +6,11 @@ import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 
-/** The earlier build's commit. Its peer version must be from PEER_VERSION_MIN to PEER_VERSION. */
-const COMMIT = '18807ed1cc8fcd1fe08d4da8c1afb6f8c9c79a6c';
+/**
+ * The last release, or before the first one a commit that is close to it. Its peer version must be
+ * from PEER_VERSION_MIN to PEER_VERSION.
+ */
+const COMMIT = 'd568a6fb91e3d036f466720470fe040f01f5f283';
 const ROOT = join(import.meta.dirname, '../../..');
 /** Not in node_modules, where bundlers ignore tsconfig.json. */
 const CACHE = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'qed-test-tools');
