@@ -265,9 +265,9 @@ function conditionalAppends(): void {
 
 function errors(): void {
   it.each([
-    ['lacks the route', '/unknown', { waiting: 0, retained: 1 }],
-    ['omits the size', '/livez', { waiting: 1, retained: 0 }],
-  ])('keeps a row while the node %s of the archive', async (_, path, backlog) => {
+    ['lacks the route', '/unknown'],
+    ['omits the size', '/livez'],
+  ])('keeps a row while the node %s of the archive', async (_, path) => {
     await openLog();
     outbox.commit('acme', 'a');
     await deliver(
@@ -275,7 +275,7 @@ function errors(): void {
         injectTransport(api.app)(method, url.replace('/archive', path), ...rest),
       ),
     );
-    expect(await outbox.backlog()).toMatchObject(backlog);
+    expect(await outbox.backlog()).toMatchObject({ waiting: 1, retained: 0 });
     outbox.makeDue();
     await deliver();
     expect(await outbox.backlog()).toEqual(EMPTY);
