@@ -12,7 +12,9 @@ const start: Command<typeof startOptions> = {
   describe: '',
   options: startOptions,
   hasVerdict: false,
-  run: async (flags) => void (await readNodeOptions(flags)),
+  async run(flags) {
+    await readNodeOptions(flags);
+  },
 };
 
 function run(flags: readonly string[], variables: Record<string, string>, settings: object) {

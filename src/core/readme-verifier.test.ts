@@ -19,7 +19,8 @@ const loaded = {
   exports: {} as { verifyMembership: (payload: Payload, proof: unknown, vkey: string) => unknown },
 };
 const { code } = transformSync(source, { format: 'cjs' });
-compileFunction(code, ['module', 'require'])(loaded, (name: string) => ({ 'node:crypto': crypto })[name]);
+const load = compileFunction(code, ['module', 'require']) as (module: object, require: unknown) => void;
+load(loaded, (name: string) => ({ 'node:crypto': crypto })[name]);
 
 const digestOf = (payload: Payload): string => crypto.hash('sha256', payload);
 const PRESENT = Array.from({ length: 21 }, (_, at) => `event ${at}`);

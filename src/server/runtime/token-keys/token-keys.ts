@@ -144,7 +144,10 @@ export async function openTokenKeys(options: TokenKeysOptions): Promise<TokenKey
       }),
     ],
     start() {
-      const stop = repeat(POLL_MS, async () => fetchMissed());
+      const stop = repeat(POLL_MS, () => {
+        fetchMissed();
+        return Promise.resolve();
+      });
       return {
         async close() {
           await stop();
