@@ -70,7 +70,9 @@ export function describeMachine(title: string, declare: (step: Step) => void): v
             );
             throw new Error(`the services have printed:\n${logs.join('\n')}`, { cause });
           });
-          expect(machine.storage.denied).toEqual([]);
+          // `generate deployment` tries on purpose whether the reader can write.
+          const isProbe = (request: string) => /^PUT \S+\/probe-.*Credential=reader$/.test(request);
+          expect(machine.storage.denied.filter((request) => !isProbe(request))).toEqual([]);
         },
         STEP_MS,
       ),
