@@ -200,8 +200,8 @@ async function upgradeFromEarlier(earlier: Cluster, leader: ClusterNode): Promis
     // Both builds must apply a policy that keeps earlier events.
     const setLifetime = (days: number) => postTo(earlier, first, '/retention', { lifetimeMs: days * DAY_MS });
     expect(await setLifetime(1)).toContain('"policy"');
-    await clientOf(earlier, [first]).add('expires in a day');
-    existing.push('expires in a day');
+    await clientOf(earlier, [first]).add('event that expires in a day');
+    existing.push('event that expires in a day');
     expect(await setLifetime(2)).toContain('"keepUntil"');
     await restart(leader, current);
     await untilClusterVersion(PEER_VERSION);
