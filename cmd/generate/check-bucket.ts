@@ -5,10 +5,12 @@ import { MANIFEST } from '../../src/server/archive/object-names.ts';
 import { PROBE_PREFIX, type ObjectStore } from '../../src/server/archive/store/object-store.ts';
 import { resolveBucket } from '../../src/server/archive/store/s3-credentials.ts';
 import { openBucket } from '../../src/server/archive/store/s3.ts';
-import { hasCode, QedError } from '../../src/core/base/errors.ts';
+import { hasCode, QedError, reasonOf } from '../../src/core/base/errors.ts';
 import { openStoreAt } from '../archive/locations.ts';
 import { usage } from '../cli/flags.ts';
 import { type Variables } from './deployment-folder.ts';
+
+const USE_A_READER = 'Put the access keys of a user who can only read it into backup.env and audit.env.';
 
 /** Throws unless the location is empty, and each user can do its work. Returns warnings. */
 export async function checkBucket(location: string, reader: Variables): Promise<string[]> {
@@ -23,10 +25,9 @@ export async function checkBucket(location: string, reader: Variables): Promise<
       throw new QedError('archive-foreign', `${asWriter.name} already holds a log`, {
         hint: 'To continue it, see "A dead disk" in docs/guides/production.md. For a new log, choose another prefix.',
       });
-    // Without access keys, all services use the machine's role.
     if (accessKeyId === undefined || secretAccessKey === undefined) {
       await asWriter.checkWritable();
-      return [];
+      return [`All services use the machine's IAM role, so each can write the archive. ${USE_A_READER}`];
     }
     await asWriter.checkWritable().catch(blame('AWS', 'write'));
     const credentials = () => Promise.resolve({ accessKeyId, secretAccessKey });
@@ -40,21 +41,26 @@ export async function checkBucket(location: string, reader: Variables): Promise<
 async function checkReader(asReader: ObjectStore, asWriter: ObjectStore): Promise<string[]> {
   await asReader.get(MANIFEST).catch(blame('READER', 'read'));
   const probe = PROBE_PREFIX + randomUUID();
-  const canWrite = await asReader.create(probe, new Uint8Array(1)).catch((error: unknown) => {
-    if (hasCode(error, 'store-failed')) return false;
-    throw error;
-  });
-  if (!canWrite) return [];
+  try {
+    await asReader.create(probe, new Uint8Array(1));
+  } catch (error) {
+    if (isDenial(error)) return [];
+    if (!hasCode(error, 'store-failed')) throw error;
+    return [
+      `READER_ACCESS_KEY_ID may be able to write the archive: the trial failed for another reason than its permissions (${reasonOf(error)}). Check that its policy only lets it read.`,
+    ];
+  }
   await asWriter.remove(probe);
-  return [
-    'READER_ACCESS_KEY_ID can write the archive. Put the access keys of a user who can only read it into backup.env and audit.env.',
-  ];
+  return [`READER_ACCESS_KEY_ID can write the archive. ${USE_A_READER}`];
 }
+
+const isDenial = (error: unknown): error is QedError =>
+  error instanceof QedError && /status 40[13]/.test(error.message);
 
 /** The store's own hints name the writer's variables, whichever user it has refused. */
 function blame(user: 'AWS' | 'READER', action: 'read' | 'write'): (error: unknown) => never {
   return (cause) => {
-    if (!(cause instanceof QedError) || !/status 40[13]/.test(cause.message)) throw cause;
+    if (!isDenial(cause)) throw cause;
     throw new QedError(
       cause.code,
       `the user with ${user}_ACCESS_KEY_ID cannot ${action} the archive: ${cause.message}`,

@@ -13,6 +13,8 @@ export const ARCHIVE = 's3://audit/log';
 export interface TestBucket {
   /** The methods that the bucket denies. */
   readonly denied: Set<string>;
+  /** The status with which it refuses a request. */
+  refusal: number;
 }
 
 /** The user `writer` may do anything, and `reader` only read. */
@@ -24,11 +26,11 @@ function isAllowed({ method, headers }: IncomingMessage): boolean {
 /** Restores the environment and the umask, which the commands change. */
 export function withBucket(work: (bucket: TestBucket) => Promise<void>): Promise<void> {
   const { respond } = fakeS3();
-  const denied = new Set<string>();
+  const bucket: TestBucket = { denied: new Set(), refusal: 403 };
   return withListener(
     (request, response) =>
-      denied.has(request.method!) || !isAllowed(request)
-        ? void response.writeHead(403).end('<Error><Code>AccessDenied</Code></Error>')
+      bucket.denied.has(request.method!) || !isAllowed(request)
+        ? void response.writeHead(bucket.refusal).end('<Error><Code>AccessDenied</Code></Error>')
         : respond(request, response),
     async (endpoint) => {
       const saved = { ...process.env };
@@ -44,7 +46,7 @@ export function withBucket(work: (bucket: TestBucket) => Promise<void>): Promise
         READER_SECRET_ACCESS_KEY: 'reader-secret',
       });
       try {
-        await work({ denied });
+        await work(bucket);
       } finally {
         for (const name of Object.keys(process.env))
           if (!(name in saved)) Reflect.deleteProperty(process.env, name);

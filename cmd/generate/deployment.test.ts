@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { MANIFEST } from '../../src/server/archive/object-names.ts';
 import { openStore } from '../../src/server/archive/store/open-store.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
+import { checkBucket } from './check-bucket.ts';
 import {
   ARCHIVE,
   filesIn,
@@ -99,6 +100,21 @@ it('warns only of a reader that can write, and leaves no object in the bucket', 
     for await (const name of store.list('')) names.push(name);
     await store.close();
     expect(names).toEqual([]);
+  }));
+
+it("warns if the bucket refuses the reader's write for another reason than its permissions", () =>
+  withFolder(async (folder, bucket) => {
+    bucket.refusal = 400;
+    const { exitCode, err } = await generate(folder);
+    expect([exitCode, err]).toEqual([
+      0,
+      expect.stringMatching(/^Warning: .*may be able to write.*status 400/),
+    ]);
+  }));
+
+it("warns that every service can write with the machine's role", () =>
+  withBucket(async () => {
+    expect(await checkBucket(ARCHIVE, {})).toEqual([expect.stringMatching(/IAM role.*can write/)]);
   }));
 
 it('writes nothing unless the bucket answers that it has no log', () =>
