@@ -212,6 +212,13 @@ describe('qed retention', () => {
     }
   });
 
+  it('announces no deletion to a tenant that began after the default was raised', async () => {
+    await lifetime(9, ALL)();
+    await add('globex')();
+    const { exitCode, out } = await run('set --tenant globex --lifetime 1h');
+    expect([exitCode, out]).toEqual([0, expect.stringContaining('Earlier events keep their expiry.')]);
+  });
+
   it('ends no extension without --yes, because a mistyped lifetime would be final', async () => {
     await run('set --lifetime 730d');
     const before = api.node.reader.version;

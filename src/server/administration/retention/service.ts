@@ -67,7 +67,7 @@ async function planExtension(node: Node, change: RetentionChange, current: Logge
   const { tenant, lifetimeMs, minimumAgeMs = 0, confirmDeletion = false } = change;
   const now = Math.max(node.clock.now(), current?.time ?? 0);
   const keptUntil = current?.keepUntil !== undefined && current.keepUntil > now ? current.keepUntil : 0;
-  if (!current || lifetimeMs === undefined) return { keptUntil, keepUntil: keptUntil };
+  if (!current || lifetimeMs === undefined) return { keptUntil, keepUntil: keptUntil, isNewTenant: false };
 
   async function whenAllReach(ageMs: number): Promise<number> {
     let searches = 0;
@@ -89,7 +89,7 @@ async function planExtension(node: Node, change: RetentionChange, current: Logge
     lifetimeReached: await whenAllReach(toMs),
     minimumAgeReached: await whenAllReach(Math.max(minimumAgeAt(current, now), minimumAgeMs)),
   });
-  return { keptUntil, keepUntil };
+  return { keptUntil, keepUntil, isNewTenant };
 }
 
 /** The log rejects the policy unless the one that it was derived from is still in effect. */
@@ -97,7 +97,7 @@ async function compareAndSet(node: Node, change: RetentionChange, credential?: s
   const { reader, writer } = node;
   const { tenant, lifetimeMs, salt = randomSeed() } = change;
   const current = policyOf(node, tenant);
-  const { keptUntil, keepUntil } = await planExtension(node, change, current);
+  const { keptUntil, keepUntil, isNewTenant } = await planExtension(node, change, current);
   const policy = {
     lifetimeMs: lifetimeMs ?? current?.lifetimeMs ?? 0,
     minimumAgeMs: change.minimumAgeMs ?? current?.minimumAgeMs ?? 0,
@@ -118,6 +118,6 @@ async function compareAndSet(node: Node, change: RetentionChange, credential?: s
     version: added.versionFirst,
     policy,
     unaffectedTenants,
-    ...(keepUntil < keptUntil && { previousKeepUntil: keptUntil }),
+    ...(keepUntil < keptUntil && !isNewTenant && { previousKeepUntil: keptUntil }),
   };
 }
