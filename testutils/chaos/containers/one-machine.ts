@@ -55,7 +55,7 @@ await bootMachine(process.env['HOME']!);
 const store = await startObjectStore();
 const database = await startPostgres(findPostgres()!);
 await store.send('example-audit');
-createServer((_, response) => response.end('{"feeds":[]}')).listen(3000, OUTSIDE);
+const application = createServer((_, response) => response.end('{"feeds":[]}'));
 Object.assign(process.env, store.env, {
   AWS_ENDPOINT_URL: expose(store.env['AWS_ENDPOINT_URL']!),
   AWS_ALLOW_HTTP: 'true',
@@ -65,7 +65,9 @@ let recorded = 0;
 
 try {
   assert.match(await follow(PAGE, 'Start the log'), new RegExp(`https://${DOMAIN}/\\S*#`));
+  // `up --wait` must return although the application is down.
   await follow(PAGE, 'Add the relay and the feed');
+  application.listen(3000, OUTSIDE);
   await check('Start the log');
   await checkIsolation();
   await follow(PAGE, 'Take the keys off the machine');
