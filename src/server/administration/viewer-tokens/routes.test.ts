@@ -257,6 +257,17 @@ it('requires a key with the scope read, even if proofs are public', () =>
     ).toBe(401);
   }));
 
+it('issues no token on a log without keys, whatever the caller presents', () =>
+  withApi({ api: { access: () => ({ keys: [] }) } }, async (api) => {
+    const anonymous = await api.app.inject({ method: 'POST', url: '/tokens', body: {} });
+    for (const response of [anonymous, await issue(api, 'made-up')]) {
+      expect(response.statusCode).toBe(401);
+      expect(response.json()).toMatchObject({
+        message: 'creating a token needs an API key with the scope read',
+      });
+    }
+  }));
+
 it.each(['rotate', 'revoke'])('inherits the tenant of its parent key, and ends with %s', (action) =>
   withLog(async (api) => {
     const key = await keyFrom(api, '/keys', { name: 'app', scopes: ['read'], tenant: 'acme' });

@@ -104,11 +104,8 @@ export function tokenRoute(app: App, node: Node): void {
   );
 }
 
-/**
- * The route's permission is not enough: it admits tokens, and any caller if payloads are public.
- */
+/** The route's permission is not enough: it admits tokens, and any caller if the log has no key. */
 function parentHash(credential: Credential): Uint8Array {
-  if (credential.rejection) throw credential.rejection();
   if (credential.isToken) throw new QedError('forbidden', 'a token cannot create tokens');
   if (credential.digest && hasScopeFor(credential, 'read')) return credential.digest;
   throw new QedError(
