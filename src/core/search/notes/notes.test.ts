@@ -209,7 +209,17 @@ it('counts a bounded number of alternatives', () => {
   expect(tallies.reduce(mergeTallies).alternatives).toHaveLength(ALTERNATIVES_MAX);
 });
 
-const VALUES = ['ann', 'Ann', 'ANN', 'Mary Ann', 'joanna', 'a%6En', 'bob', 'Bobby'];
+it.each([
+  ['user=Ann', 'user=a%6En done', 'ann'],
+  ['@user=Ann', 'user=a%6En done', 'ann'],
+  ['user="mary ann"', 'user=Mary Ann done', 'Mary Ann'],
+])('counts another spelling of %s in the line %s, whichever event comes first', (text, line, user) => {
+  const payloads = [line, { user }];
+  for (const order of [payloads, payloads.toReversed()])
+    expect(linesOf(text, order)).toContainEqual(expect.stringContaining(`2 more events have "${user}"`));
+});
+
+const VALUES = ['ann', 'Ann', 'ANN', 'Mary Ann', 'mary ann', 'joanna', 'a%6En', 'bob', 'Bobby'];
 const NAMES = ['user', 'action', 'eventName', 'userName'];
 
 function randomEvent(random: Random): SearchedEvent {

@@ -2,8 +2,9 @@
 import { isDecimal, isSameNumber } from '../decimal.ts';
 import { evaluate, testOf } from '../evaluate.ts';
 import { aliasOf, isPathOnly, type SearchedEvent } from '../event.ts';
+import { findInLine } from '../line/lookup.ts';
 import { type FieldTerm, type Query, type Term } from '../parse.ts';
-import { type Literals } from '../pattern.ts';
+import { readingsOf, type Literals } from '../pattern.ts';
 import { type NoteKind } from './note.ts';
 
 export interface Variant {
@@ -100,9 +101,27 @@ function fieldVariants(term: FieldTerm): Variants {
       (event.data.labels?.some(accepts) ?? false),
     spellingsIn: (event) =>
       isNumber || term.type === 'equals' || event.hasCurrentRule(field)
-        ? event.values(field).filter((one) => one !== value && isSpelling(one))
+        ? [...event.values(field), ...otherValuesOfPairs(event, field, value.length)].filter(
+            (one) => one !== value && isSpelling(one),
+          )
         : [],
   };
+}
+
+/**
+ * What else an exact term of this length can match in a line's name=value pairs: a decoded value,
+ * or an unquoted one with the words after it. A spelling is counted only from the event in which
+ * it is found, so it must be found in the first event that it matches.
+ */
+function otherValuesOfPairs(event: SearchedEvent, field: string, length: number): readonly string[] {
+  const alias = aliasOf(field);
+  return (alias === undefined ? [field] : [field, alias])
+    .flatMap((name) => event.linesFor(name).flatMap((line) => findInLine(line, name)))
+    .flatMap(({ pair }) => pair ?? [])
+    .flatMap(({ value, isQuoted, text, start }) => [
+      ...readingsOf(value),
+      ...(isQuoted || length <= value.length ? [] : [text.slice(start, start + length)]),
+    ]);
 }
 
 /** The term as a phrase. Undefined if it does not look like text. */
