@@ -79,8 +79,9 @@ function baseOf(url: string, region: string, endpoint: string | undefined): stri
     throw usage('a bucket at AWS requires its region, such as eu-west-1');
   const { bucket, prefix } = location;
   const base = `${bucketUrl(bucket, region, endpoint)}/${prefix === '' ? '' : `${prefix}/`}`;
-  // A name that begins with "xn--" can be an invalid host name.
-  if (!URL.canParse(base)) throw usage('the name of the bucket is invalid');
+  // AWS reserves names that begin with "xn--", which only some versions of Node refuse as a host.
+  const isReserved = endpoint === undefined && bucket.startsWith('xn--');
+  if (isReserved || !URL.canParse(base)) throw usage('the name of the bucket is invalid');
   checkProxyFor([base]);
   return base;
 }
