@@ -150,6 +150,23 @@ it.each([0, 1, 2])('says that the totals rely on the index if step %i did', (ind
   expect(summarize(ALL_EVENTS, results, undefined, true, 0).text).toMatch(/relies on the log's index$/);
 });
 
+it.each(['verified', 'partial', 'incomplete'] as const)(
+  'keeps the caveats of a verified and a %s step, in either order',
+  (status) => {
+    const steps: ClientVerdict[] = [
+      { ...VERIFIED, notChecked: ['holds-and-extensions'] },
+      { ...VERIFIED, status, reliesOnIndex: 'completeness', notChecked: ['log-index'] },
+    ];
+    for (const order of [steps, steps.toReversed()]) {
+      let results: Results | undefined;
+      for (const verdict of order)
+        results = load(logOf(40), results, results ? 'older' : 'scan', { verdict });
+      expect(results!.verdict).toMatchObject({ status, reliesOnIndex: 'completeness' });
+      expect(results!.verdict.notChecked.toSorted()).toEqual(['holds-and-extensions', 'log-index']);
+    }
+  },
+);
+
 it.each(['asc', 'desc'] as const)(
   'keeps the first rows by time (%s) across the steps of a scan',
   async (sort) => {
@@ -179,7 +196,7 @@ it.each(['asc', 'desc'] as const)(
 it('keeps saying that an earlier page was not checked for holds', () => {
   const log = logOf(100);
   const verdict = withCaveats(VERIFIED, ['holds-and-extensions']);
-  expect(load(log, load(log, undefined, 'scan', { verdict }), 'older').verdict).toBe(verdict);
+  expect(load(log, load(log, undefined, 'scan', { verdict }), 'older').verdict).toEqual(verdict);
 });
 
 it.each([

@@ -15,6 +15,7 @@ import { type Match } from '../../core/search/verify/match.ts';
 import { mergeTallies, type Note, type Tally } from '../../core/search/notes/note.ts';
 import { TopByTime } from '../../core/search/time-order.ts';
 import { isCharted } from '../../core/search/time.ts';
+import { caveatsOf, withCaveats } from '../../core/verify/caveats.ts';
 import { type ClientVerdict } from '../../core/verify/checks.ts';
 import { BUCKETS_MAX, countTimes, mergeTimes } from './histogram/buckets.ts';
 import { type ProvenCount } from './comparison.ts';
@@ -95,10 +96,7 @@ export interface Results extends ProvenCount {
    * `to`.
    */
   readonly upTo: number;
-  /**
-   * The verdict of the first step that was not verified, or else of the latest that proves the
-   * least.
-   */
+  /** The verdict of the step that proves the least, with the caveats of all steps. */
   readonly verdict: ClientVerdict;
   /** Set if the node's figures cover only the latest events of the scope. */
   readonly recent?: Recent | undefined;
@@ -381,15 +379,19 @@ export function moveWindow(
   return { ...prepend(results, events, limits), skipped };
 }
 
-/** A later success never replaces a weaker verdict, nor hides what an earlier step relies on. */
-export function addVerdict(results: Results, verdict: ClientVerdict): Results {
-  if (isGap(results.verdict)) return results;
-  const { status, reliesOnIndex } = results.verdict;
-  const ignoresHolds = ({ notChecked }: ClientVerdict) => notChecked.includes('holds-and-extensions');
-  const dropsIndex = reliesOnIndex !== undefined && !verdict.reliesOnIndex;
-  const dropsHolds = ignoresHolds(results.verdict) && !ignoresHolds(verdict);
-  const isStronger = verdict.status === 'verified' && (dropsIndex || dropsHolds);
-  return isGap(verdict) || (status === 'verified' && !isStronger) ? { ...results, verdict } : results;
+/**
+ * A later success never replaces a weaker verdict. The rows of both steps stay on the page, so the
+ * caveats of both stay too.
+ */
+export function addVerdict(results: Results, later: ClientVerdict): Results {
+  const earlier = results.verdict;
+  const isReplaced = earlier.status === 'verified' || (isGap(later) && !isGap(earlier));
+  const [kept, other] = isReplaced ? [later, earlier] : [earlier, later];
+  const reliesOnIndex = kept.reliesOnIndex ?? other.reliesOnIndex;
+  // Only new codes are added, so that their details do not grow with the number of steps.
+  const notChecked = other.notChecked.filter((code) => !kept.notChecked.includes(code));
+  const verdict = withCaveats(kept, caveatsOf({ ...other, notChecked }));
+  return { ...results, verdict: { ...verdict, ...(reliesOnIndex && { reliesOnIndex }) } };
 }
 
 function mergeSorted(results: Results, events: readonly Match[], top: Top): Results {
