@@ -7,7 +7,7 @@ import { encodeHex } from '../../src/core/crypto/encoding.ts';
 import { eventJson } from '../../src/core/verify/logged-event.ts';
 import { COMPARISON_CAVEATS, type ExportComparison } from '../../src/core/verify/saved/exports/compare.ts';
 import { type ExportSource } from '../../src/core/verify/saved/exports/read-export.ts';
-import { formatNumber } from '../../src/web/console/format.ts';
+import { formatNumber } from '../../src/web/shared/format.ts';
 import {
   describeComparison,
   type ComparisonText,

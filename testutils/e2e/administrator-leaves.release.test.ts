@@ -8,7 +8,7 @@ import { repeat } from '../../src/core/base/sleep.ts';
 import { createClient } from '../../src/client/client.ts';
 import { nodeTransport } from '../../src/client/transport/transport-node.ts';
 import { parseViewerLink } from '../../src/client/viewer-token.ts';
-import { withToken } from '../../src/web/console/token-renewal.ts';
+import { withToken } from '../../src/web/viewer/token-renewal.ts';
 import { createHosts, type Hosts } from '../chaos/runbooks/hosts.ts';
 import { proceduresOf, type Step } from '../chaos/runbooks/parse-runbook.ts';
 import { withReceiver } from '../fixtures/feed-receiver.ts';

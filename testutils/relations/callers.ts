@@ -35,7 +35,7 @@ import { openVerifier, type VerifierOptions } from '../../src/core/verify/live/o
 import { openSnapshot } from '../../src/core/verify/snapshot-head.ts';
 import { trustKey, type TrustRoot } from '../../src/core/verify/trust.ts';
 import { type Caveat } from '../../src/core/verify/caveats.ts';
-import { continuesVisits } from '../../src/web/console/key-change/continuity.ts';
+import { continuesVisits } from '../../src/web/viewer/key-change/continuity.ts';
 import { filesOfLog } from '../fakes/memory-files.ts';
 import { memoryObjectStore } from '../fakes/memory-object-store.ts';
 import { signedTreeOf } from '../fixtures/log-source.ts';

@@ -10,7 +10,7 @@ import {
   notCheckedSection,
   page,
 } from '../../../src/web/report/html-page.ts';
-import { VERDICT_LABELS } from '../../../src/web/console/format.ts';
+import { VERDICT_LABELS } from '../../../src/web/shared/format.ts';
 import { describeCaveat } from '../../../src/client/display/describe-caveat.ts';
 
 export interface ReportOptions {

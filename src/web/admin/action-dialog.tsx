@@ -4,9 +4,9 @@ import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { type QedError } from '../../core/base/errors.ts';
 import { type SettingResponse } from '../../client/admin/setting-changes.ts';
 import { type ChangeResult } from '../../client/admin/submit.ts';
-import { ErrorNotice, Note, onSubmit } from '../console/components.tsx';
-import { formatNumber } from '../console/format.ts';
-import { asQedError } from '../console/hooks.tsx';
+import { ErrorNotice, Note, onSubmit } from '../shared/components.tsx';
+import { formatNumber } from '../shared/format.ts';
+import { asQedError } from '../shared/hooks.tsx';
 import { Problems, Untrusted } from './page.tsx';
 
 interface ActionDialogProps<Result> {

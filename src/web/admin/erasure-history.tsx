@@ -4,9 +4,9 @@ import { erasureProof } from '../../client/erasure/proof.ts';
 import { tenantOrAll } from '../../client/read-scope.ts';
 import { countVersions, erasureEvent } from '../../core/protocol/system-events/erasure.ts';
 import { tenantName } from '../../core/verify/live/session.ts';
-import { ErrorNotice, saveAs } from '../console/components.tsx';
-import { formatCount } from '../console/format.ts';
-import { useCounter, useQuery } from '../console/hooks.tsx';
+import { ErrorNotice, saveAs } from '../shared/components.tsx';
+import { formatCount } from '../shared/format.ts';
+import { useCounter, useQuery } from '../shared/hooks.tsx';
 import { useAdmin, type Admin } from './context.tsx';
 import { History, useLogged, Verified } from './page.tsx';
 

@@ -6,9 +6,9 @@ import { type NearMisses } from '../../client/erasure/near-misses.ts';
 import { describeMentions, type TenantMentions } from '../../client/erasure/tenant-mentions.ts';
 import { type ValueCounts } from '../../client/search/api.ts';
 import { type Match } from '../../core/search/verify/match.ts';
-import { Facts, Note } from '../console/components.tsx';
-import { Content } from '../console/content.tsx';
-import { formatCount, formatNumber } from '../console/format.ts';
+import { Facts, Note } from '../shared/components.tsx';
+import { Content } from '../shared/content.tsx';
+import { formatCount, formatNumber } from '../shared/format.ts';
 import { Time, Untrusted } from './page.tsx';
 
 const VALUES_MAX = 20;

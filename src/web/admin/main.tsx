@@ -1,10 +1,10 @@
 // The administration pages, served at /admin. They are a document of their own, so that viewers do
 // not download them and no site can frame them. The URL selects a page and a tenant, nothing more.
 import { render } from 'preact';
-import { ErrorNotice } from '../console/components.tsx';
+import { ErrorNotice } from '../shared/components.tsx';
 import { type LogConnection } from '../console/connect.tsx';
 import { EventsPage } from '../console/events-page.tsx';
-import { parseRoute, useQuery } from '../console/hooks.tsx';
+import { parseRoute, useQuery } from '../shared/hooks.tsx';
 import { Shell, start, type ShellState } from '../console/shell.tsx';
 import { SignIn } from '../console/sign-in.tsx';
 import { AdminContext, linkTo, openAdmin } from './context.tsx';

@@ -5,10 +5,10 @@ import { hasCode, type QedError } from '../../core/base/errors.ts';
 import { type Verdict } from '../../core/base/verdict.ts';
 import { revealControls } from '../../client/display/reveal-controls.ts';
 import { type Scope } from '../../core/protocol/system-events/log-view.ts';
-import { ErrorNotice, needsKey, Note } from '../console/components.tsx';
-import { formatNumber, sentence, VERDICT_LABELS, VERDICT_TONES } from '../console/format.ts';
-import { useCounter, useQuery } from '../console/hooks.tsx';
-import { formatInstant } from '../explorer/time.ts';
+import { ErrorNotice, needsKey, Note } from '../shared/components.tsx';
+import { formatNumber, sentence, VERDICT_LABELS, VERDICT_TONES } from '../shared/format.ts';
+import { useCounter, useQuery } from '../shared/hooks.tsx';
+import { formatInstant } from '../shared/time.ts';
 import { useAdmin } from './context.tsx';
 
 const HISTORY_ROWS = 20;

@@ -7,9 +7,9 @@ import { previewRules } from '../../server/administration/label-rules/preview.ts
 import { type LabelRule } from '../../core/protocol/label-rules/rule.ts';
 import { hasDateRule } from '../../core/search/event.ts';
 import { UndatedCounter } from '../../core/search/undated.ts';
-import { ErrorNotice } from '../console/components.tsx';
-import { formatCount } from '../console/format.ts';
-import { useQuery } from '../console/hooks.tsx';
+import { ErrorNotice } from '../shared/components.tsx';
+import { formatCount } from '../shared/format.ts';
+import { useQuery } from '../shared/hooks.tsx';
 import { useAdmin, type Admin } from './context.tsx';
 import { Table, Untrusted, useLogged } from './page.tsx';
 

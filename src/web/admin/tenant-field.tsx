@@ -1,8 +1,8 @@
 // Choosing a tenant. Tenants need no registration, so any name is valid, even a misspelled one.
 import { useId, useState } from 'preact/hooks';
 import { type LabelReader } from '../../client/find.ts';
-import { fieldOf, Note, onSubmit } from '../console/components.tsx';
-import { useQuery } from '../console/hooks.tsx';
+import { fieldOf, Note, onSubmit } from '../shared/components.tsx';
+import { useQuery } from '../shared/hooks.tsx';
 import { linkTo, useAdmin } from './context.tsx';
 import { Untrusted } from './page.tsx';
 

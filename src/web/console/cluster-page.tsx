@@ -7,11 +7,11 @@ import type { Finding } from '../../server/api/status/diagnose-agents.ts';
 import type { Diagnosis } from '../../server/api/status/diagnose.ts';
 import { formatDisk, formatHealth, formatKind, formatState } from '../../server/api/status/format.ts';
 import { revealControls } from '../../client/display/reveal-controls.ts';
-import { formatInstant } from '../explorer/time.ts';
-import { ErrorNotice, Facts, needsKey, Note, Table } from './components.tsx';
+import { formatInstant } from '../shared/time.ts';
+import { ErrorNotice, Facts, needsKey, Note, Table } from '../shared/components.tsx';
 import { fetchClusterStatus } from './connect.tsx';
-import { formatCount, formatNumber } from './format.ts';
-import { asQedError } from './hooks.tsx';
+import { formatCount, formatNumber } from '../shared/format.ts';
+import { asQedError } from '../shared/hooks.tsx';
 
 const POLL_MS = 3_000;
 

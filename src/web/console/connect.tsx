@@ -5,7 +5,7 @@ import { type Evidence } from '../../core/verify/evidence/evidence.ts';
 import { createReadClient, openSession, type ClientOptions } from '../../client/client.ts';
 import { get } from '../../core/verify/live/caller.ts';
 import type { Diagnosis } from '../../server/api/status/diagnose.ts';
-import { chooseKey, createHeadStore, type BrowserStorage } from './trust.ts';
+import { chooseKey, createHeadStore, type BrowserStorage } from '../shared/trust.ts';
 import { fetchProxySession, watchProxySession, type ProxySession } from './proxy-session.tsx';
 import { createJobRunner } from '../explorer/worker/worker.tsx';
 

@@ -1,6 +1,6 @@
 // Shows how to send the first event.
 import { useState } from 'preact/hooks';
-import { Tabs } from './components.tsx';
+import { Tabs } from '../shared/components.tsx';
 import { BASE } from './connect.tsx';
 import { Copyable } from './copyable.tsx';
 

@@ -2,10 +2,10 @@
 import { QedError } from '../../core/base/errors.ts';
 import { type SnapshotFound } from '../../client/proof-requests.ts';
 import { equalBytes } from '../../core/crypto/encoding.ts';
-import { ErrorNotice } from './components.tsx';
+import { ErrorNotice } from '../shared/components.tsx';
 import { type LogConnection } from './connect.tsx';
-import { formatCount, formatAgo } from './format.ts';
-import { useNow, useQuery } from './hooks.tsx';
+import { formatCount, formatAgo } from '../shared/format.ts';
+import { useNow, useQuery } from '../shared/hooks.tsx';
 import { loadAlgorithms } from '../../core/crypto/policy.ts';
 import { readPublished, type CosignatureStatus } from './cosignatures.ts';
 

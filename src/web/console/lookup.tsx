@@ -8,12 +8,12 @@ import { DIGEST_BYTES, portableHash } from '../../core/crypto/hash.ts';
 import { QedError } from '../../core/base/errors.ts';
 import { checkLookupPayload } from '../../core/protocol/tenant.ts';
 import { withIndexNote } from '../../core/verify/index-reliance.ts';
-import { Content } from './content.tsx';
-import { useQuery } from './hooks.tsx';
-import { Checks, Note, saveAs, ErrorNotice, Tabs, fieldOf, onSubmit } from './components.tsx';
-import { INCOMPLETE } from './format.ts';
+import { Content } from '../shared/content.tsx';
+import { useQuery } from '../shared/hooks.tsx';
+import { Checks, Note, saveAs, ErrorNotice, Tabs, fieldOf, onSubmit } from '../shared/components.tsx';
+import { INCOMPLETE } from '../shared/format.ts';
 import { type ReadClient } from '../../client/client.ts';
-import { describeLogged } from '../explorer/time.ts';
+import { describeLogged } from '../shared/time.ts';
 
 const HINTS = {
   Event: 'The exact text, such as: alice pays bob 10',

@@ -1,11 +1,11 @@
 // The web console, served at /: the explorer and the other pages that only read, or the viewer.
 import { render } from 'preact';
 import { ClusterPage } from './cluster-page.tsx';
-import { parseRoute } from './hooks.tsx';
+import { parseRoute } from '../shared/hooks.tsx';
 import { EventsPage } from './events-page.tsx';
 import { LookUp } from './lookup.tsx';
 import { Shell, start, takeApiKey } from './shell.tsx';
-import { takeViewerLink, UnusableLink, Viewer } from './viewer.tsx';
+import { takeViewerLink, UnusableLink, Viewer } from '../viewer/viewer.tsx';
 
 function Console() {
   const { page, query } = parseRoute(location.hash);

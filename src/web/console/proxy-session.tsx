@@ -3,7 +3,7 @@
 import { decodeJson } from '../../core/crypto/encoding.ts';
 import { fieldsOf } from '../../core/base/json.ts';
 import { fetchTransport, type Transport } from '../../client/transport/transport.ts';
-import { sentence } from './format.ts';
+import { sentence } from '../shared/format.ts';
 
 export type ProxySession =
   | { readonly state: 'active'; readonly name: string }

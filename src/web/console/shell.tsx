@@ -3,14 +3,14 @@
 import { type ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { connect, type LogConnection, type Findings, storage } from './connect.tsx';
-import { parseRoute, useCounter, useQuery } from './hooks.tsx';
+import { parseRoute, useCounter, useQuery } from '../shared/hooks.tsx';
 import { SessionNotice, type ProxySession } from './proxy-session.tsx';
 import { SignIn } from './sign-in.tsx';
-import { Note, ErrorNotice, FindingNotes } from './components.tsx';
-import { pinKey, type PinnedKey, clearTrust } from './trust.ts';
+import { Note, ErrorNotice, FindingNotes } from '../shared/components.tsx';
+import { pinKey, type PinnedKey, clearTrust } from '../shared/trust.ts';
 import { TrustPage } from './trust-page.tsx';
 import { serveJobs } from '../explorer/worker/worker.tsx';
-import { formatInstant } from '../explorer/time.ts';
+import { formatInstant } from '../shared/time.ts';
 import { formatVkey } from '../../core/crypto/vkey.ts';
 
 const API_KEY = 'qed.api-key';

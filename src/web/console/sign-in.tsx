@@ -1,5 +1,5 @@
 // The prompt for an API key.
-import { fieldOf, onSubmit } from './components.tsx';
+import { fieldOf, onSubmit } from '../shared/components.tsx';
 
 interface SignInProps {
   /** Why the current key is not enough. */

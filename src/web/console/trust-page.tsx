@@ -3,10 +3,10 @@ import { useState } from 'preact/hooks';
 import { type QedError } from '../../core/base/errors.ts';
 import { formatVkey } from '../../core/crypto/vkey.ts';
 import { type LogConnection } from './connect.tsx';
-import { asQedError } from './hooks.tsx';
-import { fieldOf, ErrorNotice, onSubmit } from './components.tsx';
-import { parseTrustInput, type PinnedKey } from './trust.ts';
-import { formatInstant } from '../explorer/time.ts';
+import { asQedError } from '../shared/hooks.tsx';
+import { fieldOf, ErrorNotice, onSubmit } from '../shared/components.tsx';
+import { parseTrustInput, type PinnedKey } from '../shared/trust.ts';
+import { formatInstant } from '../shared/time.ts';
 
 interface Props {
   readonly log: LogConnection;

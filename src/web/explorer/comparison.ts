@@ -5,7 +5,7 @@ import { QedError } from '../../core/base/errors.ts';
 import { type QuickStatus, type SearchStatus } from '../../client/search/api.ts';
 import { type Match } from '../../core/search/verify/match.ts';
 import { byTime, type Timed } from '../../core/search/time-order.ts';
-import { formatCount, formatNumber } from '../console/format.ts';
+import { formatCount, formatNumber } from '../shared/format.ts';
 
 /** What one page of the node asserts: no readable event matches in its range, except its rows. */
 export interface Claim {

@@ -8,7 +8,7 @@ import { type Highlighter } from '../../client/display/message.ts';
 import { type QuickStats } from '../../client/search/api.ts';
 import { type ViewerExport } from '../../client/viewer/messages.ts';
 import { type StatsRequest } from './quick.ts';
-import { type Names } from './names/names.ts';
+import { type Names } from '../viewer/names/names.ts';
 import { type JobControl, type RunJob } from './worker/jobs.ts';
 
 export interface ExplorerState extends View {

@@ -1,10 +1,10 @@
 // Popovers, and the explorer's menus: tenant and time range.
 import { type ComponentChildren } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { fieldOf, onSubmit } from '../console/components.tsx';
-import { useQuery } from '../console/hooks.tsx';
+import { fieldOf, onSubmit } from '../shared/components.tsx';
+import { useQuery } from '../shared/hooks.tsx';
 import { type Scope } from './query.ts';
-import { describeRange, formatTimestamp, parseRangeEnd, parseTimestamp, zoneName } from './time.ts';
+import { describeRange, formatTimestamp, parseRangeEnd, parseTimestamp, zoneName } from '../shared/time.ts';
 import { useExplorer } from './context.tsx';
 
 const ARROW_STEPS: Partial<Record<string, number>> = { ArrowDown: 1, ArrowUp: -1 };

@@ -4,14 +4,14 @@ import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { omitUndefined } from '../../core/base/options.ts';
 import { type FieldSummary } from '../../client/display/columns.ts';
 import { revealControls } from '../../client/display/reveal-controls.ts';
-import { Named, useSuggestions } from './names/named.tsx';
+import { Named, useSuggestions } from '../viewer/names/named.tsx';
 import { completions, lastWord } from './query-text.ts';
 import { type QueryError } from '../../core/search/parse.ts';
-import { sentence } from '../console/format.ts';
-import { Facts } from '../console/components.tsx';
+import { sentence } from '../shared/format.ts';
+import { Facts } from '../shared/components.tsx';
 import { sleep } from '../../core/base/sleep.ts';
 import { useExplorer } from './context.tsx';
-import { useQuery } from '../console/hooks.tsx';
+import { useQuery } from '../shared/hooks.tsx';
 
 const DEBOUNCE_MS = 120;
 const SYNTAX = {

@@ -3,7 +3,7 @@
 import { QedError } from '../../core/base/errors.ts';
 import { defaultColumns } from '../../client/display/columns.ts';
 import { type ClientVerdict } from '../../core/verify/checks.ts';
-import { sentence } from '../console/format.ts';
+import { sentence } from '../shared/format.ts';
 import { claimOf, compareCounts, contradicts, rejectOmission, type Remark } from './comparison.ts';
 import { searchOptionsOf, type ExplorerQuery } from './query.ts';
 import {

@@ -1,9 +1,9 @@
 // Shown when the log ends before a state that was verified earlier. A lagging node or a restored
 // backup looks the same as a removal, so the page offers evidence, and accuses nobody.
 import { createReadClient } from '../../client/client.ts';
-import { saveAs } from '../console/components.tsx';
+import { saveAs } from '../shared/components.tsx';
 import { type LogConnection } from '../console/connect.tsx';
-import { useQuery } from '../console/hooks.tsx';
+import { useQuery } from '../shared/hooks.tsx';
 import { type Exploration } from './exploration.tsx';
 import { ComparisonExport } from './export/comparison-export.tsx';
 

@@ -1,7 +1,7 @@
 // Connects a search to the page: the page sends it each new head, and renders each new state.
 import { useEffect, useMemo } from 'preact/hooks';
 import { type SnapshotFound } from '../../client/proof-requests.ts';
-import { useCounter, useRetry } from '../console/hooks.tsx';
+import { useCounter, useRetry } from '../shared/hooks.tsx';
 import { type ExplorerQuery } from './query.ts';
 import { SearchRun } from './search-run.ts';
 import { type RunJob } from './worker/jobs.ts';

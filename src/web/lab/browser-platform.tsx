@@ -7,7 +7,7 @@ import { openMemoryStore } from '../../server/storage/memory.ts';
 import type { Store, Write } from '../../server/storage/store.ts';
 import { NONCE_BYTES } from './relay-client.ts';
 import type { RelayConnection, RelayConnectionOptions } from './tab-member.ts';
-import { createWorker } from '../console/start-worker.tsx';
+import { createWorker } from '../shared/start-worker.tsx';
 
 export function randomBytes(length: number): Uint8Array {
   return crypto.getRandomValues(new Uint8Array(length));

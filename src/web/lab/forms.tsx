@@ -1,8 +1,8 @@
 // The add form and the event list of a member.
 import { useState } from 'preact/hooks';
-import { asQedError } from '../console/hooks.tsx';
-import { fieldOf, onSubmit } from '../console/components.tsx';
-import { sentence } from '../console/format.ts';
+import { asQedError } from '../shared/hooks.tsx';
+import { fieldOf, onSubmit } from '../shared/components.tsx';
+import { sentence } from '../shared/format.ts';
 import { type EventView } from './recent-events.ts';
 
 export function AddForm({ add }: { readonly add: (key: string, value: string) => Promise<number> }) {

@@ -2,9 +2,9 @@
 import { useEffect, useState } from 'preact/hooks';
 import { encodeHex } from '../../core/crypto/encoding.ts';
 import { QedError } from '../../core/base/errors.ts';
-import { asQedError, useCounter } from '../console/hooks.tsx';
-import { Note, ErrorNotice, Facts, Table } from '../console/components.tsx';
-import { formatCount } from '../console/format.ts';
+import { asQedError, useCounter } from '../shared/hooks.tsx';
+import { Note, ErrorNotice, Facts, Table } from '../shared/components.tsx';
+import { formatCount } from '../shared/format.ts';
 import { addressOf, MEMBERS_MAX } from './routing.ts';
 import { connectRelay, openBrowserStore, randomBytes, createWorkerClock } from './browser-platform.tsx';
 import { AddForm, Events } from './forms.tsx';

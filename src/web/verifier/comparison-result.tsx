@@ -1,9 +1,9 @@
 // The result of comparing exports: one sentence, the events that it is about, and then the files.
 import { useMemo, useState } from 'preact/hooks';
 import { type ExportComparison } from '../../core/verify/saved/exports/compare.ts';
-import { Facts, Note, saveAs } from '../console/components.tsx';
-import { formatCount, qualifyTitle, sentence, VERDICT_TONES } from '../console/format.ts';
-import { useCounter, useQuery } from '../console/hooks.tsx';
+import { Facts, Note, saveAs } from '../shared/components.tsx';
+import { formatCount, qualifyTitle, sentence, VERDICT_TONES } from '../shared/format.ts';
+import { useCounter, useQuery } from '../shared/hooks.tsx';
 import { describeComparison, type EventSection } from './comparison/describe.ts';
 import { comparisonReport } from './comparison/report.ts';
 import { EventPages } from './event-list.tsx';

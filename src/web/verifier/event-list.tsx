@@ -6,12 +6,12 @@ import { revealControls } from '../../client/display/reveal-controls.ts';
 import { KIND } from '../../core/protocol/entry-kinds.ts';
 import { type LoggedEvent } from '../../core/verify/logged-event.ts';
 import { firstBatch } from '../../core/verify/saved/exports/differences.ts';
-import { fieldOf, onSubmit } from '../console/components.tsx';
-import { Content } from '../console/content.tsx';
-import { formatNumber, sentence } from '../console/format.ts';
-import { useQuery } from '../console/hooks.tsx';
-import { activityOf, inWords, labelOf, type Activity } from '../explorer/trail/activity.ts';
-import { formatChange } from '../explorer/trail/changes.ts';
+import { fieldOf, onSubmit } from '../shared/components.tsx';
+import { Content } from '../shared/content.tsx';
+import { formatNumber, sentence } from '../shared/format.ts';
+import { useQuery } from '../shared/hooks.tsx';
+import { activityOf, inWords, labelOf, type Activity } from '../shared/activity/activity.ts';
+import { formatChange } from '../shared/activity/changes.ts';
 import { type EventSection } from './comparison/describe.ts';
 import { eventTable } from './event-table.ts';
 

@@ -3,12 +3,12 @@ import { KIND, kindName } from '../../core/protocol/entry-kinds.ts';
 import { erasureEvent } from '../../core/protocol/system-events/erasure.ts';
 import { SearchedEvent } from '../../core/search/event.ts';
 import { type LoggedEvent } from '../../core/verify/logged-event.ts';
-import { formatNumber } from '../console/format.ts';
+import { formatNumber } from '../shared/format.ts';
 import { defaultColumns, payloadFields, textOf, titleOf } from '../../client/display/columns.ts';
 import { formatJson } from '../explorer/detail/payload-tokens.ts';
 import { revealControls } from '../../client/display/reveal-controls.ts';
 import { messageOf } from '../../client/display/message.ts';
-import { formatInstant } from '../explorer/time.ts';
+import { formatInstant } from '../shared/time.ts';
 
 const CELL_CHARS = 300;
 const PAYLOAD_CHARS = 2_000;

@@ -2,7 +2,7 @@
 import { useLayoutEffect } from 'preact/hooks';
 import { revealControls } from '../../client/display/reveal-controls.ts';
 import { needsQuorum } from '../../core/verify/checks.ts';
-import { sentence } from '../console/format.ts';
+import { sentence } from '../shared/format.ts';
 import { type EnteredKeys } from './inputs.ts';
 
 interface KeyFieldsProps {

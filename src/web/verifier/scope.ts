@@ -5,8 +5,8 @@ import { describePeriod } from '../../core/verify/queries/period.ts';
 import { type FileContent } from '../../core/verify/saved/file.ts';
 import { type FileRequest } from '../../client/verify-file.ts';
 import { encodeHex } from '../../core/crypto/encoding.ts';
-import { formatNumber } from '../console/format.ts';
-import { formatInstant } from '../explorer/time.ts';
+import { formatNumber } from '../shared/format.ts';
+import { formatInstant } from '../shared/time.ts';
 import { revealControls } from '../../client/display/reveal-controls.ts';
 
 export type Fact = readonly [name: string, value: string];

@@ -11,8 +11,8 @@ import { describePeriod } from '../../core/verify/queries/period.ts';
 import { type CheckedFile, type FileContent } from '../../core/verify/saved/file.ts';
 import { type ProofFile } from '../../core/verify/saved/format.ts';
 import { type TrustRoot } from '../../core/verify/trust.ts';
-import { sentence, formatCount, formatNumber, qualifyTitle, VERDICT_LABELS } from '../console/format.ts';
-import { formatInstant, describeLogged } from '../explorer/time.ts';
+import { sentence, formatCount, formatNumber, qualifyTitle, VERDICT_LABELS } from '../shared/format.ts';
+import { formatInstant, describeLogged } from '../shared/time.ts';
 import { scopeOf, type Fact } from './scope.ts';
 
 interface Summary {

@@ -1,7 +1,7 @@
 // Text descriptions of trace events, for screen readers and the event list.
 import { type SentType } from '../../server/consensus/raft/message.ts';
 import { type MessageEvent, type StateEvent, type TraceEvent } from '../../server/consensus/trace/format.ts';
-import { formatCount } from '../console/format.ts';
+import { formatCount } from '../shared/format.ts';
 import { type ClusterView, type NodeView } from './cluster-view.ts';
 
 const MESSAGES: Readonly<Record<SentType, (m: MessageEvent) => string>> = {

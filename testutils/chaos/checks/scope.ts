@@ -31,7 +31,7 @@ export const SECURITY_CODE = [
   'src/core/trees/hyper/multiproof.ts',
   'src/core/trees/hyper/verify.ts',
   'src/core/verify',
-  'src/web/console/key-change/continuity.ts',
+  'src/web/viewer/key-change/continuity.ts',
 ];
 
 export const readSource = (file: string): string => readFileSync(join(ROOT, file), 'utf8');

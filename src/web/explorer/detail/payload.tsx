@@ -2,10 +2,10 @@
 import { useMemo } from 'preact/hooks';
 import { type LoggedEvent } from '../../../core/verify/logged-event.ts';
 import { encodeHex } from '../../../core/crypto/encoding.ts';
-import { ErrorNotice, Facts } from '../../console/components.tsx';
-import { formatCount, formatNumber } from '../../console/format.ts';
-import { useQuery } from '../../console/hooks.tsx';
-import { formatInstant } from '../time.ts';
+import { ErrorNotice, Facts } from '../../shared/components.tsx';
+import { formatCount, formatNumber } from '../../shared/format.ts';
+import { useQuery } from '../../shared/hooks.tsx';
+import { formatInstant } from '../../shared/time.ts';
 import { findRetention } from './event-proof.ts';
 import { formatJson } from './payload-tokens.ts';
 import { Marked } from '../fields/value.tsx';

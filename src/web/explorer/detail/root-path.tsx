@@ -1,6 +1,6 @@
 // Draws the path in the history tree from an event to the signed root.
 import { inclusionSpans } from '../../../core/trees/history/position.ts';
-import { formatCount, formatNumber } from '../../console/format.ts';
+import { formatCount, formatNumber } from '../../shared/format.ts';
 
 const START = 24;
 const END = 376;

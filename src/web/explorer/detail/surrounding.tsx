@@ -2,12 +2,12 @@
 import { type ComponentType } from 'preact';
 import { tenantOrAll } from '../../../client/read-scope.ts';
 import { type Match } from '../../../core/search/verify/match.ts';
-import { ErrorNotice } from '../../console/components.tsx';
-import { useQuery } from '../../console/hooks.tsx';
+import { ErrorNotice } from '../../shared/components.tsx';
+import { useQuery } from '../../shared/hooks.tsx';
 import { textOf } from '../../../client/display/columns.ts';
 import { MessageLine } from '../fields/message-line.tsx';
 import { describeScope } from '../query.ts';
-import { formatTimestamp } from '../time.ts';
+import { formatTimestamp } from '../../shared/time.ts';
 import { Marked } from '../fields/value.tsx';
 import { useExplorer } from '../context.tsx';
 

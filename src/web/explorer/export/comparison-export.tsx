@@ -3,10 +3,10 @@
 // The page's own client refuses a log that does not extend what the browser remembers. This export
 // therefore starts without that memory, and leaves it unchanged, so the alarm stays.
 import { createReadClient } from '../../../client/client.ts';
-import { ErrorNotice, KeepEvidenceLink, saveAs } from '../../console/components.tsx';
-import { formatCount } from '../../console/format.ts';
-import { useCounter, useQuery } from '../../console/hooks.tsx';
-import { createTemporaryHeadStore } from '../../console/trust.ts';
+import { ErrorNotice, KeepEvidenceLink, saveAs } from '../../shared/components.tsx';
+import { formatCount } from '../../shared/format.ts';
+import { useCounter, useQuery } from '../../shared/hooks.tsx';
+import { createTemporaryHeadStore } from '../../shared/trust.ts';
 import { useExplorer } from '../context.tsx';
 import { type Exploration } from '../exploration.tsx';
 import { type ExplorerQuery } from '../query.ts';

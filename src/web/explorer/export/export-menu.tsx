@@ -1,13 +1,13 @@
 // Exports the current query. An incomplete file is saved only after a confirmation.
 import { useState } from 'preact/hooks';
 import { formatVkey } from '../../../core/crypto/vkey.ts';
-import { ErrorNotice, KeepEvidenceLink, Note, saveAs } from '../../console/components.tsx';
-import { downloadName } from '../../console/download-name.ts';
-import { sentence, formatCount } from '../../console/format.ts';
-import { useQuery } from '../../console/hooks.tsx';
+import { ErrorNotice, KeepEvidenceLink, Note, saveAs } from '../../shared/components.tsx';
+import { downloadName } from '../../shared/download-name.ts';
+import { sentence, formatCount } from '../../shared/format.ts';
+import { useQuery } from '../../shared/hooks.tsx';
 import { gapsOf, widenedPeriod, type ExportFile } from './exports.ts';
 import { trailCsv } from './trail-csv.ts';
-import { formatLocal } from '../trail/periods.ts';
+import { formatLocal } from '../../viewer/trail/periods.ts';
 import { type Progress } from '../worker/jobs.ts';
 import { filterOf, type ExplorerQuery } from '../query.ts';
 import { isGap } from '../results.ts';

@@ -8,7 +8,7 @@ import { proveEvent } from '../detail/event-proof.ts';
 import { parseView } from '../query.ts';
 import { exportCsv, exportVerifiable, widenedPeriod } from './exports.ts';
 import { readTrailRows, trailCsv } from './trail-csv.ts';
-import { Names } from '../names/names.ts';
+import { Names } from '../../viewer/names/names.ts';
 import { IDS_MAX, type Question } from '../../../client/viewer/messages.ts';
 import { readable } from '../../../../testutils/reference/compact.ts';
 

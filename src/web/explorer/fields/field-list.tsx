@@ -1,6 +1,6 @@
 // The fields of the scope. Each can become a column, and expands to its top values.
 import { useState } from 'preact/hooks';
-import { formatNumber } from '../../console/format.ts';
+import { formatNumber } from '../../shared/format.ts';
 import { type FieldSummary } from '../../../client/display/columns.ts';
 import { useExplorer } from '../context.tsx';
 import { revealControls } from '../../../client/display/reveal-controls.ts';

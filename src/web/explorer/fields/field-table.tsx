@@ -2,12 +2,12 @@
 import { useMemo } from 'preact/hooks';
 import { KIND } from '../../../core/protocol/entry-kinds.ts';
 import { lacksLabels } from '../../../core/protocol/proofs/payloads.ts';
-import { MISSING } from '../../console/content.tsx';
+import { MISSING } from '../../shared/content.tsx';
 import { cellFields, isUnknown, titleOf, widthOf } from '../../../client/display/columns.ts';
 import { useExplorer } from '../context.tsx';
 import { revealControls } from '../../../client/display/reveal-controls.ts';
 import { OpenButton, Table, type CellsProps, type TableProps } from '../table.tsx';
-import { formatTimestamp } from '../time.ts';
+import { formatTimestamp } from '../../shared/time.ts';
 import { MessageLine } from './message-line.tsx';
 import { Value } from './value.tsx';
 

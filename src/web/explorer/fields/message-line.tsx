@@ -2,7 +2,7 @@
 import { useMemo } from 'preact/hooks';
 import { KIND } from '../../../core/protocol/entry-kinds.ts';
 import { type LoggedEvent } from '../../../core/verify/logged-event.ts';
-import { Content } from '../../console/content.tsx';
+import { Content } from '../../shared/content.tsx';
 import { payloadFields } from '../../../client/display/columns.ts';
 import { revealControls } from '../../../client/display/reveal-controls.ts';
 import { isProse, messageOf, pairOf, type Field } from '../../../client/display/message.ts';

@@ -1,9 +1,9 @@
 // The most frequent values of one field among all matches. The node counts them first, and the
 // complete search replaces its figures. If neither has, the loaded rows are a sample.
 import { useMemo, useState } from 'preact/hooks';
-import { ErrorNotice } from '../../console/components.tsx';
-import { formatCount, formatNumber } from '../../console/format.ts';
-import { useQuery } from '../../console/hooks.tsx';
+import { ErrorNotice } from '../../shared/components.tsx';
+import { formatCount, formatNumber } from '../../shared/format.ts';
+import { useQuery } from '../../shared/hooks.tsx';
 import { lacksField, SAMPLE_ROWS, TOP_VALUES, type FieldSummary } from '../../../client/display/columns.ts';
 import { useExplorer } from '../context.tsx';
 import { searchOptionsOf } from '../query.ts';

@@ -2,7 +2,7 @@
 import { type TimeCounts } from '../../../client/search/api.ts';
 import { bucketWidth, Histogram } from '../../../core/search/folds.ts';
 import { type ExplorerQuery } from '../query.ts';
-import { UNITS } from '../../console/format.ts';
+import { UNITS } from '../../shared/format.ts';
 
 export interface Bucket {
   /** Inclusive bounds, in Unix milliseconds. */

@@ -1,7 +1,7 @@
 // The events of a query over time. Dragging, or the arrow keys and Enter, zoom into a range.
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { formatCount, formatNumber } from '../../console/format.ts';
-import { formatInstant, formatTimestamp } from '../time.ts';
+import { formatCount, formatNumber } from '../../shared/format.ts';
+import { formatInstant, formatTimestamp } from '../../shared/time.ts';
 import { SAMPLE_ROWS } from '../../../client/display/columns.ts';
 import { isUndated } from '../../../client/display/undated.ts';
 import { barsOf, describeStep } from './buckets.ts';

@@ -10,7 +10,7 @@ import { type SignedSnapshotJson } from '../../../core/protocol/proofs/proof.ts'
 import { type Evidence } from '../../../core/verify/evidence/evidence.ts';
 import { jobRunnerOf, type JobControl, type JobName, type Progress, type RunJob } from './jobs.ts';
 import { connectPort } from './rpc.ts';
-import { createWorker } from '../../console/start-worker.tsx';
+import { createWorker } from '../../shared/start-worker.tsx';
 
 type PageOptions = ClientOptions & { readonly headStore: HeadStore };
 type PlainOptions = Pick<ClientOptions, 'endpoints' | 'apiKey' | 'trust'>;

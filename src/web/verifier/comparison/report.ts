@@ -2,7 +2,7 @@
 // to repeat the comparison from the files and the keys.
 import { shellQuote } from '../../../core/crypto/shell-quote.ts';
 import { type ExportComparison } from '../../../core/verify/saved/exports/compare.ts';
-import { formatNumber, qualifyTitle, VERDICT_LABELS } from '../../console/format.ts';
+import { formatNumber, qualifyTitle, VERDICT_LABELS } from '../../shared/format.ts';
 import { dateOf } from '../../../client/display/date-of.ts';
 import { eventsSection } from '../../report/html-events.ts';
 import { escape, factsSection, notCheckedSection, PAGE_END, pageStart } from '../../report/html-page.ts';

@@ -1,5 +1,5 @@
 // Absolute times, in UTC or in the browser's time zone.
-import { formatNumber } from '../console/format.ts';
+import { formatNumber } from './format.ts';
 
 export const DAY_MS = 86_400_000;
 

@@ -2,9 +2,9 @@
 //
 // Lifetimes can differ, so an expired event proves nothing about older ones. The line speaks only
 // for rows that were loaded and verified, and an expired event above a kept one keeps its row.
-import { formatCount } from '../../console/format.ts';
-import { type ExplorerQuery } from '../query.ts';
-import { isGap, type Results } from '../results.ts';
+import { formatCount } from '../../shared/format.ts';
+import { type ExplorerQuery } from '../../explorer/query.ts';
+import { isGap, type Results } from '../../explorer/results.ts';
 
 /** Loading stops after this many hidden rows, which would otherwise evict the visible ones. */
 export const HIDDEN_MAX = 2_000;

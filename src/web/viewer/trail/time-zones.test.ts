@@ -1,6 +1,6 @@
 // Local days and times as ranges, around every change of offset in every time zone.
-import { DAY_MS, parseRangeEnd, parseTimestamp } from './time.ts';
-import { dayOf, periodOfDays } from './trail/periods.ts';
+import { DAY_MS, parseRangeEnd, parseTimestamp } from '../../shared/time.ts';
+import { dayOf, periodOfDays } from './periods.ts';
 
 const SAMPLE_MS = 7 * DAY_MS;
 const zoneBefore = process.env['TZ'];

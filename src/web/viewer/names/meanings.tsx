@@ -2,8 +2,8 @@
 // covers the query with exactly these, and never that no one else has such a name.
 import { useState } from 'preact/hooks';
 import { revealControls } from '../../../client/display/reveal-controls.ts';
-import { formatNumber } from '../../console/format.ts';
-import { useExplorer } from '../context.tsx';
+import { formatNumber } from '../../shared/format.ts';
+import { useExplorer } from '../../explorer/context.tsx';
 import { type Meaning } from './name-search.ts';
 import { Named } from './named.tsx';
 

@@ -7,7 +7,7 @@ import { deadline, type VerifierSession } from '../../../core/verify/live/sessio
 import { ONE_KEY, relateByProof } from '../../../core/verify/relate.ts';
 import { headOf, openSnapshot } from '../../../core/verify/snapshot-head.ts';
 import { parseTrust } from '../../../core/verify/trust.ts';
-import { type EarlierVisit } from '../trust.ts';
+import { type EarlierVisit } from '../../shared/trust.ts';
 
 /**
  * True if the log extends the head of every visit. Rejects if a head is invalid, or a proof is

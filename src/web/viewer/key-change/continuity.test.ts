@@ -4,7 +4,7 @@ import { openSession } from '../../../client/client.ts';
 import { decodeJson } from '../../../core/crypto/encoding.ts';
 import { type LogCaller } from '../../../core/verify/live/caller.ts';
 import { continuesVisits } from './continuity.ts';
-import { createTemporaryHeadStore } from '../trust.ts';
+import { createTemporaryHeadStore } from '../../shared/trust.ts';
 
 /** A log with one event for each letter. All keys have the same name. */
 const logOf = (letters: string, seed: number) =>

@@ -3,8 +3,8 @@
 import { fieldsOf, type Fields } from '../../core/base/json.ts';
 import { sleep } from '../../core/base/sleep.ts';
 import { type ViewerMessage } from '../../client/viewer/messages.ts';
-import { type AskHost } from '../explorer/names/names.ts';
-import { fetchInfo } from './connect.tsx';
+import { type AskHost } from './names/names.ts';
+import { fetchInfo } from '../console/connect.tsx';
 
 const ANSWER_TIMEOUT_MS = 10_000;
 

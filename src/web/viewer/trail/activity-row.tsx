@@ -1,16 +1,23 @@
 // An event as the viewer lists it: when, who did what, and to what.
 import { useMemo } from 'preact/hooks';
 import { type Match } from '../../../core/search/verify/match.ts';
-import { MISSING } from '../../console/content.tsx';
-import { useExplorer } from '../context.tsx';
-import { MessageLine } from '../fields/message-line.tsx';
+import { MISSING } from '../../shared/content.tsx';
+import { useExplorer } from '../../explorer/context.tsx';
+import { MessageLine } from '../../explorer/fields/message-line.tsx';
 import { messageOf, type Field } from '../../../client/display/message.ts';
-import { Marked } from '../fields/value.tsx';
+import { Marked } from '../../explorer/fields/value.tsx';
 import { Named } from '../names/named.tsx';
-import { UNFILTERED } from '../query.ts';
-import { OpenButton, type CellsProps } from '../table.tsx';
-import { activityOf, inWords, isUserAgent, labelOf, type Activity, type Party } from './activity.ts';
-import { formatSide, pathOf, type Change } from './changes.ts';
+import { UNFILTERED } from '../../explorer/query.ts';
+import { OpenButton, type CellsProps } from '../../explorer/table.tsx';
+import {
+  activityOf,
+  inWords,
+  isUserAgent,
+  labelOf,
+  type Activity,
+  type Party,
+} from '../../shared/activity/activity.ts';
+import { formatSide, pathOf, type Change } from '../../shared/activity/changes.ts';
 import { historyOf } from './filters.ts';
 import { formatLocal } from './periods.ts';
 

@@ -2,7 +2,7 @@
 import { parseQuery, type Query } from '../../../core/search/parse.ts';
 import { fieldTerm, formatQuery } from '../../../core/search/print.ts';
 import { type Field } from '../../../client/display/message.ts';
-import { readQuery } from '../query-text.ts';
+import { readQuery } from '../../explorer/query-text.ts';
 import {
   ACTION_FIELDS,
   ACTOR_FIELDS,
@@ -11,8 +11,8 @@ import {
   PERSON_FIELDS,
   TARGET_FIELD,
   type Party,
-} from './activity.ts';
-import { failureTerm } from './failures.ts';
+} from '../../shared/activity/activity.ts';
+import { failureTerm } from '../../shared/activity/failures.ts';
 
 export interface Filters {
   readonly person?: Field | undefined;

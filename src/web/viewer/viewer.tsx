@@ -7,17 +7,17 @@ import { fetchTransport } from '../../client/transport/transport.ts';
 import { parseViewerLink, type ViewerLink } from '../../client/viewer-token.ts';
 import { readFilter, type ViewerFilter } from '../../client/viewer/messages.ts';
 import { formatVkey } from '../../core/crypto/vkey.ts';
-import { Trail } from '../explorer/trail/trail.tsx';
-import { Names } from '../explorer/names/names.ts';
+import { Trail } from './trail/trail.tsx';
+import { Names } from './names/names.ts';
 import { filterOf, formatView, parseView, viewOf, type View } from '../explorer/query.ts';
 import { parseAppearance, type Appearance } from './appearance.ts';
-import { FindingNotes } from './components.tsx';
-import { parseRoute, useCounter, useQuery } from './hooks.tsx';
+import { FindingNotes } from '../shared/components.tsx';
+import { parseRoute, useCounter, useQuery } from '../shared/hooks.tsx';
 import { openHostChannel, type HostChannel } from './host-channel.tsx';
 import { KeyChange, useContinuity } from './key-change/key-change.tsx';
 import { renewalDelay, renewedToken, withToken } from './token-renewal.ts';
-import { checkViewerKey, enteredKey, viewerHeadName } from './trust.ts';
-import { BASE, type Findings, openClients, storage } from './connect.tsx';
+import { checkViewerKey, enteredKey, viewerHeadName } from '../shared/trust.ts';
+import { BASE, type Findings, openClients, storage } from '../console/connect.tsx';
 
 /** How long a rejected request waits for a token from the parent page. */
 const RENEWAL_TIMEOUT_MS = 3_000;

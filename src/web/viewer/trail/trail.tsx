@@ -1,23 +1,28 @@
 // The audit trail as a customer sees it: the explorer's search and checks, with menus in place of
 // syntax, and rows that say who did what.
 import { useMemo, useState } from 'preact/hooks';
-import { formatCount } from '../../console/format.ts';
-import { useExplorer } from '../context.tsx';
-import { Actions, ExplorationProvider, useExploration, type ExplorationProps } from '../exploration.tsx';
+import { formatCount } from '../../shared/format.ts';
+import { useExplorer } from '../../explorer/context.tsx';
+import {
+  Actions,
+  ExplorationProvider,
+  useExploration,
+  type ExplorationProps,
+} from '../../explorer/exploration.tsx';
 import { Meanings } from '../names/meanings.tsx';
 import { SearchByName } from '../names/named.tsx';
-import { readQuery } from '../query-text.ts';
-import { hasRange, UNFILTERED, type ExplorerQuery } from '../query.ts';
-import { ResultsArea } from '../results-area.tsx';
-import { LIMITS, type ShownNote } from '../results.ts';
-import { ScanProgress } from '../scan-progress.tsx';
-import { InvalidQuery, SearchBar } from '../search-bar.tsx';
-import { Table, type TableProps } from '../table.tsx';
-import { VerdictLine } from '../verdict-line.tsx';
+import { readQuery } from '../../explorer/query-text.ts';
+import { hasRange, UNFILTERED, type ExplorerQuery } from '../../explorer/query.ts';
+import { ResultsArea } from '../../explorer/results-area.tsx';
+import { LIMITS, type ShownNote } from '../../explorer/results.ts';
+import { ScanProgress } from '../../explorer/scan-progress.tsx';
+import { InvalidQuery, SearchBar } from '../../explorer/search-bar.tsx';
+import { Table, type TableProps } from '../../explorer/table.tsx';
+import { VerdictLine } from '../../explorer/verdict-line.tsx';
 import { ActivityPanel } from './activity-panel.tsx';
 import { ACTIVITY_HEAD, ActivityCells } from './activity-row.tsx';
-import { ON_BEHALF_FIELD } from './activity.ts';
-import { changesOf } from './changes.ts';
+import { ON_BEHALF_FIELD } from '../../shared/activity/activity.ts';
+import { changesOf } from '../../shared/activity/changes.ts';
 import { foldExpired } from './expired.ts';
 import { ChoiceMenu, OutcomeMenu, PeriodMenu, TargetFilter, UnindexedRoleNote } from './filter-menus.tsx';
 import { formatFilters, parseFilters } from './filters.ts';

@@ -1,5 +1,5 @@
 // Names the files that the pages save, so that a folder of them shows whose each is, and from when.
-import { formatTimestamp } from '../explorer/time.ts';
+import { formatTimestamp } from './time.ts';
 
 /** Keeps a name within 255 bytes, even if each character of the tenant takes three. */
 const TENANT_CHARS = 40;

@@ -1,13 +1,13 @@
 // Turns what a viewer's reader has asked into the query that runs: it fits the chosen person to the
 // index, and looks up the names that words may mean.
 import { useMemo } from 'preact/hooks';
-import { openSession } from '../../client/client.ts';
-import { type LogConnection } from '../console/connect.tsx';
-import { asQedError, useQuery } from '../console/hooks.tsx';
-import { hasWords, NAMED_FIELDS, searchNames, VALUES_MAX } from './names/name-search.ts';
-import { type Names } from './names/names.ts';
-import { type ExplorerQuery } from './query.ts';
-import { hasPerson, narrowPerson } from './trail/person-search.ts';
+import { openSession } from '../../../client/client.ts';
+import { type LogConnection } from '../../console/connect.tsx';
+import { asQedError, useQuery } from '../../shared/hooks.tsx';
+import { hasWords, NAMED_FIELDS, searchNames, VALUES_MAX } from '../names/name-search.ts';
+import { type Names } from '../names/names.ts';
+import { type ExplorerQuery } from '../../explorer/query.ts';
+import { hasPerson, narrowPerson } from './person-search.ts';
 
 /** Returns the query to run once `isPending` is false. A new `typed` object repeats the lookup. */
 export function useViewerQuery(

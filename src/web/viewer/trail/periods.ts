@@ -1,6 +1,6 @@
 // Dates as the viewer's reader writes them, and periods of whole days in their time zone.
-import { type ExplorerQuery } from '../query.ts';
-import { DAY_MS, formatInstant, formatTimestamp, parseTimestamp } from '../time.ts';
+import { type ExplorerQuery } from '../../explorer/query.ts';
+import { DAY_MS, formatInstant, formatTimestamp, parseTimestamp } from '../../shared/time.ts';
 
 export type Period = Pick<ExplorerQuery, 'since' | 'until'>;
 

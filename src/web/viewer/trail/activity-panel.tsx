@@ -2,10 +2,10 @@
 import { type ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { type Match } from '../../../core/search/verify/match.ts';
-import { Facts, Note } from '../../console/components.tsx';
-import { formatNumber, INCOMPLETE } from '../../console/format.ts';
+import { Facts, Note } from '../../shared/components.tsx';
+import { formatNumber, INCOMPLETE } from '../../shared/format.ts';
 import { payloadFields } from '../../../client/display/columns.ts';
-import { useExplorer } from '../context.tsx';
+import { useExplorer } from '../../explorer/context.tsx';
 import {
   DownloadProof,
   FIELDS_MAX,
@@ -14,16 +14,16 @@ import {
   ProofBadge,
   useProof,
   type PanelProps,
-} from '../detail/detail-panel.tsx';
+} from '../../explorer/detail/detail-panel.tsx';
 import { revealControls } from '../../../client/display/reveal-controls.ts';
-import { Payload } from '../detail/payload.tsx';
-import { Surrounding } from '../detail/surrounding.tsx';
+import { Payload } from '../../explorer/detail/payload.tsx';
+import { Surrounding } from '../../explorer/detail/surrounding.tsx';
 import { type Field } from '../../../client/display/message.ts';
-import { Marked } from '../fields/value.tsx';
+import { Marked } from '../../explorer/fields/value.tsx';
 import { NamesNote } from '../names/named.tsx';
-import { isGap } from '../results.ts';
+import { isGap } from '../../explorer/results.ts';
 import { ActionName, ActivityLine, ChangeText, Failure, PartyLink, useActivity } from './activity-row.tsx';
-import { labelOf, type Party } from './activity.ts';
+import { labelOf, type Party } from '../../shared/activity/activity.ts';
 import { formatLocal } from './periods.ts';
 
 /** Minimum delay between an event's own time and its recording that the panel points out. */

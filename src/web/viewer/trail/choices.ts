@@ -2,7 +2,7 @@
 import { type LoggedEvent } from '../../../core/verify/logged-event.ts';
 import { revealControls } from '../../../client/display/reveal-controls.ts';
 import { type Names } from '../names/names.ts';
-import { activityOf, asPerson, inWords, type Party } from './activity.ts';
+import { activityOf, asPerson, inWords, type Party } from '../../shared/activity/activity.ts';
 
 export type Subject = 'person' | 'action';
 

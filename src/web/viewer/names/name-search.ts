@@ -12,9 +12,9 @@ import {
   type Term,
 } from '../../../core/search/parse.ts';
 import { formatQuery } from '../../../core/search/print.ts';
-import { readQuery } from '../query-text.ts';
-import { ACTION_FIELDS, ACTOR_FIELDS, inWords, PERSON_FIELDS } from '../trail/activity.ts';
-import { CHANGES_FIELD } from '../trail/changes.ts';
+import { readQuery } from '../../explorer/query-text.ts';
+import { ACTION_FIELDS, ACTOR_FIELDS, inWords, PERSON_FIELDS } from '../../shared/activity/activity.ts';
+import { CHANGES_FIELD } from '../../shared/activity/changes.ts';
 import { type Names } from './names.ts';
 
 const PARTY_FIELDS = [...new Set([...ACTOR_FIELDS, ...PERSON_FIELDS])];

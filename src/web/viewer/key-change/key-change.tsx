@@ -1,12 +1,12 @@
 // Tells a returning reader that the viewer's link has a new key, until the reader confirms it.
 import { useState } from 'preact/hooks';
 import { openSession, type ClientOptions } from '../../../client/client.ts';
-import { formatLocal } from '../../explorer/trail/periods.ts';
-import { Facts, KeepEvidenceLink, Note } from '../components.tsx';
-import { BASE, storage, type Findings } from '../connect.tsx';
+import { formatLocal } from '../trail/periods.ts';
+import { Facts, KeepEvidenceLink, Note } from '../../shared/components.tsx';
+import { BASE, storage, type Findings } from '../../console/connect.tsx';
 import { continuesVisits } from './continuity.ts';
-import { useQuery } from '../hooks.tsx';
-import { acceptViewerKey, type EarlierVisit } from '../trust.ts';
+import { useQuery } from '../../shared/hooks.tsx';
+import { acceptViewerKey, type EarlierVisit } from '../../shared/trust.ts';
 
 /** How long a node can put off the warning by not answering. The check is then repeated. */
 const PROOF_TIMEOUT_MS = 5_000;

@@ -7,8 +7,8 @@ import { rulesAt, versionsWithoutRule } from '../../../core/search/rule-history.
 import { Heads, ruleChains } from '../../../core/search/verify/heads.ts';
 import { withRecord } from '../../../core/verify/live/recorded-session.ts';
 import { type VerifierSession } from '../../../core/verify/live/session.ts';
-import { type ExplorerQuery } from '../query.ts';
-import { ON_BEHALF_FIELD } from './activity.ts';
+import { type ExplorerQuery } from '../../explorer/query.ts';
+import { ON_BEHALF_FIELD } from '../../shared/activity/activity.ts';
 import { formatFilters, parseFilters } from './filters.ts';
 
 /** The chain of all events of a tenant. */

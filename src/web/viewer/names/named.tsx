@@ -1,8 +1,8 @@
 // How the host's names look: plain text, always beside the identifier that the log has.
 import { type ComponentChildren } from 'preact';
 import { sleep } from '../../../core/base/sleep.ts';
-import { useQuery } from '../../console/hooks.tsx';
-import { useExplorer } from '../context.tsx';
+import { useQuery } from '../../shared/hooks.tsx';
+import { useExplorer } from '../../explorer/context.tsx';
 import { revealControls } from '../../../client/display/reveal-controls.ts';
 import { suggestByName, type Suggestion } from './captions.ts';
 import { hasWords } from './name-search.ts';

@@ -1,4 +1,4 @@
-import { hasOlder, type Results } from '../results.ts';
+import { hasOlder, type Results } from '../../explorer/results.ts';
 import { foldExpired, HIDDEN_MAX } from './expired.ts';
 
 const PAYLOADS: Record<string, string> = {
