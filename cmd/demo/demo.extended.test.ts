@@ -7,6 +7,7 @@ import { readConsole } from '../../src/server/api/console-routes.ts';
 import { type Diagnosis } from '../../src/server/api/status/diagnose.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { itUnless } from '../../testutils/fixtures/prerequisites.ts';
+import { USERS } from './directory.ts';
 
 const test = itUnless(!readConsole() && 'there is no dist; run npm run build');
 
@@ -26,9 +27,10 @@ test('serves audited events of several tenants, and deletes them on exit', () =>
     const operator = clientWith(apiKey);
     expect(await operator.suggestTenants('')).toEqual(['acme', 'globex', 'initech']);
     expect((await viewer.suggestLabels('role.gr'))[0]).toBe('action:role.grant');
-    expect(await viewer.suggestLabels('actor.id:user_9')).toEqual([]);
+    const erasedLabel = `actor.id:${USERS.noah.id}`;
+    expect(await viewer.suggestLabels(erasedLabel)).toEqual([]);
     const statuses = new Set<string>();
-    for await (const { payloadStatus } of viewer.findByLabel('actor.id:user_9')) statuses.add(payloadStatus);
+    for await (const { payloadStatus } of viewer.findByLabel(erasedLabel)) statuses.add(payloadStatus);
     expect([...statuses]).toEqual(['erased']);
 
     const { snapshot } = await operator.snapshot();

@@ -11,7 +11,8 @@ import { RELEASED } from '../../src/server/runtime/safety/clock-skew.ts';
 import { type Scope } from '../../src/core/protocol/system-events/log-view.ts';
 import { rulesEvent } from '../../src/core/protocol/system-events/label-rules.ts';
 import { randomSeed } from '../../src/server/state/request.ts';
-import { delegated, DEMO_TENANTS, demoEvents, type DemoEvent } from './events.ts';
+import { USERS } from './directory.ts';
+import { DEMO_TENANTS, demoTrail, type DemoEvent } from './events.ts';
 
 const HOUR_MS = 3_600_000;
 const HISTORY_MS = 72 * HOUR_MS;
@@ -21,7 +22,7 @@ const EVENTS_PER_HOUR = { night: 3, peak: 24 };
 const READY_POLL_MS = 10;
 const LIVE_INTERVAL_MS = 2_000;
 /** This user's events in the first tenant are erased, and no further ones are generated. */
-const ERASED = { tenant: DEMO_TENANTS[0], name: 'Noah Berg' };
+const ERASED = { tenant: DEMO_TENANTS[0], id: USERS.noah.id };
 const ADMIN = 'operator';
 const WRITER = 'backend';
 
@@ -89,19 +90,19 @@ function eventTimes(from: number, to: number): number[] {
 
 /** Half of the events belong to the first tenant. */
 function createGenerator(seed: number): (time: number, length: number) => TenantEvent[] {
-  const sources = DEMO_TENANTS.map((tenant, i) => ({ tenant, next: demoEvents(10 * seed + i, tenant) }));
+  const sources = DEMO_TENANTS.map((tenant, i) => ({ tenant, next: demoTrail(10 * seed + i, tenant) }));
   let count = 0;
   return (time, length) =>
     Array.from({ length }, () => {
       const { tenant, next } = sources[[0, 1, 0, 2, 0, 1][count++ % 6]!]!;
-      return { tenant, event: count % 5 < 2 ? delegated(next(time)) : next(time) };
+      return { tenant, event: next(time) };
     });
 }
 
 function isErased({ tenant, event }: TenantEvent): boolean {
   return (
     tenant === ERASED.tenant &&
-    [event.actor, event.onBehalfOf, ...event.targets].some((one) => one?.name === ERASED.name)
+    [event.actor, event.onBehalfOf, ...event.targets].some((one) => one?.id === ERASED.id)
   );
 }
 

@@ -3,6 +3,7 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Page } from 'playwright-core';
+import { USERS } from '../../cmd/demo/directory.ts';
 import { parseTrace } from '../../src/server/consensus/trace/format.ts';
 import { readConsole } from '../../src/server/api/console-routes.ts';
 import { findBrowser, startBrowser } from '../e2e/browser.ts';
@@ -63,7 +64,7 @@ async function demoPictures(processes: Processes, directory: string): Promise<vo
 
   const operator = await open(`${url}/#api-key=${key}`, 1280, 850);
   await operator.evaluate(removeToolbar);
-  await search(operator, 'tenant=acme&q=actor.id:user_9');
+  await search(operator, `tenant=acme&q=actor.id:${USERS.noah.id}`);
   await openEvent(operator);
   await picture(operator, 'erasure', { y: 0, height: 818 });
   await operator.close();
