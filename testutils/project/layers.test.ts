@@ -52,6 +52,21 @@ it.each(['state', 'replay', 'archive', 'runtime'])('rejects a feature import in 
 });
 
 it.each([
+  ['explorer', 'viewer', 'only for the viewer'],
+  ['console', 'viewer', 'only for the viewer'],
+  ['explorer', 'console', UPWARD],
+  ['viewer', 'console', UPWARD],
+  ['shared', 'explorer', UPWARD],
+  ['shared', 'admin', UPWARD],
+])('rejects an import in web/%s from web/%s', (importer, folder, error) => {
+  const file = `src/web/${importer}/a.ts`;
+  const target = `src/web/${folder}/b.ts`;
+  expect(check({ [file]: from(`../${folder}/b.ts`), [target]: '' })).toEqual([
+    `${file} imports ${target}: ${error}`,
+  ]);
+});
+
+it.each([
   ['an upward import', LEVEL, from('../api/serve.ts'), UPWARD],
   ['a multi-line import', LEVEL, "import {\n  type A,\n  b,\n} from '../api/serve.ts';", UPWARD],
   ['a re-export', LEVEL, "export * from '../api/serve.ts';", UPWARD],

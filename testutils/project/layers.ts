@@ -30,6 +30,14 @@ const LAYERS: readonly (readonly string[])[] = [
   ['cmd'],
 ];
 
+/**
+ * From the bottom up: the folders of src/web that the node's page is made of. Each imports only
+ * from those before it. The other pages may import from all of them.
+ */
+const WEB_LAYERS = ['shared', 'explorer', 'viewer', 'console'];
+/** The one script of the console and the viewer, and so the only file that may know both. */
+const WEB_ENTRY = 'src/web/console/main.tsx';
+
 /** The only part of testutils that ships, and the only folder that may import it. */
 const NOTIFIER_STORE = { path: /^testutils\/notifierstore/, importer: 'cmd' };
 
@@ -188,7 +196,16 @@ function importError(file: string, target: string, sources: ReadonlyMap<string, 
   if (from === 'delivery/gateway' && to === 'server/api')
     return 'shared request handling belongs in src/server/ingest';
   if (to === 'client' && isNodeCode(file)) return 'a node must not depend on the client';
+  if (from === 'web' && to === 'web') return webImportError(file, target);
   return from === to || layerOf(target) < layerOf(file) ? undefined : 'not a lower layer';
+}
+
+function webImportError(file: string, target: string): string | undefined {
+  const [from = '', to = ''] = [file, target].map((path) => path.split('/')[2]);
+  if (from === to) return undefined;
+  if (to === 'viewer' && file !== WEB_ENTRY) return 'only for the viewer';
+  if (!WEB_LAYERS.includes(from)) return undefined;
+  return WEB_LAYERS.slice(0, WEB_LAYERS.indexOf(from)).includes(to) ? undefined : 'not a lower layer';
 }
 
 /** True for the layers between the client and the programs that use it. */

@@ -1,7 +1,7 @@
 // Shows how to send the first event.
 import { useState } from 'preact/hooks';
 import { Tabs } from '../shared/components.tsx';
-import { BASE } from './connect.tsx';
+import { BASE } from '../shared/this-node.tsx';
 import { Copyable } from './copyable.tsx';
 
 const WAYS = ['curl', 'Command line', 'TypeScript'] as const;

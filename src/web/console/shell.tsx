@@ -2,7 +2,8 @@
 // key in session storage, and has the pages for signing in and for trust.
 import { type ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { connect, type LogConnection, type Findings, storage } from './connect.tsx';
+import { storage, type Findings } from '../shared/this-node.tsx';
+import { connect, type LogConnection } from './connect.tsx';
 import { parseRoute, useCounter, useQuery } from '../shared/hooks.tsx';
 import { SessionNotice, type ProxySession } from './proxy-session.tsx';
 import { SignIn } from './sign-in.tsx';

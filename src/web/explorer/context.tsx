@@ -8,7 +8,6 @@ import { type Highlighter } from '../../client/display/message.ts';
 import { type QuickStats } from '../../client/search/api.ts';
 import { type ViewerExport } from '../../client/viewer/messages.ts';
 import { type StatsRequest } from './quick.ts';
-import { type Names } from '../viewer/names/names.ts';
 import { type JobControl, type RunJob } from './worker/jobs.ts';
 
 export interface ExplorerState extends View {
@@ -17,8 +16,6 @@ export interface ExplorerState extends View {
   readonly runJob: RunJob;
   /** Requests unverified statistics of the view's range. Undefined unless the node has answered. */
   readonly askNode: ((request: StatsRequest, control: JobControl) => Promise<QuickStats>) | undefined;
-  /** Unproven names for display. Undefined except in an embedded viewer. */
-  readonly names: Names | undefined;
   /** Tells a viewer's host of each file with events that is saved. */
   readonly onExport: ((file: ViewerExport) => void) | undefined;
   readonly columns: readonly string[];

@@ -2,14 +2,22 @@
 import { type ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { DetailPanel } from './detail/detail-panel.tsx';
-import { Actions, ExplorationProvider, useExploration, type ExplorationProps } from './exploration.tsx';
+import {
+  Actions,
+  canExport,
+  ExplorationProvider,
+  useExploration,
+  useQuestion,
+  type ExplorationProps,
+} from './exploration.tsx';
+import { ExportMenu } from './export/export-menu.tsx';
 import { FieldList } from './fields/field-list.tsx';
 import { FieldTable } from './fields/field-table.tsx';
 import { useFields } from './fields/use-fields.tsx';
 import { Histogram } from './histogram/histogram.tsx';
 import { TenantMenu, TimeMenu } from './menus.tsx';
 import { type View } from './query.ts';
-import { ResultsArea } from './results-area.tsx';
+import { NoRows, ResultsArea } from './results-area.tsx';
 import { ScanProgress } from './scan-progress.tsx';
 import { InvalidQuery, SearchBar } from './search-bar.tsx';
 import { VerdictLine } from './verdict-line.tsx';
@@ -26,7 +34,7 @@ interface ExplorerProps extends ExplorationProps {
 
 export function Explorer(props: ExplorerProps) {
   const { view, canSwitchTenant, fixedFilter } = props;
-  const exploration = useExploration(props, fixedFilter === undefined);
+  const exploration = useExploration(props, useQuestion(view.query), fixedFilter === undefined);
   const { state, scan, results, problem, error, failure, unfinished, attempt, submit, onEdge } = exploration;
   const { query, columns, event, askNode } = state;
   const [showsFields, setShowsFields] = useState(() => matchMedia('(min-width: 64rem)').matches);
@@ -49,16 +57,17 @@ export function Explorer(props: ExplorerProps) {
           <InvalidQuery text={query.text} problem={problem} onSubmit={submit} />
         ) : (
           <>
-            <VerdictLine {...exploration}>
+            <VerdictLine {...exploration} isTechnical>
               <Actions {...exploration}>
                 <button type="button" aria-pressed={showsFields} onClick={() => setShowsFields(!showsFields)}>
                   Fields
                 </button>
+                {canExport(exploration) && <ExportMenu key={JSON.stringify(query)} isTechnical />}
               </Actions>
             </VerdictLine>
             {unfinished && <ScanProgress scan={unfinished} setPaused={exploration.setPaused} />}
             {hasRows && results.times.buckets.length > 0 && <Histogram results={results} />}
-            <ResultsArea {...exploration}>
+            <ResultsArea {...exploration} NoRows={NoRows}>
               {hasRows && showsFields && fields.length + columns.length > 0 && (
                 <FieldList results={results} fields={fields} />
               )}

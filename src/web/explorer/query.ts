@@ -14,11 +14,10 @@ export interface ExplorerQuery {
   /** The query text, as `client.search` takes it. */
   readonly text: string;
   readonly tenant: Scope;
-  /**
-   * The viewer's description of its scope, shown instead of the names of the tenant and label. Set
-   * only in a viewer.
-   */
-  readonly viewerScope?: string | undefined;
+  /** What to call the scope, for a reader who does not know the names of the tenant and label. */
+  readonly scopeName?: string | undefined;
+  /** True if the page draws no chart, and so needs no statistics beside a proven total. */
+  readonly omitsChart?: boolean;
   /** What the reader typed, if the viewer has derived `text` from it. */
   readonly typedText?: string;
   /** Why the lookup of names is known to have left some out. */
@@ -55,8 +54,8 @@ export const hasRange = ({ since, until }: ExplorerQuery): boolean => (since ?? 
 export const isUnfiltered = (query: ExplorerQuery): boolean =>
   query.text === '' && !hasRange(query) && !query.sort;
 
-export function describeScope({ tenant, viewerScope }: ExplorerQuery): string {
-  if (viewerScope !== undefined) return viewerScope;
+export function describeScope({ tenant, scopeName }: ExplorerQuery): string {
+  if (scopeName !== undefined) return scopeName;
   if (tenant === undefined) return 'all tenants';
   return tenant === null ? 'the default tenant' : `tenant ${tenant}`;
 }

@@ -171,7 +171,7 @@ export const hasOlder = ({ rows, skipped, count, rowsFrom, from, listing }: Resu
 export function awaitsFirstEvent(query: ExplorerQuery, results: Results | undefined): boolean {
   if (!results || query.text !== '' || hasRange(query)) return false;
   const { count, unknown, scan, verdict } = results;
-  const isWholeLog = query.tenant === undefined && query.viewerScope === undefined;
+  const isWholeLog = query.tenant === undefined;
   return isWholeLog && count + unknown === 0 && !scan.next && verdict.status === 'verified';
 }
 

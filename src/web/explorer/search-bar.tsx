@@ -4,7 +4,6 @@ import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { omitUndefined } from '../../core/base/options.ts';
 import { type FieldSummary } from '../../client/display/columns.ts';
 import { revealControls } from '../../client/display/reveal-controls.ts';
-import { Named, useSuggestions } from '../viewer/names/named.tsx';
 import { completions, lastWord } from './query-text.ts';
 import { type QueryError } from '../../core/search/parse.ts';
 import { sentence } from '../shared/format.ts';
@@ -30,18 +29,20 @@ interface SearchBarProps {
    * completed nor explained.
    */
   readonly fields?: readonly FieldSummary[];
+  /** A hook that replaces the completions with other suggestions. */
+  readonly useChoices?: typeof useCompletions;
   readonly problem: QueryError | undefined;
   readonly onSubmit: (text: string) => void;
 }
 
-interface Choice {
+export interface Choice {
   readonly label: ComponentChildren;
   /** The whole text of the search box after this choice. */
   readonly query: string;
 }
 
-/** People and actions that the host page knows by this name, then completions of the last word. */
-function useChoices(typed: string, fields: SearchBarProps['fields']): readonly Choice[] {
+/** Completions of the last word. */
+function useCompletions(typed: string, fields: SearchBarProps['fields']): readonly Choice[] {
   const {
     client,
     query: { tenant },
@@ -55,15 +56,10 @@ function useChoices(typed: string, fields: SearchBarProps['fields']): readonly C
       ? []
       : client.suggestLabels(word, omitUndefined({ tenant: tenant ?? undefined }));
   }
-  const named = useSuggestions(typed).map(({ id, caption, query }) => ({
-    label: <Named caption={caption}>{revealControls(id)}</Named>,
-    query,
-  }));
-  const completed = completions(word, fields ?? [], labels).map((term) => ({
+  return completions(word, fields ?? [], labels).map((term) => ({
     label: <bdi>{revealControls(term)}</bdi>,
     query: typed.slice(0, -word.length) + term,
   }));
-  return [...named, ...completed.filter(({ query }) => !named.some((one) => one.query === query))];
 }
 
 function useFocusOnSlash(input: RefObject<HTMLInputElement | null>): void {
@@ -78,7 +74,7 @@ function useFocusOnSlash(input: RefObject<HTMLInputElement | null>): void {
   }, []);
 }
 
-export function SearchBar({ text, fields, problem, onSubmit }: SearchBarProps) {
+export function SearchBar({ text, fields, useChoices = useCompletions, problem, onSubmit }: SearchBarProps) {
   const { query } = useExplorer();
   const input = useRef<HTMLInputElement>(null);
   const [typed, setTyped] = useState(text);

@@ -241,8 +241,7 @@ export function workOf(state: SearchState, phase: ScanPhase): 'page' | 'rest' | 
     const rest = (complete.scan.total - complete.scan.read) * bytesPerEvent(complete, limits);
     if (budget === Infinity || complete.bytes + rest <= limits.wholeBytes) return 'rest';
   }
-  // The viewer has no histogram, so it needs nothing beside a proven total.
-  return stats === 'unasked' && !(total && query.viewerScope) ? 'stats' : undefined;
+  return stats === 'unasked' && !(total && query.omitsChart) ? 'stats' : undefined;
 }
 
 const KINDS = {

@@ -2,7 +2,7 @@
 // backup looks the same as a removal, so the page offers evidence, and accuses nobody.
 import { createReadClient } from '../../client/client.ts';
 import { saveAs } from '../shared/components.tsx';
-import { type LogConnection } from '../console/connect.tsx';
+import { type LogClients } from './open-clients.tsx';
 import { useQuery } from '../shared/hooks.tsx';
 import { type Exploration } from './exploration.tsx';
 import { ComparisonExport } from './export/comparison-export.tsx';
@@ -11,7 +11,7 @@ import { ComparisonExport } from './export/comparison-export.tsx';
 const TIMEOUT_MS = 3_000;
 
 /** The remembered and the current checkpoint, one per line, named as in the output of a feed. */
-async function readStates({ client, options }: Pick<LogConnection, 'client' | 'options'>) {
+async function readStates({ client, options }: Pick<LogClients, 'client' | 'options'>) {
   // A client without a stored head verifies the shorter state, and leaves the store unchanged.
   const fresh = createReadClient({ ...options, headStore: undefined, timeoutMs: TIMEOUT_MS });
   // An empty or unreachable log has no state to add.

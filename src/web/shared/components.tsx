@@ -6,7 +6,7 @@ import { type ClientVerdict } from '../../core/verify/checks.ts';
 import { type QedError } from '../../core/base/errors.ts';
 import { downloadName } from './download-name.ts';
 import { sentence } from './format.ts';
-import { type Findings } from '../console/connect.tsx';
+import { type Findings } from './this-node.tsx';
 import { revealControls } from '../../client/display/reveal-controls.ts';
 import { describeVerdict } from '../../client/display/describe-verdict.ts';
 

@@ -49,3 +49,24 @@ export function describeRange(since: number | undefined, until: number | undefin
 
 export const describeLogged = (version: number, time: number): string =>
   `Logged at version ${formatNumber(version)} at ${formatInstant(time)}`;
+
+const STYLES = {
+  date: { dateStyle: 'medium' },
+  time: { timeStyle: 'short' },
+  full: { dateStyle: 'medium', timeStyle: 'long' },
+} as const;
+
+/** Creating a format takes far longer than using it. */
+const formats = new Map<string, Intl.DateTimeFormat>();
+
+/** Formats a time as the reader's locale writes it. */
+export function formatLocal(time: number, style: keyof typeof STYLES, utc: boolean): string {
+  if (Number.isNaN(new Date(time).getTime())) return formatInstant(time);
+  const key = `${style} ${utc}`;
+  if (!formats.has(key))
+    formats.set(
+      key,
+      new Intl.DateTimeFormat(undefined, { ...STYLES[style], ...(utc && { timeZone: 'UTC' }) }),
+    );
+  return formats.get(key)!.format(time);
+}

@@ -4,7 +4,7 @@ import { fieldsOf, type Fields } from '../../core/base/json.ts';
 import { sleep } from '../../core/base/sleep.ts';
 import { type ViewerMessage } from '../../client/viewer/messages.ts';
 import { type AskHost } from './names/names.ts';
-import { fetchInfo } from '../console/connect.tsx';
+import { fetchInfo } from '../shared/this-node.tsx';
 
 const ANSWER_TIMEOUT_MS = 10_000;
 

@@ -17,7 +17,9 @@ import { openHostChannel, type HostChannel } from './host-channel.tsx';
 import { KeyChange, useContinuity } from './key-change/key-change.tsx';
 import { renewalDelay, renewedToken, withToken } from './token-renewal.ts';
 import { checkViewerKey, enteredKey, viewerHeadName } from '../shared/trust.ts';
-import { BASE, type Findings, openClients, storage } from '../console/connect.tsx';
+import { BASE, storage, type Findings } from '../shared/this-node.tsx';
+import { openClients } from '../explorer/open-clients.tsx';
+import { NamesContext } from './names/named.tsx';
 
 /** How long a rejected request waits for a token from the parent page. */
 const RENEWAL_TIMEOUT_MS = 3_000;
@@ -111,7 +113,7 @@ export function Viewer({ link }: { readonly link: StyledLink }) {
   }, []);
   if (!log) return <UnusableLink reason="is incomplete or malformed" />;
 
-  const viewerScope = link.label === undefined ? 'this audit trail' : 'this part of the audit trail';
+  const scopeName = link.label === undefined ? 'this audit trail' : 'this part of the audit trail';
   function navigate(next: View): void {
     // A new history entry would lose the token, and take over the Back button of a parent page.
     history.replaceState(history.state, '', `#/?${formatView(next)}`);
@@ -121,7 +123,7 @@ export function Viewer({ link }: { readonly link: StyledLink }) {
       void host?.send({ type: 'qed:filter', filter });
   }
   return (
-    <>
+    <NamesContext.Provider value={names}>
       <header>
         <h1 class="name">{link.title}</h1>
       </header>
@@ -132,11 +134,10 @@ export function Viewer({ link }: { readonly link: StyledLink }) {
           key={attempt}
           log={log}
           isFirstVisit={isFirstVisit && continuity !== 'proven'}
-          names={names}
           findings={findings}
           view={{
             ...view,
-            query: { ...view.query, tenant: log.client.tenant ?? null, viewerScope },
+            query: { ...view.query, tenant: log.client.tenant ?? null, scopeName, omitsChart: true },
           }}
           onNavigate={navigate}
           onExport={(file) => void host?.send({ type: 'qed:export', ...file })}
@@ -156,7 +157,7 @@ export function Viewer({ link }: { readonly link: StyledLink }) {
           }
         />
       </main>
-    </>
+    </NamesContext.Provider>
   );
 }
 

@@ -17,14 +17,13 @@ type Props = Pick<Exploration, 'log'>;
 
 export function ComparisonExport({ log }: Props) {
   const { query: shown, onExport } = useExplorer();
-  const { tenant, viewerScope } = shown;
+  const { tenant } = shown;
   const [clicks, click] = useCounter();
   async function download(signal: AbortSignal) {
     if (clicks === 0) return undefined;
     const query: ExplorerQuery = {
       text: '',
       tenant,
-      viewerScope,
       since: undefined,
       until: undefined,
       time: 'event',

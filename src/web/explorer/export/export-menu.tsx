@@ -1,4 +1,5 @@
 // Exports the current query. An incomplete file is saved only after a confirmation.
+import { type ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { formatVkey } from '../../../core/crypto/vkey.ts';
 import { ErrorNotice, KeepEvidenceLink, Note, saveAs } from '../../shared/components.tsx';
@@ -6,9 +7,7 @@ import { downloadName } from '../../shared/download-name.ts';
 import { sentence, formatCount } from '../../shared/format.ts';
 import { useQuery } from '../../shared/hooks.tsx';
 import { gapsOf, widenedPeriod, type ExportFile } from './exports.ts';
-import { trailCsv } from './trail-csv.ts';
-import { formatLocal } from '../../viewer/trail/periods.ts';
-import { type Progress } from '../worker/jobs.ts';
+import { type JobControl, type Progress } from '../worker/jobs.ts';
 import { filterOf, type ExplorerQuery } from '../query.ts';
 import { isGap } from '../results.ts';
 import { limitsOf } from '../summary.ts';
@@ -24,9 +23,20 @@ const FORMATS = [
 const isIncomplete = ({ nameGap }: ExplorerQuery, { status }: ExportFile): boolean =>
   isGap(status.verdict) || nameGap !== undefined;
 
+interface ExportMenuProps {
+  /** Builds the CSV file, in place of the one with the view's columns. */
+  readonly buildCsv?: (control: JobControl) => Promise<ExportFile>;
+  /** True if the verifiable file may cover whole UTC days, to prove that no event is missing. */
+  readonly mayWiden?: boolean;
+  /** True to show the technical details of a file without a further click. */
+  readonly isTechnical?: boolean;
+  /** Notes below the formats. */
+  readonly children?: ComponentChildren;
+}
+
 /** Unmounting cancels a running export. */
-export function ExportMenu() {
-  const { runJob, query, columns, names, utc, onExport } = useExplorer();
+export function ExportMenu({ buildCsv, mayWiden = false, isTechnical = false, children }: ExportMenuProps) {
+  const { runJob, query, columns, onExport } = useExplorer();
   const [request, setRequest] = useState<{ readonly job: (typeof FORMATS)[number][0] }>();
   const [count, setCount] = useState(0);
   const { value: file, error } = useQuery(run, [request], { retries: false });
@@ -42,9 +52,9 @@ export function ExportMenu() {
     const onProgress = ({ matches }: Progress): void => setCount(matches);
     const control = { signal, onProgress };
     const result =
-      request.job === 'exportCsv' && query.viewerScope !== undefined
-        ? await trailCsv(await runJob('readTrailRows', query, control), { names, utc }, signal)
-        : await runJob(request.job, { query, columns }, control);
+      request.job === 'exportCsv' && buildCsv
+        ? await buildCsv(control)
+        : await runJob(request.job, { query, columns, mayWiden }, control);
     if (!isIncomplete(query, result)) save(result);
     return result;
   }
@@ -62,10 +72,7 @@ export function ExportMenu() {
             Keep the verifiable file: it has the log's signature, so it can prove a later rewrite. A CSV file
             cannot. <KeepEvidenceLink />
           </p>
-          <PeriodNote />
-          {names?.hasCaptions && (
-            <p class="quiet">Only the CSV file has the current names. They are not verified.</p>
-          )}
+          {children}
           {isRunning && (
             <p>
               Verifying: {formatCount(count, 'event')} so far.{' '}
@@ -76,37 +83,30 @@ export function ExportMenu() {
           )}
           {error && <ErrorNotice error={error} />}
           {error && <p>Nothing was exported.</p>}
-          {file && <Result file={file} isVerifiable={isVerifiable} onSave={() => save(file)} />}
+          {file && (
+            <Result
+              file={file}
+              isVerifiable={isVerifiable}
+              mayWiden={mayWiden}
+              isTechnical={isTechnical}
+              onSave={() => save(file)}
+            />
+          )}
         </>
       )}
     </Menu>
   );
 }
 
-/** Says before the download what a viewer's period means for the verifiable file. */
-function PeriodNote() {
-  const { query, utc } = useExplorer();
-  const isOpenEnded = (query.since === undefined) !== (query.until === undefined);
-  if (query.viewerScope !== undefined && query.time === 'event' && isOpenEnded)
-    return <p class="quiet">To prove that no event is missing, the period needs a first and a last day.</p>;
-  const period = widenedPeriod(query);
-  if (!period) return null;
-  const format = (time: number) => `${formatLocal(time, 'date', utc)} ${formatLocal(time, 'time', utc)}`;
-  return (
-    <p class="quiet">
-      To prove that no event is missing, the verifiable file is widened to whole UTC days:{' '}
-      {format(period.since)} to {format(period.until)} in your time.
-    </p>
-  );
-}
-
 interface ResultProps {
   readonly file: ExportFile;
   readonly isVerifiable: boolean;
+  readonly mayWiden: boolean;
+  readonly isTechnical: boolean;
   readonly onSave: () => void;
 }
 
-function Result({ file, isVerifiable, onSave }: ResultProps) {
+function Result({ file, isVerifiable, mayWiden, isTechnical, onSave }: ResultProps) {
   const { client, query } = useExplorer();
   const { trust } = client;
   const { matches, summary, verdict, saved, hints, unknown } = file.status;
@@ -124,12 +124,12 @@ function Result({ file, isVerifiable, onSave }: ResultProps) {
   return (
     <Note tone={isPartial ? 'partial' : 'good'} title={`Exported ${formatCount(matches, 'event')}`}>
       {isPartial && <p>The file cannot prove that no event is missing.</p>}
-      {isVerifiable && widenedPeriod(query) && !file.isWidened && (
+      {isVerifiable && mayWiden && widenedPeriod(query) && !file.isWidened && (
         <p>A wider period did not help, so it has only the one that you chose.</p>
       )}
       {file.lacksNames && <p>Some names could not be loaded. Export again to include them.</p>}
       {unknown > 0 && <p>{sentence(limitsOf(unknown).join())}</p>}
-      <details open={!query.viewerScope}>
+      <details open={isTechnical}>
         <summary>Technical details</summary>
         <p>{sentence(summary)}</p>
         {isPartial && <p>{hints.at(-1)}</p>}

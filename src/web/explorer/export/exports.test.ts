@@ -7,7 +7,8 @@ import { decodeUtf8, encodeUtf8 } from '../../../core/crypto/encoding.ts';
 import { proveEvent } from '../detail/event-proof.ts';
 import { parseView } from '../query.ts';
 import { exportCsv, exportVerifiable, widenedPeriod } from './exports.ts';
-import { readTrailRows, trailCsv } from './trail-csv.ts';
+import { readTrailRows } from './trail-rows.ts';
+import { trailCsv } from '../../viewer/trail/trail-csv.ts';
 import { Names } from '../../viewer/names/names.ts';
 import { IDS_MAX, type Question } from '../../../client/viewer/messages.ts';
 import { readable } from '../../../../testutils/reference/compact.ts';
@@ -76,7 +77,7 @@ it('yields nothing if an event is dropped', async () => {
     });
 });
 
-const VIEWER = { ...ALL_EVENTS, tenant: null, viewerScope: 'this audit trail' };
+const VIEWER = { ...ALL_EVENTS, tenant: null };
 
 it("has the outcome in a viewer's CSV, and the event time in a search by log time", async () => {
   const [client] = jobOf('');
@@ -147,11 +148,11 @@ it.each([
 
 it('exports no further events unless that proves completeness', async () => {
   const query = { ...VIEWER, ...dayAt('+09:00') };
-  for (const change of [dayAt('Z'), { text: 'word' }, { until: undefined }, { viewerScope: undefined }])
+  for (const change of [dayAt('Z'), { text: 'word' }, { until: undefined }])
     expect(widenedPeriod({ ...query, ...change })).toBeUndefined();
   // This log has no rule that indexes dates.
   const [client] = jobOf('');
   await client.addBulk([query.since - 1, query.since].map((time) => ({ occurredAt: new Date(time) })));
-  const { status } = await exportVerifiable(client, { query, columns: [] });
+  const { status } = await exportVerifiable(client, { query, columns: [], mayWiden: true });
   expect(status).toMatchObject({ saved: 'inclusion', matches: 1 });
 });

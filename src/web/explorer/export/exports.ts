@@ -19,6 +19,8 @@ export interface ExportRequest {
   readonly query: ExplorerQuery;
   /** The fields that the CSV file has as additional columns. */
   readonly columns: readonly string[];
+  /** True if a verifiable file may cover the `widenedPeriod`. */
+  readonly mayWiden?: boolean;
 }
 
 export type Control = Pick<SearchOptions, 'signal' | 'onProgress'>;
@@ -136,18 +138,16 @@ export function csvFile(
 }
 
 /**
- * The whole UTC days around a viewer's period, because the log indexes only those. Undefined if
+ * The whole UTC days around a query's period, because the log indexes only those. Undefined if
  * there is nothing to widen, or if the query rules out a proof of completeness anyway.
  */
 export function widenedPeriod({
-  viewerScope,
   text,
   time,
   since,
   until,
 }: ExplorerQuery): { readonly since: number; readonly until: number } | undefined {
-  if (viewerScope === undefined || time === 'log' || since === undefined || until === undefined)
-    return undefined;
+  if (time === 'log' || since === undefined || until === undefined) return undefined;
   if (isWholeDays({ bounds: { since, until }, time }) || readQuery(text).problem) return undefined;
   return labelClauses(parseQuery(text)) && widenToDays(since, until);
 }
@@ -158,10 +158,10 @@ export function widenedPeriod({
  */
 export async function exportVerifiable(
   client: ReadClient,
-  { query }: ExportRequest,
+  { query, mayWiden }: ExportRequest,
   control: Control = {},
 ): Promise<ExportFile> {
-  const period = widenedPeriod(query);
+  const period = mayWiden ? widenedPeriod(query) : undefined;
   if (period) {
     const file = await saveSearch(client, { ...query, ...period }, control);
     // Only a proof of completeness justifies handing over events that were not asked for.

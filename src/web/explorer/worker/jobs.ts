@@ -3,7 +3,7 @@ import { createReadClient, type ClientOptions, type ReadClient } from '../../../
 import { type SearchStatus } from '../../../client/search/api.ts';
 import { type Transport } from '../../../client/transport/transport.ts';
 import { exportCsv, exportVerifiable } from '../export/exports.ts';
-import { readTrailRows } from '../export/trail-csv.ts';
+import { readTrailRows } from '../export/trail-rows.ts';
 import { TOP_VALUES } from '../../../client/display/columns.ts';
 import { readQuick, readStats } from '../quick.ts';
 import { readPage, type PageRequest } from '../results.ts';

@@ -1,9 +1,9 @@
 // Tells a returning reader that the viewer's link has a new key, until the reader confirms it.
 import { useState } from 'preact/hooks';
 import { openSession, type ClientOptions } from '../../../client/client.ts';
-import { formatLocal } from '../trail/periods.ts';
+import { formatLocal } from '../../shared/time.ts';
 import { Facts, KeepEvidenceLink, Note } from '../../shared/components.tsx';
-import { BASE, storage, type Findings } from '../../console/connect.tsx';
+import { BASE, storage, type Findings } from '../../shared/this-node.tsx';
 import { continuesVisits } from './continuity.ts';
 import { useQuery } from '../../shared/hooks.tsx';
 import { acceptViewerKey, type EarlierVisit } from '../../shared/trust.ts';

@@ -3,15 +3,14 @@
 import { useState } from 'preact/hooks';
 import { revealControls } from '../../../client/display/reveal-controls.ts';
 import { formatNumber } from '../../shared/format.ts';
-import { useExplorer } from '../../explorer/context.tsx';
 import { type Meaning } from './name-search.ts';
-import { Named } from './named.tsx';
+import { Named, useNames } from './named.tsx';
 
 /** Maximum number of meanings to show for the same words, until the reader asks for all. */
 const SHOWN_MAX = 3;
 
 export function Meanings({ meanings }: { readonly meanings: readonly Meaning[] }) {
-  const { names } = useExplorer();
+  const names = useNames();
   if (meanings.length === 0) {
     // Without the host's names, rows show only the names in the events, which the words find.
     if (!names?.hasHost()) return null;

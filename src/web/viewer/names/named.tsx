@@ -1,13 +1,21 @@
 // How the host's names look: plain text, always beside the identifier that the log has.
-import { type ComponentChildren } from 'preact';
+import { createContext, type ComponentChildren } from 'preact';
+import { useContext } from 'preact/hooks';
 import { sleep } from '../../../core/base/sleep.ts';
 import { useQuery } from '../../shared/hooks.tsx';
 import { useExplorer } from '../../explorer/context.tsx';
 import { revealControls } from '../../../client/display/reveal-controls.ts';
 import { suggestByName, type Suggestion } from './captions.ts';
 import { hasWords } from './name-search.ts';
+import { type Names } from './names.ts';
+import { type Choice } from '../../explorer/search-bar.tsx';
 
 const DEBOUNCE_MS = 200;
+
+export const NamesContext = createContext<Names | undefined>(undefined);
+
+/** The host's unproven names. Undefined unless the viewer is in a frame. */
+export const useNames = (): Names | undefined => useContext(NamesContext);
 
 interface NamedProps {
   /** The host's name. */
@@ -37,7 +45,8 @@ export function Named({ caption, fallback, children }: NamedProps) {
 
 /** Says, behind the badge, what the check does not cover. */
 export function NamesNote() {
-  const { names, query } = useExplorer();
+  const { query } = useExplorer();
+  const names = useNames();
   const isByName = hasWords(query.typedText ?? '') && names?.hasHost();
   if (!isByName && !names?.hasCaptions) return null;
   return (
@@ -49,14 +58,22 @@ export function NamesNote() {
   );
 }
 
-export function useSuggestions(text: string): readonly Suggestion[] {
-  const { names } = useExplorer();
+function useSuggestions(text: string): readonly Suggestion[] {
+  const names = useNames();
   async function load(signal: AbortSignal) {
     if (!names) return [];
     await sleep(DEBOUNCE_MS, signal);
     return signal.aborted ? [] : suggestByName(names, text);
   }
   return useQuery(load, [names && text]).value ?? [];
+}
+
+/** The people and actions that the host knows by this name, as choices of the search bar. */
+export function useNamedChoices(typed: string): readonly Choice[] {
+  return useSuggestions(typed).map(({ id, caption, query }) => ({
+    label: <Named caption={caption}>{revealControls(id)}</Named>,
+    query,
+  }));
 }
 
 /** Offers what a search for whole words misses: a part of a name, or an email address. */

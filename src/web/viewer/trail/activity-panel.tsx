@@ -20,11 +20,11 @@ import { Payload } from '../../explorer/detail/payload.tsx';
 import { Surrounding } from '../../explorer/detail/surrounding.tsx';
 import { type Field } from '../../../client/display/message.ts';
 import { Marked } from '../../explorer/fields/value.tsx';
-import { NamesNote } from '../names/named.tsx';
+import { NamesNote, useNames } from '../names/named.tsx';
 import { isGap } from '../../explorer/results.ts';
 import { ActionName, ActivityLine, ChangeText, Failure, PartyLink, useActivity } from './activity-row.tsx';
 import { labelOf, type Party } from '../../shared/activity/activity.ts';
-import { formatLocal } from './periods.ts';
+import { formatLocal } from '../../shared/time.ts';
 
 /** Minimum delay between an event's own time and its recording that the panel points out. */
 const LATE_MS = 60_000;
@@ -64,7 +64,8 @@ export function ActivityPanel(props: PanelProps) {
 }
 
 function Description({ event }: { readonly event: Match }) {
-  const { utc, names } = useExplorer();
+  const { utc } = useExplorer();
+  const names = useNames();
   const { actor, onBehalfOf, action, targets, failure, origin, changes, details } = useActivity(event);
   const { time, eventTime } = event;
   function describe(party: Party) {

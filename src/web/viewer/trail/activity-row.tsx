@@ -6,7 +6,7 @@ import { useExplorer } from '../../explorer/context.tsx';
 import { MessageLine } from '../../explorer/fields/message-line.tsx';
 import { messageOf, type Field } from '../../../client/display/message.ts';
 import { Marked } from '../../explorer/fields/value.tsx';
-import { Named } from '../names/named.tsx';
+import { Named, useNames } from '../names/named.tsx';
 import { UNFILTERED } from '../../explorer/query.ts';
 import { OpenButton, type CellsProps } from '../../explorer/table.tsx';
 import {
@@ -19,7 +19,7 @@ import {
 } from '../../shared/activity/activity.ts';
 import { formatSide, pathOf, type Change } from '../../shared/activity/changes.ts';
 import { historyOf } from './filters.ts';
-import { formatLocal } from './periods.ts';
+import { formatLocal } from '../../shared/time.ts';
 
 const VALUE_CHARS = 200;
 const DETAILS_MAX = 2;
@@ -29,13 +29,13 @@ const DETAILS_MAX = 2;
  * action.
  */
 export function useActivity(event: Match): Activity {
-  const value = useExplorer().names?.actionOf(event);
+  const value = useNames()?.actionOf(event);
   const activity = useMemo(() => activityOf(event), [event]);
   return value === undefined ? activity : { ...activity, action: { name: 'action', value } };
 }
 
 function PartyName({ party: { name, value, displayName } }: { readonly party: Party }) {
-  const hosted = useExplorer().names?.nameOf(value);
+  const hosted = useNames()?.nameOf(value);
   const id = <Marked name={name} value={value} chars={VALUE_CHARS} />;
   const own = displayName && (
     <Marked name={name.replace(/id$/, 'name')} value={displayName} chars={VALUE_CHARS} />
@@ -89,7 +89,7 @@ export function ChangeText({
 }
 
 export function ActionName({ action }: { readonly action: Field }) {
-  const hosted = useExplorer().names?.titles().get(action.value);
+  const hosted = useNames()?.titles().get(action.value);
   const words = inWords(action.value.slice(0, VALUE_CHARS));
   return (
     <Named caption={hosted} fallback={words.toLowerCase() !== action.value.toLowerCase() && words}>

@@ -13,6 +13,7 @@ import { activityOf, ON_BEHALF_FIELD, outcomeFieldOf, type Party } from '../../s
 import { choicesIn, listChoices, STANDARD_FIELDS, titleOf, type Subject } from './choices.ts';
 import { formatFilters, operandsOf, type Filters } from './filters.ts';
 import { dayOf, describeDays, periodOfDays, presetsAt, type Period } from './periods.ts';
+import { useNames } from '../names/named.tsx';
 
 const DEBOUNCE_MS = 200;
 const SAMPLE_EVENTS = 100;
@@ -30,7 +31,8 @@ interface ChoiceMenuProps {
 }
 
 export function ChoiceMenu({ subject, filters, rows }: ChoiceMenuProps) {
-  const { names, search } = useExplorer();
+  const { search } = useExplorer();
+  const names = useNames();
   // Keeps the name of a person for whom the search finds no rows.
   const [picked, setPicked] = useState<Party>();
   const inRows = useMemo(() => choicesIn(rows?.slice(0, SAMPLE_EVENTS) ?? [], subject), [rows?.[0]]);
@@ -107,7 +109,8 @@ export function UnindexedRoleNote({ filters: { person, ...others } }: Pick<Choic
 
 /** Shows the target that was chosen in a row. A click removes it. */
 export function TargetFilter({ filters, rows }: Omit<ChoiceMenuProps, 'subject'>) {
-  const { names, search } = useExplorer();
+  const { search } = useExplorer();
+  const names = useNames();
   const { target, ...others } = filters;
   if (!target) return null;
   const inRow = rows?.[0] && activityOf(rows[0]).targets.find(({ value }) => value === target.value);
@@ -130,7 +133,8 @@ export function TargetFilter({ filters, rows }: Omit<ChoiceMenuProps, 'subject'>
  * the rows.
  */
 function useChoices(subject: Subject, typed: string, inRows: readonly Party[]) {
-  const { runJob, query, names } = useExplorer();
+  const { runJob, query } = useExplorer();
+  const names = useNames();
   const whole = { ...query, text: '', since: undefined, until: undefined, sort: undefined };
   const { latest: text = '' } = useQuery((signal) => sleep(DEBOUNCE_MS, signal).then(() => typed), [typed]);
   const recent = useQuery(

@@ -1,28 +1,8 @@
-// Dates as the viewer's reader writes them, and periods of whole days in their time zone.
+// Periods of whole days in the time zone of the viewer's reader.
 import { type ExplorerQuery } from '../../explorer/query.ts';
-import { DAY_MS, formatInstant, formatTimestamp, parseTimestamp } from '../../shared/time.ts';
+import { DAY_MS, formatLocal, formatTimestamp, parseTimestamp } from '../../shared/time.ts';
 
 export type Period = Pick<ExplorerQuery, 'since' | 'until'>;
-
-const STYLES = {
-  date: { dateStyle: 'medium' },
-  time: { timeStyle: 'short' },
-  full: { dateStyle: 'medium', timeStyle: 'long' },
-} as const;
-
-/** Creating a format takes far longer than using it. */
-const formats = new Map<string, Intl.DateTimeFormat>();
-
-export function formatLocal(time: number, style: keyof typeof STYLES, utc: boolean): string {
-  if (Number.isNaN(new Date(time).getTime())) return formatInstant(time);
-  const key = `${style} ${utc}`;
-  if (!formats.has(key))
-    formats.set(
-      key,
-      new Intl.DateTimeFormat(undefined, { ...STYLES[style], ...(utc && { timeZone: 'UTC' }) }),
-    );
-  return formats.get(key)!.format(time);
-}
 
 /** The day of a time as a date input has it, such as "2026-03-01". */
 export const dayOf = (time: number, utc: boolean): string => formatTimestamp(time, utc).slice(0, 10);

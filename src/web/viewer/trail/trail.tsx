@@ -1,22 +1,26 @@
 // The audit trail as a customer sees it: the explorer's search and checks, with menus in place of
 // syntax, and rows that say who did what.
 import { useMemo, useState } from 'preact/hooks';
+import { KeepEvidenceLink } from '../../shared/components.tsx';
 import { formatCount } from '../../shared/format.ts';
 import { useExplorer } from '../../explorer/context.tsx';
 import {
   Actions,
+  canExport,
   ExplorationProvider,
   useExploration,
   type ExplorationProps,
 } from '../../explorer/exploration.tsx';
 import { Meanings } from '../names/meanings.tsx';
-import { SearchByName } from '../names/named.tsx';
+import { NamesNote, SearchByName, useNamedChoices, useNames } from '../names/named.tsx';
 import { readQuery } from '../../explorer/query-text.ts';
 import { hasRange, UNFILTERED, type ExplorerQuery } from '../../explorer/query.ts';
 import { ResultsArea } from '../../explorer/results-area.tsx';
 import { LIMITS, type ShownNote } from '../../explorer/results.ts';
 import { ScanProgress } from '../../explorer/scan-progress.tsx';
 import { InvalidQuery, SearchBar } from '../../explorer/search-bar.tsx';
+import { type Scan } from '../../explorer/search-state.ts';
+import { describeEstimate } from '../../explorer/summary.ts';
 import { Table, type TableProps } from '../../explorer/table.tsx';
 import { VerdictLine } from '../../explorer/verdict-line.tsx';
 import { ActivityPanel } from './activity-panel.tsx';
@@ -26,10 +30,15 @@ import { changesOf } from '../../shared/activity/changes.ts';
 import { foldExpired } from './expired.ts';
 import { ChoiceMenu, OutcomeMenu, PeriodMenu, TargetFilter, UnindexedRoleNote } from './filter-menus.tsx';
 import { formatFilters, parseFilters } from './filters.ts';
+import { NoRows } from './no-rows.tsx';
+import { TrailExport } from './trail-export.tsx';
+import { useViewerQuery } from './use-viewer-query.tsx';
 
 export function Trail(props: ExplorationProps) {
-  const exploration = useExploration(props);
-  const { state, results, error, failure, unfinished, notes, meanings, onEdge } = exploration;
+  const question = useViewerQuery(props.log, props.view.query, useNames());
+  const exploration = useExploration(props, question);
+  const { meanings } = question;
+  const { state, results, error, failure, unfinished, notes, onEdge } = exploration;
   const { query, event, search } = state;
   // The query that runs also has the identifiers whose names match its words.
   const asked = props.view.query.text;
@@ -60,7 +69,7 @@ export function Trail(props: ExplorationProps) {
     <ExplorationProvider {...exploration} state={{ ...state, highlight }}>
       <div class="explorer trail" data-changes={hasChanges || undefined}>
         <div class="query">
-          <SearchBar text={text} problem={problem} onSubmit={submit} />
+          <SearchBar text={text} useChoices={useNamedChoices} problem={problem} onSubmit={submit} />
           <ChoiceMenu subject="person" filters={filters} rows={results?.rows} />
           <ChoiceMenu subject="action" filters={filters} rows={results?.rows} />
           <OutcomeMenu filters={filters} rows={results?.rows} />
@@ -82,16 +91,17 @@ export function Trail(props: ExplorationProps) {
             <VerdictLine
               {...exploration}
               notes={notes.filter((note) => (isAsTyped && !isUnusedRole(note)) || note.time)}
+              about={<AboutVerdict isFirstVisit={exploration.isFirstVisit} />}
             >
-              <Actions {...exploration} />
+              <Actions {...exploration}>{canExport(exploration) && <TrailExport />}</Actions>
             </VerdictLine>
             {results && <UnindexedRoleNote filters={filters} />}
             {results && meanings && <Meanings key={query.text} meanings={meanings} />}
             {results && isAsTyped && <SearchByName text={text} onSubmit={submit} />}
             {unfinished && showsProgress && (
-              <ScanProgress scan={unfinished} setPaused={exploration.setPaused} />
+              <ScanProgress scan={unfinished} setPaused={exploration.setPaused} describe={plainWordsOf} />
             )}
-            <ResultsArea {...exploration}>
+            <ResultsArea {...exploration} NoRows={NoRows}>
               {results?.rows[0] && <ActivityTable key={query} results={results} onEdge={onEdge} />}
               {results && event !== undefined && (
                 <ActivityPanel key={event} version={event} rows={results.rows} />
@@ -102,6 +112,32 @@ export function Trail(props: ExplorationProps) {
       </div>
     </ExplorationProvider>
   );
+}
+
+/** What a customer reads behind the badge, whatever the verdict is. */
+function AboutVerdict({ isFirstVisit }: { readonly isFirstVisit: boolean }) {
+  return (
+    <>
+      {isFirstVisit && (
+        <p>
+          This browser remembers no earlier visit to compare with, so it cannot tell whether the audit trail
+          was rewritten before now. Some browsers, such as Safari, can forget visits when they restart.
+        </p>
+      )}
+      <NamesNote />
+      <p>
+        To prove a later change to others, you need a file of your own. <KeepEvidenceLink />
+      </p>
+    </>
+  );
+}
+
+/** Words the progress for a customer, who need not know that there are two searches. */
+function plainWordsOf({ state, remainingMs }: Scan) {
+  const time = describeEstimate(remainingMs);
+  return state === 'running'
+    ? { title: 'Checking all events', text: `, ${time} left`, action: 'Stop' }
+    : { title: 'A full check', text: ` takes ${time}`, action: 'Check all events' };
 }
 
 /** Many trails have no `onBehalfOf`, so the Person menu's term for it is not a typing error. */

@@ -2,22 +2,28 @@
 // index, and looks up the names that words may mean.
 import { useMemo } from 'preact/hooks';
 import { openSession } from '../../../client/client.ts';
-import { type LogConnection } from '../../console/connect.tsx';
+import { useQuestion, type Question } from '../../explorer/exploration.tsx';
+import { type LogClients } from '../../explorer/open-clients.tsx';
 import { asQedError, useQuery } from '../../shared/hooks.tsx';
-import { hasWords, NAMED_FIELDS, searchNames, VALUES_MAX } from '../names/name-search.ts';
+import { hasWords, NAMED_FIELDS, searchNames, VALUES_MAX, type Meaning } from '../names/name-search.ts';
 import { type Names } from '../names/names.ts';
 import { type ExplorerQuery } from '../../explorer/query.ts';
 import { hasPerson, narrowPerson } from './person-search.ts';
 
-/** Returns the query to run once `isPending` is false. A new `typed` object repeats the lookup. */
+export interface ViewerQuestion extends Question {
+  /** What the query has taken its words for. Undefined unless names were looked up. */
+  readonly meanings: readonly Meaning[] | undefined;
+}
+
+/** A retry repeats the lookup, and asks the host for its names again. */
 export function useViewerQuery(
-  { runJob, options }: Pick<LogConnection, 'runJob' | 'options'>,
-  typed: ExplorerQuery,
+  { runJob, options }: Pick<LogClients, 'runJob' | 'options'>,
+  asked: ExplorerQuery,
   names: Names | undefined,
-) {
-  const isViewer = typed.viewerScope !== undefined;
-  const needsNames = useMemo(() => isViewer && hasWords(typed.text), [typed]);
-  const isNeeded = useMemo(() => needsNames || (isViewer && hasPerson(typed.text)), [typed]);
+): ViewerQuestion {
+  const { typed, attempt, retry } = useQuestion(asked);
+  const needsNames = useMemo(() => hasWords(typed.text), [typed]);
+  const isNeeded = useMemo(() => needsNames || hasPerson(typed.text), [typed]);
   // A search does not wait for a page that may never answer. It runs again after the first answer.
   const host = needsNames && names?.hasHost() ? names : undefined;
   async function load(signal: AbortSignal) {
@@ -44,5 +50,16 @@ export function useViewerQuery(
     return { query, meanings: named?.meanings };
   }
   const { value, error } = useQuery(load, [typed, host]);
-  return { query: value?.query ?? typed, meanings: value?.meanings, isPending: isNeeded && !value, error };
+  return {
+    typed,
+    query: value?.query ?? typed,
+    meanings: value?.meanings,
+    isPending: isNeeded && !value,
+    error,
+    attempt,
+    retry() {
+      names?.forget();
+      retry();
+    },
+  };
 }

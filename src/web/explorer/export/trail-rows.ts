@@ -1,22 +1,19 @@
-// The viewer's CSV file: the columns on the screen, then what was logged. The worker reads the
-// rows, and the page adds the names, because only it can ask the host.
+// Reads a search's events as activities, for a CSV file. This runs in the worker. The page adds the
+// names, because only it can ask for them.
 import { type ReadClient } from '../../../client/client.ts';
 import { type SearchStatus } from '../../../client/search/api.ts';
 import { type Match } from '../../../core/search/verify/match.ts';
 import { CSV_TIMES, formatCsvRow } from '../../../core/search/csv.ts';
-import { type Names } from '../../viewer/names/names.ts';
 import { searchOptionsOf, type ExplorerQuery } from '../query.ts';
-import { formatTimestamp, zoneName } from '../../shared/time.ts';
 import {
   activityOf,
   inWords,
   labelOf,
   OUTCOME_FIELDS,
   type Activity,
-  type Party,
 } from '../../shared/activity/activity.ts';
 import { formatChange } from '../../shared/activity/changes.ts';
-import { checkSize, csvFile, type Control, type ExportFile } from './exports.ts';
+import { checkSize, type Control } from './exports.ts';
 
 interface TrailRow
   extends Pick<Activity, 'actor' | 'onBehalfOf' | 'targets'>, Pick<Match, 'eventTime' | 'labelDigests'> {
@@ -31,17 +28,7 @@ export interface TrailRows {
   readonly status: SearchStatus;
 }
 
-const NAMED_COLUMNS = [
-  'Person',
-  'Person ID',
-  'On behalf of',
-  'On behalf of ID',
-  'Action',
-  'Action ID',
-  'Target',
-  'Target ID',
-];
-const LOGGED_COLUMNS = [
+export const LOGGED_COLUMNS = [
   'Outcome',
   'Details',
   CSV_TIMES.event,
@@ -95,37 +82,4 @@ function rowOf(event: Match): TrailRow {
     logged,
     ...(labelDigests && { labelDigests }),
   };
-}
-
-export async function trailCsv(
-  { query, rows, status }: TrailRows,
-  { names, utc }: { readonly names: Names | undefined; readonly utc: boolean },
-  signal?: AbortSignal,
-): Promise<ExportFile> {
-  const parties = rows.flatMap(({ actor, onBehalfOf, targets }) =>
-    [actor ?? [], onBehalfOf ?? [], targets].flat(),
-  );
-  const hosted = await names?.lookUp(
-    parties.map(({ value }) => value),
-    signal,
-  );
-  const nameOf = ({ value, displayName }: Party) => hosted?.names.get(value) ?? displayName ?? value;
-  const lines = rows.map((row) => {
-    const { eventTime, actor, onBehalfOf, targets, logged } = row;
-    const action = names?.actionOf(row) ?? row.action;
-    const named = formatCsvRow([
-      formatTimestamp(eventTime, utc),
-      actor && nameOf(actor),
-      actor?.value,
-      onBehalfOf && nameOf(onBehalfOf),
-      onBehalfOf?.value,
-      action && (names?.titles().get(action) ?? inWords(action)),
-      action,
-      targets.map(nameOf).join(', '),
-      targets.map(({ value }) => value).join(', '),
-    ]);
-    return `${named.trimEnd()},${logged}`;
-  });
-  const header = [`Time (${zoneName(utc)})`, ...NAMED_COLUMNS, ...LOGGED_COLUMNS];
-  return { ...csvFile(query, status, header, lines), lacksNames: hosted?.hasFailed === true };
 }
