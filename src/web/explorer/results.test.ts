@@ -87,8 +87,9 @@ it.each(seedList(2))('holds a bounded window without gaps while the log grows (s
       for (let i = random.below(9); i > 0; i--) log.push(eventAt(log.length, random.below(40)));
     if (results.scan.next && random.chance(0.1)) results = load(log, results, 'scan');
     else if (random.chance(0.1)) results = load(log, results, 'live');
-    else if (Math.floor(step / 50) % 2 === 1) results = load(log, results, 'newer');
-    else if (hasOlder(results)) results = load(log, results, 'older');
+    else if (Math.floor(step / 50) % 2 === 1) {
+      if (results.skipped > 0) results = load(log, results, 'newer');
+    } else if (hasOlder(results)) results = load(log, results, 'older');
     const { rows, skipped, count, from, to, times } = results;
     const known = log
       .map(({ version }) => version)

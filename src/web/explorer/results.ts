@@ -3,6 +3,7 @@
 // Sorted by time, the rows are instead the first page of all matches so far, and have no window.
 import { type ReadClient } from '../../client/client.ts';
 import { isUndated } from '../../client/display/undated.ts';
+import { assert } from '../../core/base/errors.ts';
 import { KIND } from '../../core/protocol/entry-kinds.ts';
 import { Histogram } from '../../core/search/folds.ts';
 import {
@@ -61,7 +62,10 @@ export interface ShownNote extends Pick<Note, 'message' | 'time'> {
 }
 
 export interface Results extends ProvenCount {
-  /** The window of matches: newest first, unless they are sorted by time. */
+  /**
+   * The window of matches, newest first. It is one run: a page joins it only where it `adjoins`.
+   * Sorted by time, the rows are no window.
+   */
   readonly rows: readonly Match[];
   /** The position of `rows[0]` relative to the first row of the first page. */
   readonly start: number;
@@ -166,6 +170,14 @@ export const noLiveEvents = (after: number): Results['live'] => ({ after, count:
 
 export const hasOlder = ({ rows, skipped, count, rowsFrom, from, listing }: Results): boolean =>
   rowsFrom > from && (listing !== undefined || skipped + rows.length < count);
+
+/** True if no match can be between the window and a page of these versions, nor in both. */
+export function adjoins(results: Results, side: Move, page: Pick<SearchOptions, 'from' | 'to'>): boolean {
+  const { rows, skipped, rowsFrom, from, to } = results;
+  return side === 'older'
+    ? page.to === (hasOlder(results) ? rowsFrom : from) - 1
+    : page.from === (skipped > 0 ? rows[0]!.version : to) + 1;
+}
 
 /** True if the whole log is proven to have only system events, such as those of its setup. */
 export function awaitsFirstEvent(query: ExplorerQuery, results: Results | undefined): boolean {
@@ -346,7 +358,7 @@ export function addPage(
     ...(sorted ??
       (before.skipped > 0
         ? { ...results, skipped: before.skipped + matches }
-        : prepend(results, events, limits))),
+        : prepend(results, events, searched, limits))),
     ...totals,
     to: Math.max(before.to, searched.to),
     live: { ...before.live, count: before.live.count + matches, times: mergeTimes(before.live.times, times) },
@@ -376,7 +388,7 @@ export function moveWindow(
 ): Results {
   if (move === 'older') return append(results, events, searched, limits);
   const skipped = searched.to < results.to ? Math.max(0, results.skipped - events.length) : 0;
-  return { ...prepend(results, events, limits), skipped };
+  return { ...prepend(results, events, searched, limits), skipped };
 }
 
 /**
@@ -401,6 +413,7 @@ function mergeSorted(results: Results, events: readonly Match[], top: Top): Resu
 }
 
 function append(results: Results, events: readonly Match[], searched: Versions, limits: Limits): Results {
+  assert(adjoins(results, 'older', searched), 'a page of older events does not adjoin the rows');
   const all = [...results.rows, ...events];
   const evicted = all.length - fitting(all.toReversed(), limits);
   return {
@@ -412,7 +425,8 @@ function append(results: Results, events: readonly Match[], searched: Versions, 
   };
 }
 
-function prepend(results: Results, events: readonly Match[], limits: Limits): Results {
+function prepend(results: Results, events: readonly Match[], searched: Versions, limits: Limits): Results {
+  assert(adjoins(results, 'newer', searched), 'a page of newer events does not adjoin the rows');
   if (events.length === 0) return results;
   const all = [...events.toReversed(), ...results.rows];
   const rows = all.slice(0, fitting(all, limits));

@@ -18,6 +18,7 @@ import {
 import {
   addPage,
   addVerdict,
+  adjoins,
   awaitsFirstEvent,
   hasOlder,
   isGap,
@@ -88,7 +89,7 @@ export function step(
 ): { readonly state: SearchState; readonly actions: readonly Action[] } {
   const applied = apply(before, input, now);
   if (applied === before) return { state: before, actions: [] };
-  const state = startDue(chooseColumns(finishComparison(applied, now)), now);
+  const state = startDue(chooseColumns(dropDetachedMove(finishComparison(applied, now))), now);
 
   const hasEnded = ({ id }: Request) => 'isAborted' in input && input.id === id;
   const aborted = requestsOf(before).filter((one) => !hasEnded(one) && !findRequest(state, one.id));
@@ -371,6 +372,17 @@ function finishComparison(state: SearchState, now: number): SearchState {
     loading: undefined,
     seen: quick.head.version,
   };
+}
+
+/**
+ * A step of the search can evict the rows that a page in flight was to join. That page is dropped,
+ * and the table asks again from the new end of the rows.
+ */
+function dropDetachedMove(state: SearchState): SearchState {
+  const { phase, loading } = state;
+  const shown = windowOf(phase);
+  if (!shown || loading?.type !== 'proven-rows' || loading.step === 'live') return state;
+  return adjoins(shown, loading.step, loading.input.options) ? state : { ...state, loading: undefined };
 }
 
 function chooseColumns(state: SearchState): SearchState {
