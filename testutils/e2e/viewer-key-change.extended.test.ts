@@ -24,7 +24,9 @@ describeInBrowser((browserPath) => {
         const endpoints = [`http://${addresses.httpAddr}`];
         const client = createClient({ endpoints, discover: false, trust, apiKey: OPERATOR_KEY });
         await client.record({ tenant: 'acme', action: 'user.login', actor: { id: 'usr_81' } });
-        await page.goto((await client.createViewerToken({ tenant: 'acme' })).link);
+        const { link } = await client.createViewerToken({ tenant: 'acme' });
+        // A key that was read from a file can end in a line break.
+        await page.goto(link.replace(/vkey=[^&]*/, '$&%0A'));
         await waitForVerdict(page, 'verified', /event/);
         return trust;
       }

@@ -10,6 +10,7 @@ import {
   chooseKey,
   clearTrust,
   createHeadStore,
+  parseLinkKey,
   parseTrustInput,
   pinKey,
   viewerHeadName,
@@ -103,6 +104,19 @@ it('reports the changed key of a viewer link until the reader accepts it', () =>
   acceptViewerKey(storage, '/a/', other);
   expect(earlierKeys(storage, '/a/', other)).toEqual([]);
   expect(earlierKeys(storage, '/a/', known)).toEqual([other]);
+});
+
+it.each(['\n', '\r\n', ' '])('reports a changed key after a link whose key ends in %j', (end) => {
+  const storage = openMemory();
+  const first = parseLinkKey(known + end);
+  checkViewerKey(storage, '/', first);
+  storage.setItem(viewerHeadName(first), '{}');
+  expect(earlierKeys(storage, '/', parseLinkKey(known))).toEqual([]);
+  expect(earlierKeys(storage, '/', parseLinkKey(other + end))).toEqual([known]);
+});
+
+it('takes only one key from a link, and no trust file', () => {
+  expect(['', 'hello', `log ${known}\nquorum none\n`].map(parseLinkKey)).toEqual(['', '', '']);
 });
 
 it('keeps every unconfirmed key, also if the log returns to the first or a head is corrupt', () => {

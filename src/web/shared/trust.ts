@@ -6,7 +6,7 @@ import { fieldsOf } from '../../core/base/json.ts';
 import { keysOf, parseTrust, type TrustRoot } from '../../core/verify/trust.ts';
 import { checkUnchanged, type HeadStore } from '../../core/verify/live/verified-head.ts';
 import { decodeJson } from '../../core/crypto/encoding.ts';
-import { formatVkey } from '../../core/crypto/vkey.ts';
+import { formatVkey, parseVkey } from '../../core/crypto/vkey.ts';
 import { QedError } from '../../core/base/errors.ts';
 
 /** The part of a browser's `Storage` that is used. */
@@ -139,6 +139,18 @@ export function createTemporaryHeadStore(): HeadStore {
       stored = head;
     },
   };
+}
+
+/**
+ * The key of a viewer link in its one spelling, or '' if the text is not one key. A viewer remembers
+ * its visits by this text, so that whitespace around a key cannot make a known key look new.
+ */
+export function parseLinkKey(text: string): string {
+  try {
+    return formatVkey(parseVkey(text.trim()));
+  } catch {
+    return '';
+  }
 }
 
 /** Each link's key has a head of its own, because a link must not replace the console's head. */

@@ -16,7 +16,7 @@ import { parseRoute, useCounter, useQuery } from '../shared/hooks.tsx';
 import { openHostChannel, type HostChannel } from './host-channel.tsx';
 import { KeyChange, useContinuity } from './key-change/key-change.tsx';
 import { renewalDelay, renewedToken, withToken } from './token-renewal.ts';
-import { checkViewerKey, enteredKey, viewerHeadName } from '../shared/trust.ts';
+import { checkViewerKey, enteredKey, parseLinkKey, viewerHeadName } from '../shared/trust.ts';
 import { BASE, storage, type Findings } from '../shared/this-node.tsx';
 import { openClients } from '../explorer/open-clients.tsx';
 import { NamesContext } from './names/named.tsx';
@@ -32,8 +32,10 @@ export function takeViewerLink(): StyledLink | undefined {
   const state: unknown = history.state;
   if (typeof state !== 'string') return undefined;
   const link = parseViewerLink(state);
+  if (!link) return undefined;
   const fields = new URLSearchParams(state.slice(1));
-  return link && { ...link, ...parseAppearance(state), filter: readFilter((name) => fields.get(name)) };
+  const filter = readFilter((name) => fields.get(name));
+  return { ...link, vkey: parseLinkKey(link.vkey), ...parseAppearance(state), filter };
 }
 
 /** Requests tokens from the parent page, if there is one. */
