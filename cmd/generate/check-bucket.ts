@@ -1,19 +1,28 @@
 // Tries a new deployment's bucket as each of its two users. A wrong access key would otherwise show
 // only as a service that keeps restarting, after the folder has been written.
 import { randomUUID } from 'node:crypto';
+import { openManifest } from '../../src/server/archive/manifest.ts';
 import { MANIFEST } from '../../src/server/archive/object-names.ts';
 import { PROBE_PREFIX, type ObjectStore } from '../../src/server/archive/store/object-store.ts';
 import { resolveBucket } from '../../src/server/archive/store/s3-credentials.ts';
 import { openBucket } from '../../src/server/archive/store/s3.ts';
-import { hasCode, QedError, reasonOf } from '../../src/core/base/errors.ts';
+import { hasCode, ifValid, QedError, reasonOf } from '../../src/core/base/errors.ts';
+import { keysOf, type TrustRoot } from '../../src/core/verify/trust.ts';
 import { openStoreAt } from '../archive/locations.ts';
 import { usage } from '../cli/flags.ts';
 import { type Variables } from './deployment-folder.ts';
 
 const USE_A_READER = 'Put the access keys of a user who can only read it into backup.env and audit.env.';
 
-/** Throws unless the location is empty, and each user can do its work. Returns warnings. */
-export async function checkBucket(location: string, reader: Variables): Promise<string[]> {
+/**
+ * Throws unless each user can do its work, and the location holds no other log than `continued`.
+ * Returns warnings.
+ */
+export async function checkBucket(
+  location: string,
+  reader: Variables,
+  continued?: TrustRoot,
+): Promise<string[]> {
   if (!location.startsWith('s3://'))
     throw usage(`--archive: ${JSON.stringify(location)} is not a bucket`, {
       hint: 'The archive must survive this machine. Specify s3://bucket/prefix, with AWS_ENDPOINT_URL for other stores than AWS.',
@@ -21,9 +30,11 @@ export async function checkBucket(location: string, reader: Variables): Promise<
   const { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey } = reader;
   const asWriter = await openStoreAt(location, '--archive');
   try {
-    if (await asWriter.get(MANIFEST))
+    const manifest = await asWriter.get(MANIFEST);
+    if (manifest && continued) checkSigner(manifest.bytes, continued, asWriter.name);
+    else if (manifest)
       throw new QedError('archive-foreign', `${asWriter.name} already holds a log`, {
-        hint: 'To continue it, see "A dead disk" in docs/guides/production.md. For a new log, choose another prefix.',
+        hint: 'To continue it, see "A dead disk" in docs/guides/production.md. If its saved folder is lost, add --continue with your application\'s trust file. For a new log, choose another prefix.',
       });
     if (accessKeyId === undefined || secretAccessKey === undefined) {
       await asWriter.checkWritable();
@@ -36,6 +47,13 @@ export async function checkBucket(location: string, reader: Variables): Promise<
   } finally {
     await asWriter.close();
   }
+}
+
+function checkSigner(manifest: Uint8Array, trust: TrustRoot, location: string): void {
+  if (ifValid(() => openManifest(manifest, keysOf(trust)))) return;
+  throw new QedError('archive-foreign', `--continue: no key of this trust file has signed ${location}`, {
+    hint: "Check --archive, and pass the log's newest trust file, such as your application's.",
+  });
 }
 
 async function checkReader(asReader: ObjectStore, asWriter: ObjectStore): Promise<string[]> {

@@ -7,6 +7,7 @@ import { chownSync } from 'node:fs';
 import { publicKeyOf } from '../../src/core/crypto/ed25519-node.ts';
 import { formatPrivateKey } from '../../src/core/crypto/keys.ts';
 import { createVerifier, formatVkey, LOG_KEY, type Verifier } from '../../src/core/crypto/vkey.ts';
+import { parseTrust } from '../../src/core/verify/trust.ts';
 import { usage } from '../cli/flags.ts';
 
 export const SIGNING_KEY = 'node/log_key.pem';
@@ -17,6 +18,8 @@ export const ARCHIVE_SETTINGS = 'archive.env';
 export const TRUST_FILE = 'trust/trust.txt';
 /** The subfolder that no service gets, and that the operator moves off the machine. */
 export const OFFLINE = 'offline';
+/** The key with which a log continues if its standby key is lost. */
+export const NEW_KEY = `${OFFLINE}/new_key.pem`;
 
 /** A service of another user must be able to open the subfolders that are mounted for it. */
 export const FOLDER_MODES = { '.': 0o700, node: 0o755, trust: 0o755, [OFFLINE]: 0o700 } as const;
@@ -47,6 +50,8 @@ export interface DeploymentSettings {
   readonly reader: Variables;
   /** The passphrase of the standby key. */
   readonly passphrase: string | undefined;
+  /** The trust file of a log to continue, whose folder is lost. Undefined for a new log. */
+  readonly continued?: string | undefined;
 }
 
 export interface FolderFile {
@@ -63,9 +68,7 @@ export interface SigningKey {
 
 /** All files of a new deployment, with new keys and secrets. */
 export function newDeployment(settings: DeploymentSettings): readonly FolderFile[] {
-  const { folder, domain, archive, reader } = settings;
-  const log = newSigningKey(`${new URL(`https://${domain}`).hostname}/audit`);
-  const standby = newSigningKey(nextOrigin(log.verifier.name));
+  const { folder, domain, archive, reader, continued } = settings;
   const keys = { admin: secret(), application: secret(), relay: secret(), feed: secret() };
   const [feedSecret, healthSecret] = [secret(), secret()];
   const hashes = (Object.keys(SCOPES) as (keyof typeof SCOPES)[]).map(
@@ -73,9 +76,7 @@ export function newDeployment(settings: DeploymentSettings): readonly FolderFile
   );
   const addresses = { QED_ENDPOINT: 'http://127.0.0.1:8800', QED_CONSOLE_URL: `https://${domain}` };
   return [
-    ...signingKeyFiles(log),
-    standbyFile(standby, settings.passphrase),
-    trustFile(`log ${formatVkey(log.verifier)}\nquorum none\n`, standby.verifier),
+    ...(continued === undefined ? keysOfNewLog(settings) : keysToContinue(continued, settings.passphrase)),
     { path: API_KEYS, content: hashes.join(''), mode: PUBLIC_MODE },
     settingsFile(ARCHIVE_SETTINGS, 'Where the archive is, for the node, the backup and the audit.', {
       QED_ARCHIVE: archive,
@@ -121,6 +122,28 @@ export function newDeployment(settings: DeploymentSettings): readonly FolderFile
       QED_API_KEY: keys.admin,
       QED_TRUST: `${folder}/${TRUST_FILE}`,
     }),
+  ];
+}
+
+function keysOfNewLog({ domain, passphrase }: DeploymentSettings): readonly FolderFile[] {
+  const log = newSigningKey(`${new URL(`https://${domain}`).hostname}/audit`);
+  const standby = newSigningKey(nextOrigin(log.verifier.name));
+  return [
+    ...signingKeyFiles(log),
+    standbyFile(standby, passphrase),
+    trustFile(`log ${formatVkey(log.verifier)}\nquorum none\n`, standby.verifier),
+  ];
+}
+
+/** The node gets no signing key, and so cannot start, until a recovery has installed the new one. */
+function keysToContinue(trust: string, passphrase: string | undefined): readonly FolderFile[] {
+  // The lost standby key may have signed, if the trust file is from before the last recovery.
+  const { log, next = log } = parseTrust(trust);
+  const { privateKey, verifier } = newSigningKey(nextOrigin(next.name));
+  return [
+    { path: NEW_KEY, content: formatPrivateKey(privateKey, passphrase), mode: SECRET_MODE },
+    { path: `${NEW_KEY}.pub`, content: `${formatVkey(verifier)}\n`, mode: PUBLIC_MODE },
+    trustFile(trust, undefined),
   ];
 }
 

@@ -10,11 +10,13 @@ import { writeNewFiles } from '../../src/core/crypto/keys.ts';
 import { type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
 import { readPassphrase } from '../cli/passphrase.ts';
+import { readTrust, readTrustText } from '../cli/trust-flag.ts';
 import { readDurations } from '../retention/durations.ts';
 import { readEmbedOrigins, startOptions } from '../start/flags.ts';
 import {
   FOLDER_MODES,
   giveToImageUser,
+  NEW_KEY,
   newDeployment,
   OFFLINE,
   SIGNING_KEY,
@@ -45,6 +47,11 @@ const options = {
     ...startOptions['embed-origin'],
     group: undefined,
     describe: 'Origin of your application, which embeds the viewer; repeatable',
+  },
+  continue: {
+    type: 'string',
+    describe:
+      'Trust file of the log in --archive, if every copy of its folder is lost; qed recover comes next',
   },
   out: { alias: 'o', type: 'string', default: '/etc/qed', describe: 'Empty folder for the files' },
 } as const;
@@ -79,6 +86,7 @@ export const deploymentCommand: Command<typeof options> = {
     const lifetime = flags.lifetime === 'forever' ? undefined : flags.lifetime;
     checkRetention(flags);
     const access = readBucketAccess(process.env);
+    const trust = flags.continue === undefined ? undefined : readTrust(flags.continue, '--continue');
     const files = newDeployment({
       folder,
       domain,
@@ -87,14 +95,18 @@ export const deploymentCommand: Command<typeof options> = {
       lifetime,
       minimumAge: flags['minimum-age'],
       passphrase: readPassphrase(),
+      continued: flags.continue && readTrustText(flags.continue, '--continue'),
       ...access,
     });
     checkEmptyFolder(folder);
     const { checkBucket } = await import('./check-bucket.ts');
-    for (const warning of await checkBucket(flags.archive, access.reader)) err(`Warning: ${warning}`);
+    for (const warning of await checkBucket(flags.archive, access.reader, trust)) err(`Warning: ${warning}`);
     writeFolder(folder, files);
     const proxy = parseEnv(files.find(({ path }) => path === 'proxy.env')!.content) as Variables;
-    out(`Created the keys and settings in ${folder}. Start the services, and then:`);
+    const recovery = `qed recover --deployment ${folder} --private-key ${join(folder, NEW_KEY)} --accept-data-loss`;
+    out(
+      `Created the keys and settings in ${folder}. ${trust ? `Run ${recovery}, start` : 'Start'} the services, and then:`,
+    );
     out(`  1. Give your application the files application.env and ${TRUST_FILE}.`);
     out(`  2. Copy the folder to a safe place off this machine, and delete ${join(folder, OFFLINE)} here.`);
     out('  3. Have an uptime monitor poll this URL, and the same with backup, audit, relay and feed:');
@@ -163,7 +175,7 @@ function writeFolder(folder: string, files: readonly FolderFile[]): void {
     writeNewFiles(files.map((file) => ({ ...file, path: join(folder, file.path) })));
     // A strict umask would hide the public files from the services.
     for (const { path, mode } of files) chmodSync(join(folder, path), mode);
-    giveToImageUser(join(folder, SIGNING_KEY));
+    if (files.some(({ path }) => path === SIGNING_KEY)) giveToImageUser(join(folder, SIGNING_KEY));
   });
 }
 

@@ -135,6 +135,45 @@ it('asks for the standby key, and takes another key if that is lost', () =>
     await serve();
   }));
 
+it.each(['the newest trust file', 'the trust file from before a recovery'])(
+  'leads from the loss of the disk and every copy of the folder to the same log, with %s',
+  (which) =>
+    withDeployment(async ({ cluster, folder, data, serve, loseDisk, recover, trust }) => {
+      const kept = join(cluster.path, 'trust.txt');
+      cpSync(join(folder, 'trust/trust.txt'), kept);
+      if (which.includes('before')) await recover().then(serve);
+      loseDisk();
+      rmSync(folder, { recursive: true });
+      expect((await recover(LOSSY)).err).toMatch(/generate deployment with --continue/);
+      expect((await generate(folder)).err).toMatch(/already holds a log.*--continue/s);
+      const foreign = await generate(folder, { continue: `${newKey(cluster).logKeyPath}.pub` });
+      expect([foreign.err, existsSync(folder)]).toEqual([
+        expect.stringMatching('no key of this trust'),
+        false,
+      ]);
+
+      const { out } = await generate(folder, { continue: kept });
+      appendFileSync(join(folder, 'node.env'), `QED_PATH='${data}'\n`);
+      expect(readdirSync(join(folder, 'node'))).toEqual(['api_keys']);
+      expect(await runQed(/Run qed (.*?),/.exec(out)![1]!.split(' '))).toMatchObject({ exitCode: 0 });
+      expect([trust().log.name, trust().next?.name].join()).toBe(
+        'audit.example.org/audit/3,audit.example.org/audit/4',
+      );
+      await serve();
+    }),
+);
+
+it('names the file of an access key that the bucket refuses, whichever the shell has', () =>
+  withDeployment(async ({ folder, serve, loseDisk, recover }) => {
+    const settings = join(folder, 'node.env');
+    appendFileSync(settings, "AWS_ACCESS_KEY_ID='retired'\n");
+    loseDisk();
+    expect((await recover(LOSSY)).err).toContain(`not your shell's, so put a new one into ${settings}`);
+    appendFileSync(settings, "AWS_ACCESS_KEY_ID='writer'\n");
+    expect(await recover(LOSSY)).toMatchObject({ exitCode: 0 });
+    await serve();
+  }));
+
 it('refuses the spent standby key of a copy that is out of date', () =>
   withDeployment(async ({ cluster, folder, serve, loseDisk, recover }) => {
     cpSync(folder, `${folder}.saved`, { recursive: true });

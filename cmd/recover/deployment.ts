@@ -24,6 +24,7 @@ import {
   ARCHIVE_SETTINGS,
   FOLDER_MODES,
   giveToImageUser,
+  NEW_KEY,
   newSigningKey,
   nextOrigin,
   NODE_SETTINGS,
@@ -88,7 +89,7 @@ export async function recoverDeployment(options: DeploymentRecovery): Promise<st
   return key.verifier.name;
 }
 
-/** The hints of a recovery name flags that the folder supplies, so this says what to do instead. */
+/** The hints of a recovery name flags and variables that the folder supplies, so this says what to do instead. */
 function withFolderHint(error: unknown, folder: string, path: string): unknown {
   if (!(error instanceof QedError) || error.hint === undefined) return error;
   const { code, message, hint } = error;
@@ -96,7 +97,11 @@ function withFolderHint(error: unknown, folder: string, path: string): unknown {
     'empty --path': `for an empty --path, move the contents of ${path} elsewhere, if it has any`,
     '--archive': `--archive is QED_ARCHIVE in ${join(folder, ARCHIVE_SETTINGS)}`,
     '-o FILE': `FILE belongs in ${join(folder, OFFLINE)}`,
-  }).flatMap(([advice, equivalent]) => (hint.includes(advice) ? equivalent : []));
+    'AWS_ACCESS_KEY_ID|AWS_SECRET_ACCESS_KEY|AWS credentials': `the access key is the node's, not your shell's, so put a new one into ${join(folder, NODE_SETTINGS)}, and the reader's into backup.env and audit.env`,
+    'AWS_REGION|AWS_ENDPOINT_URL|AWS_ALLOW_HTTP': `the bucket's address is in ${join(folder, ARCHIVE_SETTINGS)}`,
+  }).flatMap(([advice, equivalent]) =>
+    advice.split('|').some((one) => hint.includes(one)) ? equivalent : [],
+  );
   if (equivalents.length === 0) return error;
   return new QedError(code, message, {
     hint: `${hint} With --deployment: ${equivalents.join('; ')}.`,
@@ -146,7 +151,7 @@ export async function asOwnerOf<Result>(path: string, work: () => Promise<Result
 
 /** Also gives this process the node's access to the bucket, instead of that of the user's shell. */
 function readFolder(folder: string): FolderFlags {
-  const hint = `Copy your saved folder back to ${folder}, and run this command as root.`;
+  const hint = `Copy your saved folder back to ${folder}, and run this command as root. If you have no copy, repeat qed generate deployment with --continue and your application's trust file.`;
   const read = (name: string) => readText(join(folder, name), '--deployment', hint);
   const settings = parseEnv([ARCHIVE_SETTINGS, NODE_SETTINGS].map(read).join('\n')) as Variables;
   const { QED_PATH: path, QED_ARCHIVE: archive, QED_CACHE_SIZE: cacheSize } = settings;
@@ -173,7 +178,7 @@ function phaseOf(
 }
 
 function readStandby(folder: string, verifier: Verifier | undefined): SigningKey {
-  const instead = `run qed generate keypair --origin NEW_ORIGIN -o ${join(folder, OFFLINE, 'new_key.pem')}, and pass that file as --private-key. Clients then stop until they have the new trust file.`;
+  const instead = `run qed generate keypair --origin NEW_ORIGIN -o ${join(folder, NEW_KEY)}, and pass that file as --private-key. Clients then stop until they have the new trust file.`;
   if (!verifier)
     throw usage(`${join(folder, TRUST_FILE)} lists no standby key`, { hint: `Instead, ${instead}` });
   const path = join(folder, standbyPath(verifier));

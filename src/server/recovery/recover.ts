@@ -63,6 +63,7 @@ import {
   treeOf,
   type HeadSources,
 } from './checks.ts';
+import { confirmClock } from './confirm-clock.ts';
 import {
   openState,
   copyIntact,
@@ -282,6 +283,9 @@ async function continueLog(given: Context, copied?: Copied): Promise<RecoveryRep
     const warnings = [...plan.warnings];
     if (!context.isDryRun) {
       if (evictedTo) await takeOverArchive(state, { ...context, isDryRun: true });
+      const doubts = await confirmClock(context);
+      // Without a retention policy, a pause has no effect.
+      if (state.view.policies.size > 0) warnings.push(...doubts);
       warnings.push(...(await carryOut(plan, state, context)));
       warnings.push(...(await takeOverArchive(state, context)));
     }

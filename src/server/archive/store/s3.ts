@@ -47,6 +47,12 @@ export function openBucket(bucket: Bucket): ObjectStore {
     formatTag = await probeConditionalWrites(objects, versions);
   }
 
+  /** Every response has a date, also one that refuses the request because of its time. */
+  async function time(): Promise<number | undefined> {
+    const { headers } = await objects.send('HEAD', PROBE_PREFIX + randomUUID());
+    return Date.parse(String(headers['date'])) || undefined;
+  }
+
   return {
     name: client.name,
     locksCheckpoints: bucket.lockMs.entries !== undefined,
@@ -59,6 +65,7 @@ export function openBucket(bucket: Bucket): ObjectStore {
     listVersions: versions.listAll,
     remove: versions.remove,
     lockedUntil: versions.lockedUntil,
+    time,
     checkWritable,
     close: client.close,
   };

@@ -6,7 +6,8 @@
 import { RELEASED } from './clock-skew.ts';
 
 const DAY_MS = 86_400_000;
-const EXPIRY_GAIN_MS_MAX = DAY_MS;
+/** The error of the wall clock up to which expiry continues. */
+export const EXPIRY_GAIN_MS_MAX = DAY_MS;
 const TIMESTAMP_GAIN_MS_MAX = 30 * DAY_MS;
 
 export interface ClockReading {

@@ -26,6 +26,9 @@ export interface GuardedClockOptions extends Pick<NodeOptions, 'now' | 'monotoni
   readonly isCaughtUp: () => boolean;
 }
 
+/** The file for the saved time, in the data directory. */
+export const CLOCK_FILE = 'clock.json';
+
 const TICK_MS = 1_000;
 const SAVE_MS = 3_600_000;
 const savedTime = z.object({ trusted: z.number(), timestamp: z.number(), isMonotonic: z.boolean() });
@@ -113,6 +116,12 @@ export async function openGuardedClock(options: GuardedClockOptions): Promise<No
   };
 }
 
+/** Gives a stopped node a time that a second clock has confirmed. */
+export function saveTrustedTime(path: string, time: number): Promise<void> {
+  const saved: SavedTime = { trusted: time, timestamp: time, isMonotonic: false };
+  return writeFileAtomic(path, JSON.stringify(saved));
+}
+
 function readSavedTime(path: string): Promise<SavedTime | undefined> {
   return readFile(path)
     .then((bytes) => savedTime.parse(decodeJson(bytes)))
@@ -124,7 +133,9 @@ function jumpError(wall: number, { trusted, isMonotonic }: GuardedTime): QedErro
   return new QedError(
     'clock-wrong',
     `${effect}: the clock shows ${formatTime(wall)}, but the last trusted time is ${formatTime(trusted)}`,
-    { hint: 'Correct the clock. If it is correct, run: qed retention confirm-clock' },
+    {
+      hint: "Correct the clock. If it is correct, run with today's date: qed retention confirm-clock --date YYYY-MM-DD",
+    },
   );
 }
 

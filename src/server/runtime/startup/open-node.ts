@@ -45,6 +45,7 @@ import {
 } from '../../http-toolkit/listen.ts';
 import { checkRestoreFinished, clearState, readOnlyError, stateOf } from './directory-state.ts';
 import { COUNTERS_FILE, openHandshakeCounters } from '../safety/disk-rollback-detector.ts';
+import { CLOCK_FILE } from '../safety/guarded-clock.ts';
 import { composeNode, type NodeParts } from '../compose-node.ts';
 import { type Node, type NodeOptions } from '../node.ts';
 import {
@@ -207,7 +208,7 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenedNode> {
       storageBytes,
       handshakes,
       reserve,
-      clockPath: join(path, 'clock.json'),
+      clockPath: join(path, CLOCK_FILE),
       tokenKeysPath: join(path, 'token_keys.json'),
       isReadOnly,
     };
