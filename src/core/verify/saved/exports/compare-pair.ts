@@ -24,6 +24,8 @@ export const OUTCOMES = {
   'not-compared': 'incomplete',
   /** The newer file has the same content, but in another entry or at another version. */
   rewritten: 'incomplete',
+  /** Like `rewritten`, with an earlier expiry date, which may have passed. */
+  shortened: 'incomplete',
   withheld: 'incomplete',
   /** Like `inserted`, without proof. */
   extra: 'incomplete',
@@ -123,7 +125,12 @@ export function nameEvents(
     newer.partners[partner] = row;
     const before = olderFile.events.statuses[row];
     const after = newerFile.events.statuses[partner];
-    sink(olderFile, row, lossOf(before, after) ?? outcome, partner);
+    const change = lossOf(before, after) ?? outcome;
+    // An expiry is routine only by the date in the older entry: the operator chose the newer one.
+    const isShortened =
+      (change === 'expired' || change === 'rewritten') &&
+      newerFile.events.expiries[partner]! < olderFile.events.expiries[row]!;
+    sink(olderFile, row, isShortened ? 'shortened' : change, partner);
     // A copy of the log from before an erasure must not hide that erasure.
     sink(newerFile, partner, isGone(before) && after === 'present' ? before : 'counterpart', row);
   }

@@ -244,6 +244,46 @@ describe('payloads', () => {
     });
   });
 
+  describe('of an event that was logged again', () => {
+    /** Logs a, b and c, where only b may have a lifetime. */
+    const logWith = (b: Partial<ReferenceEvent>, log = new ReferenceLog()) =>
+      logOf('c', logOf('b', logOf('a', log), b));
+    function expire(log: ReferenceLog): string {
+      log.rows[1]!.isDeleted = true;
+      return labelExport(later(log));
+    }
+
+    it.each([{}, { lifetime: 60_001 }])('does not call a shorter lifetime than %j an expiry', async (b) => {
+      const before = labelExport(logWith(b));
+      expect(await compare([before, expire(logWith({ lifetime: 60_000 }))])).toBe('failed, shortened b');
+      const other = logWith({ lifetime: 60_000 }, secondKey());
+      expect(await compare([before, expire(other)], [KEY, other.signer.vkey])).toBe(
+        'incomplete, shortened b',
+      );
+    });
+
+    it('names both expiry dates, also beside a removal, and before the content is gone', async () => {
+      const rebuilt = later(logOf('b', logOf('a'), { lifetime: 172_800_000 }));
+      const { title, sections } = await describeTexts(labelExport(logWith({})), labelExport(rebuilt));
+      expect(title).toBe('1 event was removed; 1 event was logged again with an earlier expiry date');
+      expect(sections[1]!.events[0]!.note).toBe(
+        'Expiry date: none in file0, 2023-11-16 22:13:21 UTC in file1.',
+      );
+    });
+
+    it('reports an expiry if the first expiry date has passed too', async () => {
+      const before = labelExport(logWith({ lifetime: 60_000 }));
+      const rebuilt = logWith({ lifetime: 60_000, labels: ['other'] });
+      expect(await compare([before, expire(rebuilt)])).toMatch(/^failed, .*expired b$/);
+    });
+
+    it('reports an erasure, whatever the lifetime', async () => {
+      const rebuilt = logWith({ lifetime: 172_800_000 });
+      rebuilt.erase(1);
+      expect(await compare([labelExport(logWith({})), labelExport(rebuilt)])).toBe('failed, erased b');
+    });
+  });
+
   it('shows erased and expired events from the older file', async () => {
     const log = logOf('abc', undefined, { lifetime: 60_000 });
     const before = labelExport(log);

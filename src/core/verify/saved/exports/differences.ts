@@ -22,6 +22,8 @@ export interface DifferingEvent {
   readonly other: number;
   /** The erasure that the other file proves. */
   readonly erasure: LoggedEvent['erasure'];
+  /** The expiry date in the other file, if that has the event. Infinity stands for none. */
+  readonly otherExpiry: number | undefined;
 }
 
 export interface Difference {
@@ -88,13 +90,14 @@ async function* readBatches(
     const isTrusted = file.checks.some(({ name, status }) => name === 'signature' && status === 'verified');
     for await (const [row, event] of rereadEvents(file, rows.subarray(toSkip))) {
       const other = others[row]!;
-      const erasure = outcomes[other]!.file.events.erasures[partners[row]!];
+      const { erasures, expiries } = outcomes[other]!.file.events;
       batch.push({
         event: asLogged(event, isTrusted),
         file: at,
         firstFile: firstFiles[row]!,
         other,
-        erasure,
+        erasure: erasures[partners[row]!],
+        otherExpiry: expiries[partners[row]!],
       });
       bytes += event.payload?.length ?? 0;
       if (batch.length < BATCH_EVENTS_MAX && bytes < BATCH_BYTES_MAX) continue;

@@ -39,6 +39,8 @@ export class EventDigests {
   readonly #erasuresByVersion = new Map<number, LoggedEvent['erasure']>();
   readonly versions: number[] = [];
   readonly statuses: (PayloadStatus | undefined)[] = [];
+  /** Expiry dates in Unix ms, or Infinity for an event without one. */
+  readonly expiries: number[] = [];
   readonly erasures: LoggedEvent['erasure'][] = [];
 
   constructor(hash: Hash) {
@@ -62,6 +64,8 @@ export class EventDigests {
     write('digest', this.#digestOf(concat(Uint8Array.of(event.kind), tenantId, event.eventDigest)));
     this.versions.push(event.version);
     this.statuses.push(event.status);
+    const expiresAt = event.decodedHeader?.expiresAt ?? 0;
+    this.expiries.push(expiresAt > 0 ? expiresAt : Infinity);
     const { erasure } = event;
     if (erasure && !this.#erasuresByVersion.has(erasure.version))
       this.#erasuresByVersion.set(erasure.version, asLogged(event, true).erasure);
