@@ -252,8 +252,11 @@ describe('reports', () => {
       'search paid',
       /verdict partial">Partly verified: 1 event is authentic; others may be missing[^]*Query[^]*&lt;b&gt;paid/,
     ],
-    ['search label:a:1', /1 event of a query[^]*&lt;b&gt;paid/],
-    ['search --system', /complete and unchanged[^]*&lt;b&gt;paid/],
+    [
+      'search label:a:1',
+      /1 event of the default tenant, with the label &quot;a:1&quot;, as of[^]*&lt;b&gt;paid/,
+    ],
+    ['search --system', /of the log, as of .* No event is missing[^]*&lt;b&gt;paid/],
     ['add personal', /Logged at version[^]*Event digest/],
     ['erase --query personal --reason r17 --yes', /1 logged erasure[^]*r17[^]*credential local:default/],
   ])('reports the proof of %s', (command, expected) =>

@@ -79,7 +79,8 @@ it.each([QUERY, ACTION, `label:${ACTION}`])('proves that the export of %s is com
 
 it('shows its events as the viewer does', async () => {
   const { checked } = await save(QUERY, { tenant: 'acme', ...PERIOD });
-  const { tone, events, scope } = describeFile(checked, client.trust!, {});
+  const { tone, title, events, scope } = describeFile(checked, client.trust!, {});
+  expect(title).toMatch(/^3 events of one tenant, with the action "role.granted", dated on the UTC days /);
   const { titles, rows } = eventTable(events!);
   expect([tone, ...titles.slice(0, 3)]).toEqual(['good', 'Time', 'Actor', 'Action']);
   expect(rows[0]!.cells.slice(0, 3)).toEqual(['2020-02-29 12:00:00 UTC', 'User u1', 'role.granted']);

@@ -1,11 +1,13 @@
 // States which events a verified query file covers, and which it does not.
+import { ruleNameOf } from '../../core/protocol/label-rules/derive.ts';
+import { BY_INDEX } from '../../core/verify/index-reliance.ts';
 import { describeUncovered, type SavedLabel } from '../../core/verify/queries/label.ts';
-import { describeQuery } from '../../core/verify/queries/label-run.ts';
+import { describeQuery, hasTenant } from '../../core/verify/queries/label-run.ts';
 import { describePeriod } from '../../core/verify/queries/period.ts';
 import { type FileContent } from '../../core/verify/saved/file.ts';
 import { type FileRequest } from '../../client/verify-file.ts';
 import { encodeHex } from '../../core/crypto/encoding.ts';
-import { formatNumber } from '../shared/format.ts';
+import { formatCount, formatNumber } from '../shared/format.ts';
 import { formatInstant } from '../shared/time.ts';
 import { revealControls } from '../../client/display/reveal-controls.ts';
 
@@ -14,6 +16,75 @@ export type Fact = readonly [name: string, value: string];
 export const VERSIONS_COVERED = 'Versions covered';
 
 const instant = (time: number): string => formatInstant(time, true, true);
+
+/** The words for the fields of the standard event. */
+const FIELD_WORDS = new Map([
+  ['actor.id', 'actor'],
+  ['targets.id', 'target'],
+  ['onBehalfOf.id', 'represented person'],
+]);
+
+/**
+ * The headline of an export with a proof of completeness. Whoever made the file has chosen its
+ * selection, so the headline states all of that before it says that nothing is missing.
+ */
+export function headlineOf(
+  content: Extract<FileContent, { kind: 'label' | 'range' }>,
+  request: FileRequest,
+  isVerified: boolean,
+): string {
+  const { eventCount, from, to, snapshot } = content;
+  const isLabel = content.kind === 'label';
+  const limits = isLabel
+    ? limitsOf(content)
+    : from > 0 || to < snapshot.version
+      ? versionLimits(content)
+      : [];
+  const events = `${formatCount(eventCount, 'event')} of ${isLabel ? ownerOf(content, request) : 'the log'}`;
+  const selection = revealControls([events, ...limits, `as of ${formatInstant(snapshot.time)}`].join(', '));
+  if (!isVerified) return selection;
+  const claim = limits.length > 0 ? 'Within that selection, no event is missing' : 'No event is missing';
+  return `${selection}. ${isLabel ? `${claim}, ${BY_INDEX}` : claim}`;
+}
+
+/** A file can give its tenant any name, which only the tenant key confirms. */
+function ownerOf({ tenant, query }: SavedLabel, request: FileRequest): string {
+  if (!tenant) return hasTenant(query) ? 'the default tenant' : 'the log';
+  return typeof request.tenant === 'object' ? JSON.stringify(tenant.name) : 'one tenant';
+}
+
+function limitsOf(content: SavedLabel): readonly string[] {
+  const { query, period, rules, bounds } = content;
+  function inWords(label: string): string {
+    const rule = ruleNameOf(label);
+    if (rule === undefined || !rules.includes(rule)) return `the label ${JSON.stringify(label)}`;
+    return `the ${FIELD_WORDS.get(rule) ?? rule} ${JSON.stringify(label.slice(rule.length + 1))}`;
+  }
+  const clauses = period ? query.slice(0, -1) : query;
+  return [
+    ...clauses.map((labels, i) => `${i > 0 ? 'and ' : ''}with ${labels.map(inWords).join(' or ')}`),
+    ...rangeOf(content),
+    ...(bounds.limit === Infinity ? [] : [`limited to ${describeLimit(bounds)}`]),
+  ];
+}
+
+function rangeOf({ period, bounds: { interval } }: SavedLabel): readonly string[] {
+  const { since, until } = interval;
+  return [
+    ...(period ? [`dated on ${describePeriod(period)}`] : []),
+    ...(since === undefined ? [] : [`logged at or after ${instant(since)}`]),
+    ...(until === undefined ? [] : [`logged at or before ${instant(until)}`]),
+    ...versionLimits(interval),
+  ];
+}
+
+const versionLimits = ({ from, to }: SavedLabel['bounds']['interval']): readonly string[] => [
+  ...(from === undefined ? [] : [`from version ${formatNumber(from)}`]),
+  ...(to === undefined ? [] : [`up to version ${formatNumber(to)}`]),
+];
+
+const describeLimit = ({ order, limit }: SavedLabel['bounds']): string =>
+  `the ${order === 'asc' ? 'oldest' : 'newest'} ${formatNumber(limit)}`;
 
 export function scopeOf(content: FileContent, request: FileRequest): readonly Fact[] {
   if (content.kind === 'matches')
@@ -32,19 +103,9 @@ export function scopeOf(content: FileContent, request: FileRequest): readonly Fa
   ];
 }
 
-function selectionFacts(
-  { query, period, tenant, bounds }: SavedLabel,
-  request: FileRequest,
-): readonly Fact[] {
-  const { interval, order, limit } = bounds;
-  const { since, until, from, to } = interval;
-  const range = [
-    period && `dated on ${describePeriod(period)}`,
-    since !== undefined && `logged at or after ${instant(since)}`,
-    until !== undefined && `logged at or before ${instant(until)}`,
-    from !== undefined && `from version ${formatNumber(from)}`,
-    to !== undefined && `up to version ${formatNumber(to)}`,
-  ].filter(Boolean);
+function selectionFacts(content: SavedLabel, request: FileRequest): readonly Fact[] {
+  const { query, tenant, bounds } = content;
+  const range = rangeOf(content);
   const name = JSON.stringify(tenant?.name);
   const facts: Fact[] = [
     ['Query', query.length === 0 ? 'All client events of the tenant' : describeQuery(query)],
@@ -58,7 +119,6 @@ function selectionFacts(
     ],
     ['Range', range.length === 0 ? 'All time' : `Only events ${range.join(' and ')}`],
   ];
-  if (limit === Infinity) return facts;
-  const end = order === 'asc' ? 'oldest' : 'newest';
-  return [...facts, ['Limit', limit === 0 ? 'A count only' : `Only the ${end} ${formatNumber(limit)}`]];
+  if (bounds.limit === Infinity) return facts;
+  return [...facts, ['Limit', bounds.limit === 0 ? 'A count only' : `Only ${describeLimit(bounds)}`]];
 }

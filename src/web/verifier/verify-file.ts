@@ -7,13 +7,12 @@ import { pastOf } from '../../core/verify/head.ts';
 import { indexNotes } from '../../core/verify/index-reliance.ts';
 import { type LoggedEvent } from '../../core/verify/logged-event.ts';
 import { COMPLETENESS_HINT, describeAuthentic } from '../../core/verify/queries/matches.ts';
-import { describePeriod } from '../../core/verify/queries/period.ts';
-import { type CheckedFile, type FileContent } from '../../core/verify/saved/file.ts';
+import { type CheckedFile } from '../../core/verify/saved/file.ts';
 import { type ProofFile } from '../../core/verify/saved/format.ts';
 import { type TrustRoot } from '../../core/verify/trust.ts';
 import { sentence, formatCount, formatNumber, qualifyTitle, VERDICT_LABELS } from '../shared/format.ts';
 import { formatInstant, describeLogged } from '../shared/time.ts';
-import { scopeOf, type Fact } from './scope.ts';
+import { headlineOf, scopeOf, type Fact } from './scope.ts';
 
 interface Summary {
   readonly title: string;
@@ -44,20 +43,15 @@ export async function verifySavedFile(
   return describeFile(checked, trust, request);
 }
 
-export function describeFile(
-  { content, verified, verdict, heads }: CheckedFile,
-  trust: TrustRoot,
-  request: FileRequest,
-): FileReport {
+export function describeFile(checked: CheckedFile, trust: TrustRoot, request: FileRequest): FileReport {
+  const { content, verified, verdict, heads } = checked;
   const scope = scopeOf(content, request);
   const events = hasPassed(verdict.status) && 'eventCount' in content ? content.events : [];
   if (content.kind === 'evidence')
-    return { ...summarize(content, trust), tone: 'bad', verdict, scope, events };
+    return { ...summarize(checked, trust, request), tone: 'bad', verdict, scope, events };
   if (hasPassed(verdict.status)) {
-    const summary = summarize(content, trust);
-    const gone = events?.filter(
-      ({ payloadStatus }) => payloadStatus === 'erased' || payloadStatus === 'expired',
-    ).length;
+    const summary = summarize(checked, trust, request);
+    const gone = 'payloads' in content ? content.payloads.erased + content.payloads.expired : 0;
     const title = gone ? `${summary.title}; ${formatCount(gone, 'event')} erased or expired` : summary.title;
     const detail = [summary.detail, ...indexNotes(verdict).map(sentence)].join(' ');
     return { ...summary, title, detail, tone: verified ? 'good' : 'partial', verdict, scope, events };
@@ -95,7 +89,11 @@ export function headingOf({ title, tone, verdict }: Pick<FileReport, 'title' | '
 export const TOO_LARGE =
   'The events are verified, but too large to list. Save a narrower search to see them.';
 
-function summarize(proven: FileContent, { log }: TrustRoot): Summary {
+function summarize(
+  { content: proven, verified }: CheckedFile,
+  { log }: TrustRoot,
+  request: FileRequest,
+): Summary {
   switch (proven.kind) {
     case 'evidence': {
       const { conclusive, statement } = proven.evidence;
@@ -108,7 +106,7 @@ function summarize(proven: FileContent, { log }: TrustRoot): Summary {
     }
     case 'range':
       return {
-        title: `${formatCount(proven.eventCount, 'event')}, complete and unchanged`,
+        title: headlineOf(proven, request, verified),
         detail: `The file contains every entry of ${log.name} from version ${formatNumber(proven.from)} to ${formatNumber(proven.to)}.`,
       };
     case 'tlog-proof':
@@ -161,9 +159,9 @@ function summarize(proven: FileContent, { log }: TrustRoot): Summary {
       if (proven.bounds.limit === 0)
         return { title: 'A count, without its events', detail: sentence(proven.statement.message) };
       return {
-        title: `${formatCount(proven.eventCount, 'event')} of a query${proven.period ? ` on ${describePeriod(proven.period)}` : ''}, unchanged`,
+        title: headlineOf(proven, request, verified),
         plainDetail:
-          'The file covers this query and no other. To see whether events were removed since, add a newer export.',
+          "The events are unchanged, and the log's signed index lists no others; an audit of the log checks that index. To see whether events were removed since, add a newer export.",
         detail:
           sentence(`The file covers this query and no other: ${proven.statement.message}`) +
           (proven.rules.length > 0
