@@ -57,7 +57,7 @@ function responseTo({ id, job, input, head }: Request): Input {
     isAborted: false,
   });
   if (job === 'readPage') return respond(provenPage(input.options, head.version));
-  const { events, status } = scan({ ...input, query: undefined } as SearchOptions, head.version);
+  const { events, status } = scan(input, head.version);
   const quick = {
     ...status,
     snapshotVersion: head.version,
