@@ -1,4 +1,5 @@
 // Shows what an erasure would remove, asks for confirmation, and shows the progress.
+import { describeListedActors } from '../../src/client/erasure/listed-actors.ts';
 import { type Match } from '../../src/core/search/verify/match.ts';
 import { usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
@@ -44,6 +45,8 @@ export function describePlan({
       `Indexed fields that remain searchable by exact value: ${visible([...indexedFields].sort().join(', '))}.`,
       'Index only opaque identifiers, not personal data.',
     );
+  const listedActors = describeListedActors(indexedFields);
+  if (listedActors !== undefined) lines.push(listedActors);
   return [...lines, ...describeNearMisses(nearMisses)].join('\n');
 }
 

@@ -96,7 +96,7 @@ app.delete('/api/:customer/users/:id', async (request) => {
 const VISIT_MS = 600_000;
 const lastVisits = new Map();
 
-// The viewer's four routes. Restrict them to the customer's administrators.
+// The viewer's five routes. Restrict them to the customer's administrators.
 app.post('/api/:customer/audit/link', async (request) => {
   const { log, admin } = customerOf(request);
   // The visit is recorded first, so that nobody gets a link without an event.
@@ -130,6 +130,9 @@ app.post('/api/:customer/audit/people', (request) => {
   const text = request.body.text.toLowerCase();
   return rowsOf(customerOf(request).users).filter(({ name }) => name.toLowerCase().includes(text));
 });
+
+// An erased event can still show that one of these acted. A deleted user is no longer listed.
+app.post('/api/:customer/audit/actors', (request) => [...customerOf(request).users.keys()]);
 
 streamRoutes(app);
 planRoutes(app);

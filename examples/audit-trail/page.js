@@ -31,6 +31,7 @@ async function showCustomer() {
     link: async () => (await call('POST', 'audit/link')).link,
     names: (ids) => call('POST', 'audit/names', { ids }),
     people: (text) => call('POST', 'audit/people', { text }),
+    actors: () => call('POST', 'audit/actors'),
     actions: ACTIONS,
     title: `${name} activity`,
     accent,

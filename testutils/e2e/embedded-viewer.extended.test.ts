@@ -187,7 +187,7 @@ describeInBrowser((browserPath) => {
     expect(await activityCells(frame)).toEqual([
       ...['Alice Ng usr_1', 'changed a role role.changed', 'Bob Okafor usr_2'],
       ...['constructor', 'User login user.login', ''],
-      ...['Erased', 'changed a role role.changed', ''],
+      ...['Erased', 'changed a role role.changedOutcome unknown', ''],
     ]);
     expect(await frame.evaluate('JSON.stringify(received)')).not.toContain('Erin');
 
@@ -205,7 +205,7 @@ describeInBrowser((browserPath) => {
     await box.fill('actor.id=usr_9');
     await box.press('Enter');
     await waitForVerdict(frame, 'verified', /^1 event for actor.id=usr_9/);
-    expect(await activityCells(frame)).toEqual(['Erased', 'changed a role role.changed', '']);
+    expect(await activityCells(frame)).toEqual(['Erased', 'changed a role role.changedOutcome unknown', '']);
     await box.fill('Ali');
     await box.press('Enter');
     await waitForVerdict(frame, 'verified', /^0 events for Ali/);

@@ -5,9 +5,10 @@
 export type Question =
   | { readonly about: 'names'; readonly ids: readonly string[] }
   | { readonly about: 'people'; readonly text: string }
+  | { readonly about: 'actors' }
   | { readonly about: 'actions' };
 
-/** An identifier with its name, or an action with its title. */
+/** An identifier with its name, or an action with its title. A listed actor has no text. */
 export type Caption = readonly [id: string, text: string];
 
 /**
@@ -67,3 +68,5 @@ export type HostMessage =
 export const IDS_MAX = 100;
 /** Maximum length of an identifier or typed text in a question. */
 export const QUESTION_CHARS_MAX = 256;
+/** Maximum number of people whom a host can list as actors. */
+export const ACTORS_MAX = 10_000;

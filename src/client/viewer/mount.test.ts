@@ -1,10 +1,11 @@
 // What `mountViewer` refuses to show. testutils/e2e/embedded-viewer.extended.test.ts has a browser.
+import { setImmediate as settle } from 'node:timers/promises';
 import { refusalOf } from '../../../testutils/fixtures/refusal.ts';
 import { mountViewer, type MountedViewer, type ViewerOptions } from './mount.ts';
 
 const LINK = 'https://log.example/#token=t';
 
-const contentWindow = {};
+const contentWindow = { postMessage: jest.fn() };
 const ownerDocument = {
   createElement: () => ({ contentWindow, style: {}, remove: () => undefined }),
   defaultView: new EventTarget(),
@@ -84,4 +85,33 @@ it('passes on well-formed reports of its own frame, until it is unmounted', asyn
   viewer?.unmount();
   send(exported);
   expect(onReport.mock.calls).toEqual([[file], [{ query: 'a' }]]);
+});
+
+it.each([
+  [
+    ['u1', 7],
+    ['u1', '7'],
+  ],
+  [[{ id: 'u1', email: 'ann@example.org' }], undefined],
+  [{ u1: 'Ann' }, undefined],
+  [Array.from({ length: 10_001 }, String), undefined],
+])('passes on only a bounded list of identifiers as actors (%#)', async (list, sent) => {
+  const onError = jest.fn();
+  let viewer: MountedViewer | undefined;
+  await new Promise((append) => {
+    viewer = mountViewer(
+      { ownerDocument, append },
+      { link: () => LINK, actors: () => list as never, onError },
+    );
+  });
+  const data = { type: 'qed:question', serial: 1, question: { about: 'actors' } };
+  const message = { data, source: contentWindow, origin: 'https://log.example' };
+  ownerDocument.defaultView.dispatchEvent(Object.assign(new Event('message'), message));
+  await settle();
+  viewer?.unmount();
+  expect(contentWindow.postMessage).toHaveBeenLastCalledWith(
+    { type: 'qed:answer', serial: 1, captions: sent?.map((id) => [id, '']) },
+    message.origin,
+  );
+  expect(onError).toHaveBeenCalledTimes(sent ? 0 : 1);
 });

@@ -2,6 +2,7 @@
 import { type ComponentChildren } from 'preact';
 import { cellOf } from '../../client/display/columns.ts';
 import { type ErasurePreview } from '../../client/erasure/api.ts';
+import { describeListedActors } from '../../client/erasure/listed-actors.ts';
 import { type NearMisses } from '../../client/erasure/near-misses.ts';
 import { describeMentions, type TenantMentions } from '../../client/erasure/tenant-mentions.ts';
 import { type ValueCounts } from '../../client/search/api.ts';
@@ -79,6 +80,7 @@ export function Preview({
                 listCounts({ ...actors, overflow: actors.overflow + actors.missing }),
               'Still searchable':
                 indexedFields.size > 0 && `Exact values of ${[...indexedFields].sort().join(', ')}`,
+              'Still shown': describeListedActors(indexedFields),
             }}
           />
           <h3>{samples.length < erasable ? `The first ${samples.length}` : 'Events'}</h3>

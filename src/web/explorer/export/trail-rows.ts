@@ -16,7 +16,9 @@ import { formatChange } from '../../shared/activity/changes.ts';
 import { checkSize, type Control } from './exports.ts';
 
 interface TrailRow
-  extends Pick<Activity, 'actor' | 'onBehalfOf' | 'targets'>, Pick<Match, 'eventTime' | 'labelDigests'> {
+  extends
+    Pick<Activity, 'actor' | 'onBehalfOf' | 'targets'>,
+    Pick<Match, 'eventTime' | 'payloadStatus' | 'labelDigests' | 'givenLabelCount' | 'expiresAt'> {
   readonly action: string | undefined;
   /** The cells of `LOGGED_COLUMNS`, formatted as the end of a line. */
   readonly logged: string;
@@ -57,15 +59,16 @@ export async function readTrailRows(
 }
 
 function rowOf(event: Match): TrailRow {
-  const { version, time, eventTime, labelDigests, payloadStatus, text } = event;
-  const { actor, onBehalfOf, action, targets, failure, origin, changes, details } = activityOf(event);
+  const { version, time, eventTime, labelDigests, givenLabelCount, expiresAt, payloadStatus, text } = event;
+  const { actor, onBehalfOf, action, targets, failure, isOutcomeUnknown, origin, changes, details } =
+    activityOf(event);
   // A failed attempt must not read like a success.
   const outcome = failure ?? details.find(({ name }) => OUTCOME_FIELDS.includes(name))?.value;
   const facts = [...details, ...origin]
     .filter(({ name }) => name !== 'outcome')
     .map(({ name, value }) => `${labelOf(name)}: ${value}`);
   const logged = formatCsvRow([
-    outcome && inWords(outcome),
+    isOutcomeUnknown ? 'Unknown' : outcome && inWords(outcome),
     [...changes.map(formatChange), ...facts].join('; '),
     new Date(eventTime).toJSON(),
     new Date(time).toJSON(),
@@ -80,6 +83,9 @@ function rowOf(event: Match): TrailRow {
     action: action?.value,
     targets,
     logged,
+    payloadStatus,
+    givenLabelCount,
+    expiresAt,
     ...(labelDigests && { labelDigests }),
   };
 }

@@ -39,6 +39,8 @@ export interface Activity {
   readonly outcome: Field | undefined;
   /** The outcome, if it says that the action did not succeed. */
   readonly failure: string | undefined;
+  /** True without a payload, where a denied attempt looks like an action that succeeded. */
+  readonly isOutcomeUnknown: boolean;
   /** Where the request came from. The user agent is last, because a row has little room. */
   readonly origin: readonly Field[];
   readonly changes: readonly Change[];
@@ -74,6 +76,7 @@ export function activityOf(event: LoggedEvent): Activity {
     targets: partiesOf(json, 'targets'),
     outcome,
     failure: failure?.value,
+    isOutcomeUnknown: !event.payload && !failure,
     origin: rest
       .filter(({ name }) => ORIGIN.test(name))
       .sort((a, b) => Number(isUserAgent(a)) - Number(isUserAgent(b))),

@@ -60,7 +60,7 @@ it.each([
   expect(await shown(() => names.nameOf('__proto__'))).toBe(expected);
 });
 
-it('recognises one action by its label digest, and never an identifier', async () => {
+it('recognises one action by its label digest, and takes no identifier for one', async () => {
   const { names } = open({ actions: ['a', 'b', 'u1', 'actor.id:u1'].map((action) => [action, 'title']) });
   const actionOf = (...labels: string[]) =>
     names.actionOf({ labelDigests: labels.map((label) => labelDigest(portableHash, label, tenant)) });

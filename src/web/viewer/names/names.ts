@@ -1,13 +1,15 @@
 // The names of identifiers and the titles of actions, from the page that embeds the viewer.
 // Names and titles are unproven, and kept apart from the events: no proof contains them.
 import { itemsOf } from '../../../core/base/json.ts';
-import { IDS_MAX, QUESTION_CHARS_MAX, type Caption, type Question } from '../../../client/viewer/messages.ts';
+import { IDS_MAX, type Caption, type Question } from '../../../client/viewer/messages.ts';
 import { encodeHex } from '../../../core/crypto/encoding.ts';
 import { portableHash } from '../../../core/crypto/hash.ts';
 import { labelDigest } from '../../../core/protocol/labels.ts';
 import { type TenantKey } from '../../../core/protocol/tenant.ts';
 import { type LoggedEvent } from '../../../core/verify/logged-event.ts';
 import { revealControls } from '../../../client/display/reveal-controls.ts';
+import { isAskable } from './askable.ts';
+import { findActors, mayNameActors, readActors, type ListedActors, type Remains } from './erased-actors.ts';
 
 const CAPTION_CHARS = 100;
 const PEOPLE_MAX = 20;
@@ -59,6 +61,8 @@ export class Names {
   #titles: ReadonlyMap<string, string> | undefined;
   /** The actions, by the hex digest of their label. */
   #actionsByDigest: ReadonlyMap<string, string> = new Map();
+  /** The host's actors. Undefined until an erased row is read, and empty while they are awaited. */
+  #actors: ListedActors | undefined;
 
   constructor(options: NamesOptions) {
     this.#options = options;
@@ -110,16 +114,25 @@ export class Names {
     return (this.#titles = new Map());
   }
 
-  /**
-   * The action of an erased or expired event, if the host lists it. Identifiers are never tested
-   * like this: that would link the event to the person again.
-   */
+  /** The action of an erased or expired event, if the host lists it. */
   actionOf({ labelDigests = [] }: Pick<LoggedEvent, 'labelDigests'>): string | undefined {
     if (this.titles().size === 0) return undefined;
     const actions = labelDigests.flatMap((digest) => this.#actionsByDigest.get(encodeHex(digest)) ?? []);
     // A writer can add a second action as a label. Without the payload, the true action is then
     // unknown.
     return actions.length === 1 ? actions[0] : undefined;
+  }
+
+  /** Who acted in an erased event, among the people whom the host lists. */
+  actorsOf(event: Remains, now = Date.now()) {
+    if (!this.#actors && mayNameActors(event, now)) void this.#askForActors();
+    return findActors(event, this.#actors, now);
+  }
+
+  /** Asks the host for its current list of actors. Undefined if it gives no answer. */
+  async lookUpActors(): Promise<ListedActors | undefined> {
+    const answer = await this.#options.ask({ about: 'actors' });
+    return answer === undefined ? undefined : readActors(answer, (label) => this.#digestOf(label));
   }
 
   async findPeople(text: string): Promise<readonly Caption[]> {
@@ -142,9 +155,10 @@ export class Names {
     };
   }
 
-  /** Drops the names, because people may have been renamed or deleted since. */
+  /** Drops the names and actors, because people may have been renamed or deleted since. */
   forget(): void {
     this.#names.clear();
+    this.#actors = undefined;
     this.#options.onChange();
   }
 
@@ -167,10 +181,22 @@ export class Names {
 
   async #askForTitles(): Promise<void> {
     this.#titles = await this.#ask({ about: 'actions' }, ACTIONS_MAX);
-    const digestOf = (action: string) =>
-      encodeHex(labelDigest(portableHash, `action:${action}`, this.#options.tenant));
+    const digestOf = (action: string) => this.#digestOf(`action:${action}`);
     this.#actionsByDigest = new Map([...(this.#titles ?? [])].map(([action]) => [digestOf(action), action]));
     this.#options.onChange();
+  }
+
+  async #askForActors(): Promise<void> {
+    const awaited = (this.#actors = new Map());
+    const actors = await this.lookUpActors();
+    if (!actors) await this.#options.sleep(RETRY_MS);
+    // An answer from before `forget` may list somebody who has been removed since.
+    if (this.#actors === awaited) this.#actors = actors;
+    this.#options.onChange();
+  }
+
+  #digestOf(label: string): string {
+    return encodeHex(labelDigest(portableHash, label, this.#options.tenant));
   }
 
   /**
@@ -188,10 +214,6 @@ export class Names {
     this.#hasCaptions ||= captions.size > 0;
     return captions;
   }
-}
-
-function isAskable(text: unknown): text is string {
-  return typeof text === 'string' && text !== '' && text.length <= QUESTION_CHARS_MAX && text.isWellFormed();
 }
 
 /** Users choose their own names, so even an honest host passes on hostile ones. */

@@ -66,7 +66,8 @@ export function ActivityPanel(props: PanelProps) {
 function Description({ event }: { readonly event: Match }) {
   const { utc } = useExplorer();
   const names = useNames();
-  const { actor, onBehalfOf, action, targets, failure, origin, changes, details } = useActivity(event);
+  const { actor, onBehalfOf, action, targets, failure, isOutcomeUnknown, origin, changes, details } =
+    useActivity(event);
   const { time, eventTime } = event;
   function describe(party: Party) {
     const { value, displayName } = party;
@@ -90,7 +91,7 @@ function Description({ event }: { readonly event: Match }) {
           <ChangeText change={change} />
         </div>
       )),
-    Outcome: failure && <Failure failure={failure} />,
+    Outcome: isOutcomeUnknown ? 'Unknown' : failure && <Failure failure={failure} isOutcomeUnknown={false} />,
     Time: event.payload && formatLocal(eventTime, 'full', utc),
     Recorded: (!event.payload || time - eventTime > LATE_MS) && formatLocal(time, 'full', utc),
   };

@@ -26,11 +26,12 @@ const DETAILS_MAX = 2;
 
 /**
  * The activity of a row. An erased or expired event keeps its action, if the host lists that
- * action.
+ * action, and an erased one also its listed actors.
  */
 export function useActivity(event: Match): Activity {
-  const value = useNames()?.actionOf(event);
-  const activity = useMemo(() => activityOf(event), [event]);
+  const names = useNames();
+  const value = names?.actionOf(event);
+  const activity = { ...useMemo(() => activityOf(event), [event]), ...names?.actorsOf(event) };
   return value === undefined ? activity : { ...activity, action: { name: 'action', value } };
 }
 
@@ -98,7 +99,8 @@ export function ActionName({ action }: { readonly action: Field }) {
   );
 }
 
-export function Failure({ failure }: Pick<Activity, 'failure'>) {
+export function Failure({ failure, isOutcomeUnknown }: Pick<Activity, 'failure' | 'isOutcomeUnknown'>) {
+  if (isOutcomeUnknown) return <span class="unknown-outcome">Outcome unknown</span>;
   return failure === undefined ? null : (
     <bdi class="failure ellipsis">{inWords(failure.slice(0, VALUE_CHARS))}</bdi>
   );
@@ -120,12 +122,16 @@ export const ACTIVITY_HEAD = (
 
 export function ActivityCells({ event, tabIndex }: CellsProps) {
   const { utc, highlight } = useExplorer();
-  const { actor, onBehalfOf, action, targets, failure, origin, changes, details } = useActivity(event);
+  const { actor, onBehalfOf, action, targets, failure, isOutcomeUnknown, origin, changes, details } =
+    useActivity(event);
   const { version, eventTime, payloadStatus } = event;
   const extra = useMemo(() => {
     const fields = [...details, ...origin].filter(({ value }) => value !== 'success');
     return messageOf(fields, ['targets.name'], highlight).slice(0, Math.max(0, DETAILS_MAX - changes.length));
   }, [event, highlight]);
+  const missing = payloadStatus in MISSING && (
+    <span class={`badge ${payloadStatus}`}>{MISSING[payloadStatus]}</span>
+  );
   const date = formatLocal(eventTime, 'date', utc);
   const time = formatLocal(eventTime, 'time', utc);
   return (
@@ -136,18 +142,18 @@ export function ActivityCells({ event, tabIndex }: CellsProps) {
         </OpenButton>
       </td>
       <td class="who">
-        {actor && <PartyLink party={actor} tabIndex={tabIndex} />}
+        {actor ? <PartyLink party={actor} tabIndex={tabIndex} /> : missing}
         {onBehalfOf && <OnBehalfOf party={onBehalfOf} />}
-        {payloadStatus in MISSING && <span class={`badge ${payloadStatus}`}>{MISSING[payloadStatus]}</span>}
       </td>
       <td class="what" colSpan={action ? 1 : 2}>
         <div>
           {action ? <ActionName action={action} /> : <Description event={event} />}
-          <Failure failure={failure} />
+          <Failure failure={failure} isOutcomeUnknown={isOutcomeUnknown} />
         </div>
       </td>
       {action && (
         <td class="target">
+          {actor && missing}
           {targets[0] && (
             <div>
               <PartyLink party={targets[0]} tabIndex={tabIndex} />
@@ -179,11 +185,12 @@ export function ActivityCells({ event, tabIndex }: CellsProps) {
 /** An activity as one line of a list, such as the list of surrounding events. */
 export function ActivityLine({ event }: { readonly event: Match }) {
   const { utc } = useExplorer();
-  const { actor, onBehalfOf, action, targets, failure } = useActivity(event);
+  const { actor, onBehalfOf, action, targets, failure, isOutcomeUnknown } = useActivity(event);
   return (
     <>
       <small class="quiet">
-        {formatLocal(event.eventTime, 'full', utc)} <Failure failure={failure} />
+        {formatLocal(event.eventTime, 'full', utc)}{' '}
+        <Failure failure={failure} isOutcomeUnknown={isOutcomeUnknown} />
       </small>
       <span class="activity-line">
         {actor ? <PartyName party={actor} /> : <span>{MISSING[event.payloadStatus]}</span>}

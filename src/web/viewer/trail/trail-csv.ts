@@ -4,6 +4,7 @@ import { csvFile, type ExportFile } from '../../explorer/export/exports.ts';
 import { LOGGED_COLUMNS, type TrailRows } from '../../explorer/export/trail-rows.ts';
 import { inWords, type Party } from '../../shared/activity/activity.ts';
 import { formatTimestamp, zoneName } from '../../shared/time.ts';
+import { findActors, mayNameActors } from '../names/erased-actors.ts';
 import { type Names } from '../names/names.ts';
 
 const NAMED_COLUMNS = [
@@ -18,10 +19,15 @@ const NAMED_COLUMNS = [
 ];
 
 export async function trailCsv(
-  { query, rows, status }: TrailRows,
+  { query, rows: read, status }: TrailRows,
   { names, utc }: { readonly names: Names | undefined; readonly utc: boolean },
   signal?: AbortSignal,
 ): Promise<ExportFile> {
+  const now = Date.now();
+  const needsActors = names?.hasHost() === true && read.some((row) => mayNameActors(row, now));
+  const actors = needsActors ? await names.lookUpActors() : undefined;
+  signal?.throwIfAborted();
+  const rows = read.map((row) => ({ ...row, ...findActors(row, actors, now) }));
   const parties = rows.flatMap(({ actor, onBehalfOf, targets }) =>
     [actor ?? [], onBehalfOf ?? [], targets].flat(),
   );
@@ -47,5 +53,6 @@ export async function trailCsv(
     return `${named.trimEnd()},${logged}`;
   });
   const header = [`Time (${zoneName(utc)})`, ...NAMED_COLUMNS, ...LOGGED_COLUMNS];
-  return { ...csvFile(query, status, header, lines), lacksNames: hosted?.hasFailed === true };
+  const lacksNames = hosted?.hasFailed === true || (needsActors && !actors);
+  return { ...csvFile(query, status, header, lines), lacksNames };
 }
