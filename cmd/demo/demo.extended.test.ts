@@ -66,7 +66,8 @@ browserTest('both pages reject tampering, and verify again after it is undone', 
   withProcesses(async (processes, directory) => {
     const demo = processes.start(['demo'], { env: { TMPDIR: directory } });
     for (const link of await demo.waitForOutput(/(\S+#token=\S+)/, /(\S+#api-key=\S+)/)) {
-      await withPageAt(browser!, link, async (page) => {
+      await withPageAt(browser!, link, async (top) => {
+        const page = link.includes('#token=') ? top.frameLocator('iframe') : top;
         for (const name of ['Alter an event', 'Hide an event']) {
           await page.getByRole('button', { name }).click();
           await page.getByRole('alert').getByText('Verification failed').waitFor();
@@ -76,5 +77,20 @@ browserTest('both pages reject tampering, and verify again after it is undone', 
         }
       });
     }
+  }),
+);
+
+browserTest('names the staff who acted on an erased user, and never that user', () =>
+  withProcesses(async (processes, directory) => {
+    const demo = processes.start(['demo'], { env: { TMPDIR: directory } });
+    const [link = ''] = await demo.waitForOutput(/(\S+#token=\S+)/);
+    await withPageAt(browser!, link.replace('#', `?query=targets.id=${USERS.noah.id}#`), async (page) => {
+      const erased = page.frameLocator('iframe').locator('[data-payload=erased]');
+      await erased
+        .locator('.who', { hasText: /Alice Ng|Priya Raman|Benjamin Roth/ })
+        .first()
+        .waitFor();
+      expect((await erased.allInnerTexts()).join()).not.toMatch(RegExp(`Noah|${USERS.noah.id.slice(-6)}`));
+    });
   }),
 );

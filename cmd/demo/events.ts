@@ -65,7 +65,7 @@ interface Dice {
 
 type Action = readonly [
   service: string,
-  action: string,
+  action: keyof typeof ACTION_TITLES,
   describe: (dice: Dice) => [targets: readonly Entity[], metadata: object],
 ];
 
@@ -120,6 +120,25 @@ const BOT_ACTIONS: readonly Action[] = [
   ['deploy', 'secret.read', ({ pick }) => [[pick(APPS)], { name: pick(['database-url', 'signing-key']) }]],
   ['deploy', 'release.rollback', ({ pick }) => [[pick(APPS)], { reason: 'error rate above 1%' }]],
 ];
+
+export const ACTION_TITLES = {
+  'document.view': 'viewed a document',
+  'document.update': 'changed a document',
+  'document.share': 'shared a document',
+  'document.export': 'exported a document',
+  'session.login': 'signed in',
+  'role.grant': 'granted a role',
+  'team.add_member': 'added a team member',
+  'team.remove_member': 'removed a team member',
+  'settings.update': 'changed the settings',
+  'key.create': 'created an API key',
+  'mfa.reset': 'reset a second factor',
+  'invoice.approve': 'approved an invoice',
+  'invoice.refund': 'refunded an invoice',
+  'release.deploy': 'deployed a release',
+  'release.rollback': 'rolled back a release',
+  'secret.read': 'read a secret',
+} as const;
 
 /** Returns a function that generates the next standard event, at `time` in Unix ms. */
 export function demoEvents(seed: number, tenant: string = DEMO_TENANTS[0]): (time: number) => DemoEvent {

@@ -11,7 +11,7 @@ import { RELEASED } from '../../src/server/runtime/safety/clock-skew.ts';
 import { type Scope } from '../../src/core/protocol/system-events/log-view.ts';
 import { rulesEvent } from '../../src/core/protocol/system-events/label-rules.ts';
 import { randomSeed } from '../../src/server/state/request.ts';
-import { USERS } from './directory.ts';
+import { FORGOTTEN } from './application.ts';
 import { DEMO_TENANTS, demoTrail, type DemoEvent } from './events.ts';
 
 const HOUR_MS = 3_600_000;
@@ -22,7 +22,7 @@ const EVENTS_PER_HOUR = { night: 3, peak: 24 };
 const READY_POLL_MS = 10;
 const LIVE_INTERVAL_MS = 2_000;
 /** This user's events in the first tenant are erased, and no further ones are generated. */
-const ERASED = { tenant: DEMO_TENANTS[0], id: USERS.noah.id };
+const ERASED = { tenant: DEMO_TENANTS[0], id: FORGOTTEN.id };
 const ADMIN = 'operator';
 const WRITER = 'backend';
 

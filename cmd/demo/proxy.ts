@@ -5,7 +5,7 @@ import { createServer, request as send, type IncomingMessage, type ServerRespons
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { errorTable, QedError } from '../../src/core/base/errors.ts';
-import { fieldsOf } from '../../src/core/base/json.ts';
+import { fieldsOf, itemsOf } from '../../src/core/base/json.ts';
 import { rejectCrossOrigin, rejectUnknownHost } from '../../src/server/http-toolkit/cors.ts';
 import { errorBody } from '../../src/server/http-toolkit/create-server.ts';
 import {
@@ -19,7 +19,10 @@ import { addToolbar, TOOLBAR_FILES } from './toolbar.ts';
 
 type Edit = (body: string) => string;
 
-export async function startProxy(nodeUrl: string, wanted: ListenConfig) {
+type Files = ReadonlyMap<string, { readonly type: string; readonly text: string }>;
+
+/** The proxy also serves `files`, whose pages may embed the viewer. */
+export async function startProxy(nodeUrl: string, wanted: ListenConfig, files: Files = new Map()) {
   let mode: TamperMode = 'off';
 
   async function handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
@@ -28,14 +31,14 @@ export async function startProxy(nodeUrl: string, wanted: ListenConfig) {
     const path = request.url!.split('?')[0]!;
     const route = `${request.method} ${path}`;
     const chosen = TAMPER_MODES.find((one) => route === `POST /tamper/${one}`);
-    const file = TOOLBAR_FILES.get(path);
+    const file = TOOLBAR_FILES.get(path) ?? files.get(path);
     if (chosen) {
       // The host is already checked.
       rejectCrossOrigin(request.headers, ['*']);
       mode = chosen;
       response.end(`tampering: ${mode}\n`);
     } else if (file) response.setHeader('content-type', file.type).end(file.text);
-    else await forward(nodeUrl, request, response, editFor(route, mode));
+    else await forward(nodeUrl, request, response, editFor(route, mode, `http://${request.headers.host}`));
   }
 
   const server = createServer((request, response) => {
@@ -54,8 +57,14 @@ export async function startProxy(nodeUrl: string, wanted: ListenConfig) {
   };
 }
 
-function editFor(route: string, mode: TamperMode): Edit | undefined {
+function editFor(route: string, mode: TamperMode, origin: string): Edit | undefined {
   if (route === 'GET /') return (body) => addToolbar(body, mode);
+  // The viewer talks only to a page whose origin the node lists, and the node cannot know this one.
+  if (route === 'GET /info')
+    return (body) => {
+      const info = fieldsOf(JSON.parse(body));
+      return JSON.stringify({ ...info, embedOrigins: [...itemsOf(info['embedOrigins']), origin] });
+    };
   // Clients would otherwise discover the node, and bypass the proxy.
   if (route === 'GET /info/shards')
     return (body) => JSON.stringify({ ...fieldsOf(JSON.parse(body)), shards: {} });
@@ -72,7 +81,11 @@ async function forward(url: string, request: IncomingMessage, response: ServerRe
   });
   if (edit && upstream.statusCode === 200) {
     const body = Buffer.from(edit(await text(upstream)));
-    response.writeHead(200, { ...upstream.headers, 'content-length': body.length }).end(body);
+    const policy = upstream.headers['content-security-policy']?.toString();
+    const framed = policy && {
+      'content-security-policy': policy.replace("frame-ancestors 'none'", "frame-ancestors 'self'"),
+    };
+    response.writeHead(200, { ...upstream.headers, ...framed, 'content-length': body.length }).end(body);
   } else await pipeline(upstream, response.writeHead(upstream.statusCode!, upstream.headers));
 }
 

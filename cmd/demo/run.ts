@@ -21,6 +21,7 @@ import { LOCAL_PREFIX } from '../../src/core/protocol/writer-identity.ts';
 import { readConsole } from '../../src/server/api/console-routes.ts';
 import { startServer, type ServerOptions } from '../../src/server/api/server.ts';
 import { openMemoryStore } from '../../src/server/storage/memory.ts';
+import { APPLICATION_PATH, applicationFiles } from './application.ts';
 import { DEMO_TENANTS } from './events.ts';
 import { appendHistory, appendLive, historyStart, type SimulatedClock } from './populate.ts';
 import { startProxy } from './proxy.ts';
@@ -107,7 +108,8 @@ export async function runDemo({ path, http, logger, print, signal }: DemoOptions
       }),
     );
     const url = `http://${addresses.httpAddr!}`;
-    const proxy = keep(await startProxy(url, http));
+    const application = applicationFiles(pages.get('/viewer.js')!.bytes.toString());
+    const proxy = keep(await startProxy(url, http, application));
     const { vkey } = node.identity.signer;
     writeFileSync(trustPath, `log ${vkey}\n${witnessLine}\nquorum ${AUDITOR}\n`);
     const apiKey = await appendHistory(node, clock, signal);
@@ -156,7 +158,7 @@ async function formatBanner(url: string, vkey: string, apiKey: string, trustPath
   return `${software} serves a demo log with the tenants ${DEMO_TENANTS.join(', ')}.
 
 Open the audit trail of ${tenant}, as its customer would (valid for an hour):
-  ${link}
+  ${url}${APPLICATION_PATH}${new URL(link).hash}
 
 Or see all tenants and the administrative events, as the operator:
   ${url}/#api-key=${apiKey}

@@ -57,8 +57,10 @@ async function demoPictures(processes: Processes, directory: string): Promise<vo
   const removeToolbar = "document.querySelector('#tamper').remove()";
 
   const viewer = await open(link, 1280, 680);
-  await viewer.evaluate(removeToolbar);
-  await viewer.locator('.verdict-line[data-status=verified]').waitFor();
+  const frame = viewer.frameLocator('iframe');
+  await frame.locator('.verdict-line[data-status=verified]').waitFor();
+  await frame.getByText('viewed a document').first().waitFor();
+  await viewer.frames().at(-1)!.evaluate(removeToolbar);
   await picture(viewer, 'viewer');
   await viewer.close();
 
@@ -74,8 +76,9 @@ async function demoPictures(processes: Processes, directory: string): Promise<vo
   await picture(await open(`file://${report}`, 860, 890), 'report');
 
   const tampered = await open(link, 1100, 570);
-  await tampered.getByRole('button', { name: 'Alter an event' }).click();
-  await tampered.getByRole('alert').getByText('Verification failed').waitFor();
+  const inner = tampered.frameLocator('iframe');
+  await inner.getByRole('button', { name: 'Alter an event' }).click();
+  await inner.getByRole('alert').getByText('Verification failed').waitFor();
   await picture(tampered, 'tamper');
   await tampered.close();
 }
