@@ -64,6 +64,11 @@ services:
       FEED_ADDR: feed:18500
       BACKUP_ADDR: backup:18600
       AUDIT_ADDR: audit:18700
+      # Go collects garbage more often near this amount.
+      GOMEMLIMIT: 400MiB
+    # A flood of requests can restart the proxy, but cannot take the node's memory.
+    mem_limit: 512m
+    memswap_limit: 512m
     ports: ['443:443']
     volumes: ['./Caddyfile:/etc/caddy/Caddyfile:ro', 'proxy:/data']
     tmpfs: [/config]

@@ -1,4 +1,5 @@
 // The node's part of the public address. testutils/e2e/production tests it with the real proxy.
+import { gunzipSync } from 'node:zlib';
 import { administrators, postAs } from '../../../testutils/fixtures/api-client.ts';
 import { openTestApi, type TestApi } from '../../../testutils/fixtures/test-node.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
@@ -49,6 +50,30 @@ it("does not count a stranger's failed authentications against others", async ()
   expect(statuses).toEqual([401, 429, 401, 200]);
   expect(await statusOf('/search', { 'api-key': 'expired' })).toBe(401);
   expect(await statusOf('/snapshots/1', { ...STRANGER, 'api-key': 'root' })).toBe(200);
+});
+
+it('compresses a large response to a customer who accepts that, and no other', async () => {
+  await open();
+  await postAs(api, 'root', '/events', { event: 'c'.repeat(5_000) });
+  const sender = { ...CUSTOMER, 'api-key': 'root', 'accept-encoding': 'gzip, zstd' };
+  const plain = await api.app.inject({
+    url: '/events',
+    headers: { ...sender, 'accept-encoding': 'gzip;q=0' },
+  });
+  const { headers, rawPayload } = await api.app.inject({ url: '/events', headers: sender });
+  const length = String(rawPayload.length);
+  expect(headers).toMatchObject({
+    'content-encoding': 'gzip',
+    'content-length': length,
+    vary: 'accept-encoding',
+  });
+  expect(String(gunzipSync(rawPayload))).toBe(plain.body);
+  for (const request of [
+    { url: '/events', headers: { 'api-key': 'root', 'accept-encoding': 'gzip' } },
+    { url: '/events', headers: sender, method: 'HEAD' as const },
+    { url: '/info', headers: sender },
+  ])
+    expect((await api.app.inject(request)).headers).not.toHaveProperty('content-encoding');
 });
 
 describe('--rate-limit', () => {

@@ -15,6 +15,7 @@ import { versionsFrom } from '../state/payloads.ts';
 import { parseTilePath } from '../../core/trees/history/tlog-tiles.ts';
 import { readAll } from '../ingest/http/append-bodies.ts';
 import { ANONYMOUS, isPermitted, type Access } from '../http-toolkit/auth.ts';
+import { acceptsGzip } from '../http-toolkit/compression.ts';
 import { OCTETS, type App } from '../http-toolkit/create-server.ts';
 import { type Node } from '../runtime/node.ts';
 import { type Outbox } from '../runtime/publish/outbox.ts';
@@ -131,11 +132,4 @@ export function rawAddRoute(app: App, node: Node): void {
       return reply.header('content-type', TEXT).send(String(added.versionFirst));
     },
   );
-}
-
-export function acceptsGzip(accepted: string | string[] | undefined): boolean {
-  const codings = String(accepted ?? '')
-    .split(',')
-    .map((coding) => coding.split(';', 2).map((part) => part.trim()));
-  return codings.some(([name, quality]) => name === 'gzip' && !/^q=0(\.0*)?$/.test(quality ?? ''));
 }

@@ -41,6 +41,7 @@ import {
   type Permission,
 } from './auth.ts';
 import { AuthFailures } from './auth-failures.ts';
+import { compressPublicResponses } from './compression.ts';
 import { ownerOf } from './owner.ts';
 import { checkPublicAccess, proxiedStrangerOf } from './connections/public-address.ts';
 import { logRequests } from './request-log.ts';
@@ -210,6 +211,7 @@ export async function createApp(options: AppOptions): Promise<App> {
   decorateWithCredential(app, access);
   admitRequests(app, options, openRequests, memoryLimits);
   reserveMemory(app, memoryLimits);
+  compressPublicResponses(app);
   measureRequests(app, metrics);
   if (limits.rateMax > 0) await limitRate(app, limits.rateMax);
   drainOnClose(app, limits.drainMs, logger);

@@ -11,6 +11,7 @@ const service = z.object({
   env_file: z.array(z.object({ path: z.string() })).default([]),
   environment: z.unknown(),
   volumes: z.array(z.string()),
+  mem_limit: z.string().optional(),
   restart: z.string().default('no'),
   healthcheck: z.object({ test: z.array(z.string()) }).optional(),
 });
@@ -77,6 +78,13 @@ it.each(names)('%s gets only its own secrets and data', (name) => {
 
 it.each(names.filter((name) => name !== 'node'))('the dynamic user of %s has a home directory', (name) => {
   expect(setting(`qed-${name}.service`, 'Environment')).toContainEqual(expect.stringMatching(/^HOME=\//));
+});
+
+it('limits the memory of the proxy under both supervisors', () => {
+  const { mem_limit: limit, environment } = services['proxy']!;
+  expect([limit, ...setting('qed-proxy.service', 'MemoryMax')]).toEqual(['512m', '512M']);
+  expect(environment).toHaveProperty('GOMEMLIMIT', '400MiB');
+  expect(setting('qed-proxy.service', 'Environment')).toContain('GOMEMLIMIT=400MiB');
 });
 
 it.each(['relay', 'feed'])('up --wait needs %s to respond, but not to reach the application', (name) => {
