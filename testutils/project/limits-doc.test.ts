@@ -2,6 +2,7 @@
 // constant must equal that constant.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { ACTORS_MAX } from '../../src/client/viewer/messages.ts';
 import { MEMORY_MIN } from '../../src/core/base/memory/budget.ts';
 import { CANONICAL_DEPTH_MAX } from '../../src/core/crypto/canonical.ts';
 import { NAME_BYTES_MAX } from '../../src/core/crypto/vkey.ts';
@@ -57,6 +58,7 @@ const CONSTANTS = {
   'Versions in one erasure request': ERASURE_VERSIONS_MAX,
   'Ranges of versions in one erasure request': ERASURE_RANGES_MAX,
   'Lifetime of a viewer token, at most': protocol.TOKEN_SECONDS_MAX * 1_000,
+  "People in the viewer's option `actors`": ACTORS_MAX,
   'Feeds in a list': FEEDS_MAX,
   'Size of a list of feeds': LIST_BYTES_MAX,
   "Events in a feed's request": BATCH_ITEMS_MAX,

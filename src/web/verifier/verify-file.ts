@@ -89,6 +89,9 @@ export function headingOf({ title, tone, verdict }: Pick<FileReport, 'title' | '
 export const TOO_LARGE =
   'The events are verified, but too large to list. Save a narrower search to see them.';
 
+const BY_INDEX_MEANS =
+  "The events are authentic, and the log's signed index lists no others. Only an audit of the log checks that index.";
+
 function summarize(
   { content: proven, verified }: CheckedFile,
   { log }: TrustRoot,
@@ -160,8 +163,7 @@ function summarize(
         return { title: 'A count, without its events', detail: sentence(proven.statement.message) };
       return {
         title: headlineOf(proven, request, verified),
-        plainDetail:
-          "The events are unchanged, and the log's signed index lists no others; an audit of the log checks that index. To see whether events were removed since, add a newer export.",
+        plainDetail: `${verified ? BY_INDEX_MEANS : 'The file covers this query and no other.'} To see whether events were removed since, add a newer export.`,
         detail:
           sentence(`The file covers this query and no other: ${proven.statement.message}`) +
           (proven.rules.length > 0

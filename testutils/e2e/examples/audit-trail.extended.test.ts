@@ -29,6 +29,8 @@ interface Example {
   readonly startSiem: () => RunningProcess;
   readonly page: Page;
   readonly logUrl: string;
+  /** Runs a command as the administrator. */
+  readonly qed: (command: string) => Promise<string>;
   /** Stops the log, and starts it again after the work. */
   readonly duringOutage: (work: () => Promise<void>) => Promise<void>;
 }
@@ -86,7 +88,7 @@ function withExample(browserPath: string, test: (example: Example) => Promise<vo
         await server.close(0);
         await work().finally(async () => (server = await startServer(options)));
       }
-      await test({ page, logUrl, duringOutage, startFeed, startSiem });
+      await test({ page, logUrl, qed, duringOutage, startFeed, startSiem });
     } finally {
       await browser.close();
       await server.close(0);
@@ -97,6 +99,21 @@ function withExample(browserPath: string, test: (example: Example) => Promise<vo
 const press = (page: Page, name: string) => page.getByRole('button', { name }).click();
 
 describeInBrowser((browserPath) => {
+  it('shows who acted in an erased event, until that user is deleted', () =>
+    withExample(browserPath, async ({ page, qed }) => {
+      const frame = page.frameLocator('iframe');
+      const erased = frame.locator('[data-payload=erased]');
+      await waitForVerdict(frame, 'verified', /^1 event/);
+      await press(page, 'Share');
+      await waitForVerdict(frame, 'verified', /^2 events/);
+      await qed('erase --tenant acme --query doc_3 --reason r17 --yes');
+      await page.reload();
+      await erased.getByText('Alice Ng').waitFor();
+      await Promise.all([page.waitForResponse(/audit\/actors/), press(page, 'Delete user')]);
+      await frame.getByText('deleted a user').waitFor();
+      await erased.locator('.who').getByText('Erased').waitFor();
+    }));
+
   it('shows each customer their own events, and keeps those of a deleted user', () =>
     withExample(browserPath, async ({ page }) => {
       const frame = page.frameLocator('iframe');
