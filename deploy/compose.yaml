@@ -49,6 +49,8 @@ services:
       --private-key /etc/qed/node/log_key.pem --api-keys-file /etc/qed/node/api_keys
     env_file: [*archive, { path: /etc/qed/node.env, required: false }]
     environment:
+      # The node never begins a log, and signs only once its archive shows that no copy has written it.
+      QED_SOLE_WRITER: 'true'
       QED_RECOVER_COMMAND: docker compose run --rm setup recover --deployment /etc/qed --accept-data-loss
     ports: ['${PRIVATE_IP:-127.0.0.1}:8800:8800']
     volumes: ['node:/var/lib/qed', '/etc/qed/node:/etc/qed/node:ro', 'node-tmp:/tmp']

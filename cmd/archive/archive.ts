@@ -2,6 +2,7 @@
 import { repair } from './repair.ts';
 import { restoreCommand } from './restore.ts';
 import { copyCommand } from './copy.ts';
+import { skipCheck } from './skip-check.ts';
 import { serve } from './serve.ts';
 import { type CommandNode } from '../cli/command.ts';
 import { SUMMARIES } from '../cli/summaries.ts';
@@ -9,5 +10,5 @@ import { SUMMARIES } from '../cli/summaries.ts';
 export const archiveCommand: CommandNode = {
   command: 'archive',
   describe: SUMMARIES.archive,
-  commands: [copyCommand, serve, restoreCommand, repair],
+  commands: [copyCommand, serve, restoreCommand, repair, skipCheck],
 };

@@ -72,24 +72,32 @@ export const infoResponse = z.object({ origin: z.string(), vkey: z.string() });
 /** The API addresses that the environment sets for other commands. */
 export const configuredEndpoint = () => process.env['QED_ENDPOINT'] ?? process.env['QED_ENDPOINTS'];
 
-/** Rejects a node that may belong to another log than the one that the environment names. */
-export async function mgmtTarget(
+/** The management address, without asking the node which log it serves. */
+export function uncheckedMgmtTarget(
   flags: InferredOptionTypes<typeof mgmtOptions>,
-  context: ProcessContext,
   fallback = configuredEndpoint() === undefined ? '127.0.0.1:8700' : undefined,
-): Promise<Target> {
+): Target {
   const given = flags['mgmt-endpoint'] ?? fallback;
   if (!given)
     throw usage('--mgmt-endpoint must be given, because QED_ENDPOINT may name another log than the default');
   const endpoints = adminUrls({ ...flags, 'mgmt-endpoint': given }, 'mgmt-endpoint');
-  const target = { endpoints, hint: MGMT_HINT };
+  return { endpoints, hint: MGMT_HINT };
+}
+
+/** Rejects a node that may belong to another log than the one that the environment names. */
+export async function mgmtTarget(
+  flags: InferredOptionTypes<typeof mgmtOptions>,
+  context: ProcessContext,
+  fallback?: string,
+): Promise<Target> {
+  const target = uncheckedMgmtTarget(flags, fallback);
   const variable = 'QED_TRUST' in process.env ? 'QED_TRUST' : 'QED_VKEY';
   const trust = process.env[variable];
   if (trust === undefined) return target;
   const { log, next = log } = readTrust(trust, variable);
   const { vkey } = parseResponse(infoResponse, await sendAdminRequest(target, flags, context, get('/info')));
   if (vkey === formatVkey(log) || vkey === formatVkey(next)) return target;
-  throw usage(`${endpoints.join()} serves ${JSON.stringify(vkey)}, not the log of ${variable}`, {
+  throw usage(`${target.endpoints.join()} serves ${JSON.stringify(vkey)}, not the log of ${variable}`, {
     hint: `Correct --mgmt-endpoint or ${variable}.`,
   });
 }

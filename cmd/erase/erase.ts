@@ -140,7 +140,7 @@ async function eraseByVersion(flags: Flags, ranges: Ranges, context: ProcessCont
   const { version, ignored } = json;
   const node = { now: context.now, sleep: context.network?.sleep ?? sleep, send: senderOf(flags, context) };
   const archive = await followPurge(node, { since: version, version }, json, control);
-  const { archived, revertible, purge, outage, locked } = archive;
+  const { archived, revertible, purge, outage, locked, oldData } = archive;
   const named = countVersions(ranges);
   const lines = [
     `Erased ${named - ignored.length} of ${named} payloads (versions ${formatRanges(ranges)}), as recorded in event ${version}.`,
@@ -158,12 +158,13 @@ async function eraseByVersion(flags: Flags, ranges: Ranges, context: ProcessCont
   }
   if (archived !== null) lines.push(archiveLine(archive, control));
   if (locked) lines.push(`Incomplete: ${describeLocked(locked)}.`);
+  lines.push(...describeOldData(oldData));
   if (archived === false || locked) context.exit(EXIT_INCOMPLETE);
   if (exitCode !== 0) context.exit(exitCode);
   print(
     context,
     flags.json,
-    { ...json, archived, revertible, purge, outage, locked, guessable },
+    { ...json, archived, revertible, purge, outage, locked, oldData, guessable },
     [...lines, text].join('\n'),
   );
 }
@@ -362,6 +363,7 @@ function printResult(
       ),
     );
   if (archived !== null) lines.push(archiveLine(result, settings, erasures.length === 0));
+  lines.push(...describeOldData(result.oldData));
   print(
     context,
     settings.json,
@@ -371,6 +373,13 @@ function printResult(
     ),
   );
   context.exit(VERDICT_EXIT_CODES[verdict.status]);
+}
+
+function describeOldData(folders: readonly string[] = []): string[] {
+  return folders.map(
+    (folder) =>
+      `ATTENTION: no erasure reaches ${visible(folder)}, which a recovery has set aside on the node. Delete that folder.`,
+  );
 }
 
 function archiveLine(

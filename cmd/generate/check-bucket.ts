@@ -1,16 +1,23 @@
-// Tries a new deployment's bucket as each of its two users. A wrong access key would otherwise show
-// only as a service that keeps restarting, after the folder has been written.
+// Tries a new deployment's bucket as each of its two users, and creates the log in it. A wrong access
+// key would otherwise show only as a service that does not start, after the folder has been written.
 import { randomUUID } from 'node:crypto';
-import { openManifest } from '../../src/server/archive/manifest.ts';
-import { MANIFEST } from '../../src/server/archive/object-names.ts';
-import { PROBE_PREFIX, type ObjectStore } from '../../src/server/archive/store/object-store.ts';
+import { encodeManifest, openManifest, parseManifest } from '../../src/server/archive/manifest.ts';
+import { isArchiveContent, MANIFEST } from '../../src/server/archive/object-names.ts';
+import { emptyManifest } from '../../src/server/archive/publish/ownership.ts';
+import { isUnused } from '../../src/server/archive/publish/sole-writer.ts';
+import {
+  PROBE_PREFIX,
+  type ObjectStore,
+  type StoredObject,
+} from '../../src/server/archive/store/object-store.ts';
 import { resolveBucket } from '../../src/server/archive/store/s3-credentials.ts';
 import { openBucket } from '../../src/server/archive/store/s3.ts';
 import { hasCode, ifValid, QedError, reasonOf } from '../../src/core/base/errors.ts';
+import { createLogSigner } from '../../src/core/crypto/signer.ts';
 import { keysOf, type TrustRoot } from '../../src/core/verify/trust.ts';
 import { openStoreAt } from '../archive/locations.ts';
 import { usage } from '../cli/flags.ts';
-import { type Variables } from './deployment-folder.ts';
+import { type SigningKey, type Variables } from './deployment-folder.ts';
 
 const USE_A_READER = 'Put the access keys of a user who can only read it into backup.env and audit.env.';
 
@@ -31,11 +38,8 @@ export async function checkBucket(
   const asWriter = await openStoreAt(location, '--archive');
   try {
     const manifest = await asWriter.get(MANIFEST);
-    if (manifest && continued) checkSigner(manifest.bytes, continued, asWriter.name);
-    else if (manifest)
-      throw new QedError('archive-foreign', `${asWriter.name} already holds a log`, {
-        hint: 'To continue it, see "A dead disk" in docs/guides/production.md. If its saved folder is lost, add --continue with your application\'s trust file. For a new log, choose another prefix.',
-      });
+    if (!continued) await checkVacant(asWriter, manifest);
+    else if (manifest) checkSigner(manifest.bytes, continued, asWriter.name);
     if (accessKeyId === undefined || secretAccessKey === undefined) {
       await asWriter.checkWritable();
       return [`All services use the machine's IAM role, so each can write the archive. ${USE_A_READER}`];
@@ -47,6 +51,34 @@ export async function checkBucket(
   } finally {
     await asWriter.close();
   }
+}
+
+/** Writes the empty manifest over which one node, once, begins the log. */
+export async function createLog(location: string, { verifier, privateKey }: SigningKey): Promise<void> {
+  const signer = createLogSigner(verifier.name, privateKey);
+  const bytes = encodeManifest(emptyManifest(signer, 0), signer);
+  const store = await openStoreAt(location, '--archive');
+  try {
+    const stored = await store.get(MANIFEST);
+    await checkVacant(store, stored);
+    if ((await store.swap(MANIFEST, bytes, stored?.tag)) === undefined)
+      throw new QedError('busy', `cannot create the log: another process is writing to ${store.name}`, {
+        hint: 'Repeat the command.',
+      });
+  } finally {
+    await store.close();
+  }
+}
+
+/** A log that no node has begun has no history to lose. Its unverified manifest suffices to tell. */
+async function checkVacant(store: ObjectStore, manifest: StoredObject | undefined): Promise<void> {
+  let isVacant = !manifest || ifValid(() => isUnused(parseManifest(manifest.bytes))) === true;
+  // The new log's node would delete the objects of an archive that has lost its manifest.
+  if (isVacant) for await (const name of store.list('')) isVacant &&= !isArchiveContent(name);
+  if (isVacant) return;
+  throw new QedError('archive-foreign', `${store.name} already holds a log`, {
+    hint: 'To continue it, see "A dead disk" in docs/guides/production.md. If its saved folder is lost, add --continue with your application\'s trust file. For a new log, choose another prefix.',
+  });
 }
 
 function checkSigner(manifest: Uint8Array, trust: TrustRoot, location: string): void {

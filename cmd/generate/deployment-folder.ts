@@ -50,8 +50,8 @@ export interface DeploymentSettings {
   readonly reader: Variables;
   /** The passphrase of the standby key. */
   readonly passphrase: string | undefined;
-  /** The trust file of a log to continue, whose folder is lost. Undefined for a new log. */
-  readonly continued?: string | undefined;
+  /** The signing key of a new log, or the text of the trust file of a log whose folder is lost. */
+  readonly log: { readonly key: SigningKey } | { readonly trust: string };
 }
 
 export interface FolderFile {
@@ -66,9 +66,9 @@ export interface SigningKey {
   readonly verifier: Verifier;
 }
 
-/** All files of a new deployment, with new keys and secrets. */
+/** All files of a new deployment, with new secrets. */
 export function newDeployment(settings: DeploymentSettings): readonly FolderFile[] {
-  const { folder, domain, archive, reader, continued } = settings;
+  const { folder, domain, archive, reader, log, passphrase } = settings;
   const keys = { admin: secret(), application: secret(), relay: secret(), feed: secret() };
   const [feedSecret, healthSecret] = [secret(), secret()];
   const hashes = (Object.keys(SCOPES) as (keyof typeof SCOPES)[]).map(
@@ -76,7 +76,7 @@ export function newDeployment(settings: DeploymentSettings): readonly FolderFile
   );
   const addresses = { QED_ENDPOINT: 'http://127.0.0.1:8800', QED_CONSOLE_URL: `https://${domain}` };
   return [
-    ...(continued === undefined ? keysOfNewLog(settings) : keysToContinue(continued, settings.passphrase)),
+    ...('key' in log ? keysOfNewLog(log.key, passphrase) : keysToContinue(log.trust, passphrase)),
     { path: API_KEYS, content: hashes.join(''), mode: PUBLIC_MODE },
     settingsFile(ARCHIVE_SETTINGS, 'Where the archive is, for the node, the backup and the audit.', {
       QED_ARCHIVE: archive,
@@ -87,6 +87,7 @@ export function newDeployment(settings: DeploymentSettings): readonly FolderFile
       'The node. Any flag of qed start can be set here. The preset and the retention apply only to a new log.',
       {
         QED_PATH: '/var/lib/qed',
+        QED_SOLE_WRITER: 'true',
         QED_EMBED_ORIGIN: settings.embedOrigins.join(',') || undefined,
         QED_PRESET: 'audit',
         QED_LIFETIME: settings.lifetime,
@@ -125,8 +126,7 @@ export function newDeployment(settings: DeploymentSettings): readonly FolderFile
   ];
 }
 
-function keysOfNewLog({ domain, passphrase }: DeploymentSettings): readonly FolderFile[] {
-  const log = newSigningKey(`${new URL(`https://${domain}`).hostname}/audit`);
+function keysOfNewLog(log: SigningKey, passphrase: string | undefined): readonly FolderFile[] {
   const standby = newSigningKey(nextOrigin(log.verifier.name));
   return [
     ...signingKeyFiles(log),

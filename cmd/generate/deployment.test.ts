@@ -2,6 +2,8 @@ import { hash } from 'node:crypto';
 import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { MANIFEST } from '../../src/server/archive/object-names.ts';
+import { readManifest } from '../../src/server/archive/read/layout.ts';
+import { parseTrust } from '../../src/core/verify/trust.ts';
 import { openStore } from '../../src/server/archive/store/open-store.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { checkBucket } from './check-bucket.ts';
@@ -90,7 +92,7 @@ it.each([
   }),
 );
 
-it('warns only of a reader that can write, and leaves no object in the bucket', () =>
+it('warns only of a reader that can write, and leaves only the manifest in the bucket', () =>
   withFolder(async (folder) => {
     expect(await generate(folder)).toMatchObject({ exitCode: 0, err: '' });
     process.env['READER_ACCESS_KEY_ID'] = 'writer';
@@ -99,7 +101,7 @@ it('warns only of a reader that can write, and leaves no object in the bucket', 
     const names: string[] = [];
     for await (const name of store.list('')) names.push(name);
     await store.close();
-    expect(names).toEqual([]);
+    expect(names).toEqual([MANIFEST]);
   }));
 
 it("warns if the bucket refuses the reader's write for another reason than its permissions", () =>
@@ -115,6 +117,26 @@ it("warns if the bucket refuses the reader's write for another reason than its p
 it("warns that every service can write with the machine's role", () =>
   withBucket(async () => {
     expect(await checkBucket(ARCHIVE, {})).toEqual([expect.stringMatching(/IAM role.*can write/)]);
+  }));
+
+it('creates the log under the new key, also over one that no node has begun', () =>
+  withFolder(async (folder) => {
+    const store = await openStore(ARCHIVE);
+    for (const one of [folder, `${folder}2`]) {
+      expect(await generate(one)).toMatchObject({ exitCode: 0 });
+      expect(settingsOf(one, 'node')).toHaveProperty('QED_SOLE_WRITER', 'true');
+      const { log } = parseTrust(filesIn(one)['trust/trust.txt']!);
+      expect(await readManifest(store, log)).toMatchObject({ size: 0, epoch: 0 });
+    }
+    await store.close();
+  }));
+
+it('creates no log among the objects of an archive that has lost its manifest', () =>
+  withFolder(async (folder) => {
+    const store = await openStore(ARCHIVE);
+    await store.create('entries/0000000000000000-1-0-0123456789abcdef', new Uint8Array(1));
+    expect((await generate(folder)).err).toMatch('already holds a log');
+    expect(await store.get(MANIFEST).finally(() => store.close())).toBeUndefined();
   }));
 
 it('writes nothing unless the bucket answers that it has no log', () =>

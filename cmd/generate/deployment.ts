@@ -1,5 +1,6 @@
 // qed generate deployment: creates every key, secret and setting for production on one machine.
-// It checks all input and the bucket first, so that a mistake leaves nothing to clean up.
+// It checks all input and the bucket first, so that a mistake leaves nothing to clean up. It then
+// creates the log in the bucket, which the node never does: it cannot tell a first start from a loss.
 import { chmodSync, existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseEnv } from 'node:util';
@@ -18,6 +19,7 @@ import {
   giveToImageUser,
   NEW_KEY,
   newDeployment,
+  newSigningKey,
   OFFLINE,
   SIGNING_KEY,
   TRUST_FILE,
@@ -87,6 +89,10 @@ export const deploymentCommand: Command<typeof options> = {
     checkRetention(flags);
     const access = readBucketAccess(process.env);
     const trust = flags.continue === undefined ? undefined : readTrust(flags.continue, '--continue');
+    const log =
+      flags.continue === undefined
+        ? { key: newSigningKey(`${new URL(`https://${domain}`).hostname}/audit`) }
+        : { trust: readTrustText(flags.continue, '--continue') };
     const files = newDeployment({
       folder,
       domain,
@@ -95,12 +101,14 @@ export const deploymentCommand: Command<typeof options> = {
       lifetime,
       minimumAge: flags['minimum-age'],
       passphrase: readPassphrase(),
-      continued: flags.continue && readTrustText(flags.continue, '--continue'),
+      log,
       ...access,
     });
     checkEmptyFolder(folder);
-    const { checkBucket } = await import('./check-bucket.ts');
+    const { checkBucket, createLog } = await import('./check-bucket.ts');
     for (const warning of await checkBucket(flags.archive, access.reader, trust)) err(`Warning: ${warning}`);
+    // If the folder cannot be written, a repeated command replaces the unused log.
+    if ('key' in log) await createLog(flags.archive, log.key);
     writeFolder(folder, files);
     const proxy = parseEnv(files.find(({ path }) => path === 'proxy.env')!.content) as Variables;
     const recovery = `qed recover --deployment ${folder} --private-key ${join(folder, NEW_KEY)} --accept-data-loss`;

@@ -35,7 +35,12 @@ async function deploy(cluster: TestCluster, bucket: TestBucket) {
   /** Starts the node with the folder's key, finds all events, and adds another. */
   async function serve(): Promise<void> {
     const archive = { store: await openStore(ARCHIVE), everyMs: 20 };
-    const server = await cluster.start('a', { logKeyPath: join(folder, 'node/log_key.pem'), archive });
+    const logKeyPath = join(folder, 'node/log_key.pem');
+    const server = await cluster.start('a', {
+      logKeyPath,
+      archive,
+      soleWriter: { recoverCommand: 'recover' },
+    });
     await until('it is ready', () => isReady(server));
     expect(events.filter((event) => !has(server, event))).toEqual([]);
     events.push(`event ${events.length}`);
@@ -187,13 +192,12 @@ it('refuses the spent standby key of a copy that is out of date', () =>
     await serve();
   }));
 
-it('does not continue a damaged node in a directory that no service uses', () =>
-  withDeployment(async ({ data, serve, loseDisk, recover }) => {
+it('sets damaged data aside, instead of continuing in a directory that no service uses', () =>
+  withDeployment(async ({ data, serve, recover }) => {
     writeFileSync(join(data, 'db/CURRENT'), 'damaged');
-    expect((await recover(LOSSY)).err).toMatch(/its data is damaged.*move the contents/s);
+    expect((await recover()).err).toMatch(`${LOSSY} is required`);
+    expect(await recover(LOSSY)).toMatchObject({ exitCode: 0, err: expect.stringMatching(/old data is in/) });
     expect(existsSync(`${data}-recovered`)).toBe(false);
-    loseDisk();
-    expect(await recover(LOSSY)).toMatchObject({ exitCode: 0 });
     await serve();
   }));
 
@@ -217,7 +221,7 @@ it('recovers from a backup that is older than the last change of the key', () =>
     expect(trust().past.map(({ size }) => size)).toEqual([1, 1]);
   }));
 
-it('leads from a new log, begun after the loss of the disk and the bucket, back to the backup', () =>
+it('leads from a new log, which a plain node has begun after the loss of the disk and the bucket, back to the backup', () =>
   withDeployment(async ({ cluster, folder, data, loseDisk, recover }) => {
     const backup = `${data}.backup`;
     const moveArchive = (to: string) => appendFileSync(join(folder, 'archive.env'), `QED_ARCHIVE='${to}'\n`);
@@ -238,8 +242,6 @@ it('leads from a new log, begun after the loss of the disk and the bucket, back 
     await add(server, 'another history');
     await cluster.stopGracefully(server);
 
-    expect((await recover(LOSSY, '--from', backup)).err).toMatch(`move the contents of ${data} elsewhere`);
-    loseDisk();
     expect((await recover(LOSSY, '--from', backup)).err).toMatch(
       /new location.*QED_ARCHIVE in .*archive\.env/s,
     );

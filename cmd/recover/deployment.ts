@@ -16,6 +16,7 @@ import { createLogSigner, type LogSigner } from '../../src/core/crypto/signer.ts
 import { formatVkey, type Verifier } from '../../src/core/crypto/vkey.ts';
 import { readState } from '../../src/server/runtime/startup/directory-state.ts';
 import { hasIdentity, readLogKey } from '../../src/server/runtime/startup/identity.ts';
+import { findOldData } from '../../src/server/runtime/startup/old-data.ts';
 import { parseTrust, type TrustRoot } from '../../src/core/verify/trust.ts';
 import { readText, usage } from '../cli/flags.ts';
 import { readPassphrase } from '../cli/passphrase.ts';
@@ -47,7 +48,7 @@ export interface FolderFlags {
   readonly path: string;
   readonly archive: string;
   readonly 'cache-size': string | undefined;
-  /** The archive, unless the node still has its data. */
+  /** The archive, if the node has no data. Otherwise the recovery compares the two. */
   readonly from: string | undefined;
   /** The text of the trust file. */
   readonly trust: string;
@@ -62,8 +63,15 @@ export interface DeploymentRecovery {
   readonly recover: (flags: FolderFlags, signer: LogSigner) => Promise<string>;
 }
 
-/** Resolves with the log's new origin, or with undefined after a dry run. */
-export async function recoverDeployment(options: DeploymentRecovery): Promise<string | undefined> {
+export interface Recovered {
+  /** The log's new origin. */
+  readonly origin: string;
+  /** The folders that this or an earlier recovery has set aside. */
+  readonly oldData: readonly string[];
+}
+
+/** Resolves with undefined after a dry run. */
+export async function recoverDeployment(options: DeploymentRecovery): Promise<Recovered | undefined> {
   const { folder, isDryRun } = options;
   const flags = readFolder(folder);
   const trust = parseTrust(flags.trust);
@@ -72,7 +80,7 @@ export async function recoverDeployment(options: DeploymentRecovery): Promise<st
   if (phase !== 'unrecovered') {
     if (isDryRun) return undefined;
     if (phase === 'committed') installKey(folder, readStandby(folder, trust.log));
-    return trust.log.name;
+    return { origin: trust.log.name, oldData: await findOldData(flags.path) };
   }
   const key = options.keyPath === undefined ? readStandby(folder, trust.next) : readKey(options.keyPath);
   const continued = await options
@@ -86,7 +94,7 @@ export async function recoverDeployment(options: DeploymentRecovery): Promise<st
   for (const kept of next ? [key, next] : [key]) write(folder, standbyFile(kept, readPassphrase()));
   write(folder, trustFile(continued, next?.verifier));
   installKey(folder, key);
-  return key.verifier.name;
+  return { origin: key.verifier.name, oldData: await findOldData(flags.path) };
 }
 
 /** The hints of a recovery name flags and variables that the folder supplies, so this says what to do instead. */
@@ -111,6 +119,7 @@ function withFolderHint(error: unknown, folder: string, path: string): unknown {
 
 export function deploymentSteps(
   folder: string,
+  { oldData }: Recovered,
   { 'accept-data-loss': mayHaveLost, revoke }: Readonly<Record<'accept-data-loss' | 'revoke', boolean>>,
 ): string[] {
   return [
@@ -123,15 +132,12 @@ export function deploymentSteps(
           'API keys from qed key create are suspended. Review qed key list, then run qed key confirm.',
         ]
       : []),
+    ...oldData.map(
+      (path) =>
+        `The node's old data is in ${path}. Delete it once you no longer need it: erasures do not reach it.`,
+    ),
     ...(revoke ? ["Replace the API keys and the bucket's access keys, if they were exposed too."] : []),
   ];
-}
-
-/** The services expect the data at one path, so a damaged directory is not copied to another. */
-export function refuseDamaged(path: string): never {
-  throw new QedError('node-mismatch', `cannot recover ${path}: its data is damaged`, {
-    hint: 'Stop the node, move the contents of that directory or volume elsewhere, and repeat this command. It then reads the archive.',
-  });
 }
 
 /** Runs `work` as the owner of a data directory, so that the node can open what root recovers. */

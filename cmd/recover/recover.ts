@@ -65,7 +65,10 @@ export const recoverCommand: Command<typeof options> = {
     'It prints the new trust file; repeat it if it is interrupted. It accepts all flags of qed start, and compares ' +
     'the data with --etcd-endpoints, --archive and --mirror-url. The new signing key takes over --archive. See docs/guides/recovery.md.',
   examples: [
-    ['$0 recover --deployment /etc/qed --accept-data-loss', 'after one machine has lost its disk'],
+    [
+      '$0 recover --deployment /etc/qed --accept-data-loss',
+      'after one machine has lost its disk, or was restored from a snapshot',
+    ],
     ['$0 recover --trust key-1.pem.pub -y key-2.pem > trust.txt', 'change the signing key of a single node'],
     [
       '$0 recover --trust key-1.pem.pub -y key-2.pem --from s3://backups/audit --archive s3://backups/audit --accept-data-loss > trust.txt',
@@ -101,20 +104,20 @@ async function recoverFolder(folder: string, flags: Flags, context: ProcessConte
       throw usage(`--${name} cannot be combined with --deployment`, {
         hint: `The node's settings are in ${folder}: edit node.env or archive.env.`,
       });
-  const { asOwnerOf, deploymentSteps, recoverDeployment, refuseDamaged } = await import('./deployment.ts');
-  const origin = await recoverDeployment({
+  const { asOwnerOf, deploymentSteps, recoverDeployment } = await import('./deployment.ts');
+  const recovered = await recoverDeployment({
     folder,
     keyPath: flags['private-key'],
     isDryRun: flags['dry-run'],
     async recover(settings, signer) {
       const merged = { ...flags, ...settings, from: flags.from ?? settings.from };
       const report = await runRecovery(merged, signer, context, (recover) =>
-        asOwnerOf(settings.path, () => recover({ needsArchive: true, beforeCopy: refuseDamaged })),
+        asOwnerOf(settings.path, () => recover({ isForSoleWriter: true })),
       );
       return report.trust;
     },
   });
-  if (origin !== undefined) printSteps(origin, deploymentSteps(folder, flags), context);
+  if (recovered) printSteps(recovered.origin, deploymentSteps(folder, recovered, flags), context);
 }
 
 /** Reads the flags and the files that they name, lets `start` begin, and prints the findings. */
@@ -153,6 +156,10 @@ async function runRecovery(
       isDryRun: flags['dry-run'],
       now: context.now,
       onProgress: ({ step, events, of }) => context.progress(events, of, `events ${step}`),
+      onWait: (ms) =>
+        context.err(
+          `The archive's last writer did not stop cleanly. Waiting ${Math.ceil(ms / 1000)} s to see whether it still runs.`,
+        ),
       onSkippedSnapshot: (reason) => context.err(`ATTENTION: skipped a state snapshot: ${reason}.`),
       onGaps: (lost) =>
         context.err(`ATTENTION: ${describeGaps(lost)}; not checked: ${describeCaveat('lost-state')}.`),
@@ -163,7 +170,8 @@ async function runRecovery(
   if (flags['dry-run']) {
     const consent = report.warnings.length > 0 ? ' A recovery requires --accept-data-loss.' : '';
     const place = report.to === undefined ? '' : ` The log would continue in ${report.to}.`;
-    context.err(`Dry run: nothing was changed.${place}${consent}`);
+    const data = report.replacesData ? ` The data in ${flags.path} would be set aside.` : '';
+    context.err(`Dry run: nothing was changed.${place}${data}${consent}`);
   }
   return report;
 }

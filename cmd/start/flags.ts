@@ -7,6 +7,7 @@ import { readPassphrase } from '../cli/passphrase.ts';
 import { isEmbedOrigin, isLoopbackUrl } from '../../src/core/base/address.ts';
 import { memoryOption } from '../cli/memory-flag.ts';
 import { SEND_DIGESTS_HINT } from '../../src/server/consensus/send-digests-hint.ts';
+import { CLUSTER_HINT, IDLE_CHECK_MS } from '../../src/server/archive/publish/sole-writer.ts';
 import { dialAddress } from '../../src/server/gossip/address.ts';
 import {
   hasKeys,
@@ -202,6 +203,11 @@ export const startOptions = {
       default: '5s',
       describe: 'Seconds between publications to the archive while events arrive',
     },
+    'sole-writer': {
+      type: 'boolean',
+      describe:
+        'For the node of qed generate deployment: never begin a log, and sign only once --archive shows that no copy of this node has written it',
+    },
     'bootstrap-from': {
       type: 'string',
       describe: 'Archive from which a new node copies the log instead of from its peers',
@@ -333,6 +339,23 @@ async function readArchive(flags: StartFlags): Promise<ServerOptions['archive']>
   const { archive: target = 'none' } = flags;
   const everyMs = readSeconds(flags['archive-every'], '--archive-every', 0.1);
   return target === 'none' ? undefined : { store: await openStoreAt(target, '--archive'), everyMs };
+}
+
+export function readSoleWriter(flags: StartFlags, env = process.env): ServerOptions['soleWriter'] {
+  if (!flags['sole-writer']) return undefined;
+  if (flags['join-addr'] !== undefined || flags.engine === 'etcd')
+    throw usage('--sole-writer cannot be combined with --join-addr or etcd', { hint: CLUSTER_HINT });
+  if ((flags.archive ?? 'none') === 'none' || flags['private-key'] === undefined)
+    throw usage('--sole-writer requires --archive and --private-key', {
+      hint: 'Run qed generate deployment first: see docs/guides/production.md.',
+    });
+  if (readSeconds(flags['archive-every'], '--archive-every', 0.1) > IDLE_CHECK_MS)
+    throw usage(`--sole-writer requires an --archive-every of at most ${IDLE_CHECK_MS / 1000} s`, {
+      hint: 'A recovery takes a longer silence for a stopped machine.',
+    });
+  return {
+    recoverCommand: env['QED_RECOVER_COMMAND'] || 'qed recover --deployment /etc/qed --accept-data-loss',
+  };
 }
 
 export async function readBootstrap(flags: StartFlags): Promise<ServerOptions['bootstrapFrom']> {

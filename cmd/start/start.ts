@@ -17,6 +17,7 @@ import {
   readListeners,
   readOrigins,
   readRateLimit,
+  readSoleWriter,
   readTenantRateLimit,
   readTrace,
   startOptions,
@@ -87,6 +88,7 @@ async function runServer(flags: StartFlags, context: ProcessContext): Promise<vo
       hint: 'Add --engine etcd, or remove the endpoints.',
     });
   const initialSettings = readInitialSettings(flags);
+  const soleWriter = readSoleWriter(flags);
   restrictNewFiles();
   const logger = createLogger(flags.log, { hasBanner: true });
   const memory = readMemory(flags.memory);
@@ -121,6 +123,7 @@ async function runServer(flags: StartFlags, context: ProcessContext): Promise<vo
   const starting = startServer({
     ...(await readNodeOptions(flags)),
     initialSettings,
+    soleWriter,
     recoveryHint: (log) => recoveryHint(log, flags),
     now: Date.now,
     ...listeners,

@@ -69,6 +69,8 @@ export class World {
       case 'listDeleted':
         return [];
       case 'checkWritable':
+      case 'readOwnWrites':
+      case 'saveOwnWrites':
         return undefined;
       case 'readFloor':
         return this.floor;

@@ -40,6 +40,8 @@ export interface ArchiveStatus {
   /** Why the last request for this status failed, if it did. */
   readonly outage?: string | undefined;
   readonly locked?: Locked | undefined;
+  /** Folders that a recovery has set aside on the node's disk, which no erasure reaches. */
+  readonly oldData?: readonly string[] | undefined;
 }
 
 /** Counts the archived segments that the current purge has rewritten, and must rewrite. */
@@ -135,7 +137,12 @@ export async function followPurge(
 function continued(before: ArchiveStatus, status: ArchiveStatus): ArchiveStatus {
   if (status.archived !== false) return status;
   const revertible = before.revertible === false ? false : status.revertible;
-  return { ...status, revertible, purge: status.purge ?? before.purge };
+  return {
+    ...(before.oldData && { oldData: before.oldData }),
+    ...status,
+    revertible,
+    purge: status.purge ?? before.purge,
+  };
 }
 
 function hasAdvanced(before: ArchiveStatus, after: ArchiveStatus): boolean {
@@ -157,6 +164,13 @@ export function isSameErasure(a: Erasure, b: Erasure): boolean {
 }
 
 function readArchiveStatus(json: unknown): ArchiveStatus {
+  const { oldData } = fieldsOf(json);
+  if (oldData === undefined) return readPurgeStatus(json);
+  if (!Array.isArray(oldData) || !oldData.every((folder) => typeof folder === 'string')) throw malformed();
+  return { ...readPurgeStatus(json), oldData };
+}
+
+function readPurgeStatus(json: unknown): ArchiveStatus {
   const { archived, revertible, purge, locked } = fieldsOf(json);
   if (archived !== null && typeof archived !== 'boolean') throw malformed();
   if (archived === false)

@@ -50,6 +50,8 @@ export interface QueryResult {
   /** Why the wait for the archive ended without a response, if it did. */
   readonly outage: string | undefined;
   readonly locked: Locked | undefined;
+  /** Folders that a recovery has set aside on the node's disk, which no erasure reaches. */
+  readonly oldData: readonly string[] | undefined;
   readonly indexedFields: readonly string[];
 }
 
@@ -120,10 +122,10 @@ async function submitAll(
     if (!(error instanceof QedError) || errorTable[error.code].status !== 409) throw error;
     problems.push(incomplete(`the request was rejected: ${error.message}`));
   }
-  const { archived, revertible, outage, locked } = archive ?? {};
+  const { archived, revertible, outage, locked, oldData } = archive ?? {};
   if (archived === false) problems.push(incomplete('the purge of the archive is not confirmed'));
   if (locked) problems.push(incomplete(describeLocked(locked)));
-  return { erased, erasures, archived, revertible, outage, locked, problems };
+  return { erased, erasures, archived, revertible, outage, locked, oldData, problems };
 }
 
 function checkRemaining({ blocked, erasable }: Pick<Plan, 'blocked' | 'erasable'>): readonly CheckResult[] {

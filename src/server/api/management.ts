@@ -10,6 +10,7 @@ import { membersRoute } from './members-route.ts';
 import { type AgentSources } from './status/agents.ts';
 import { statusRoutes } from './status/routes.ts';
 import { repairRoutes } from './repair-routes.ts';
+import { skipCheckRoute } from './skip-check-route.ts';
 import { checkLogKey } from '../runtime/startup/identity.ts';
 import { macEquals } from '../runtime/startup/join-mac.ts';
 import { isLoopback, isLocalAddress, parseAddress, reachableHost } from '../http-toolkit/listen.ts';
@@ -66,6 +67,7 @@ export async function buildManagement(node: Node, given: ManagementOptions): Pro
   membersRoute(app, node, options);
   statusRoutes(app, node, options);
   memberRoutes(app, node);
+  skipCheckRoute(app);
   if (options.repair) repairRoutes(app, options.repair);
   if (options.hasDrills === true) drillRoutes(app, node);
   return app;

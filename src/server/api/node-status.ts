@@ -10,6 +10,9 @@ import { mergeGaps } from '../storage/sealed/gaps.ts';
 
 const problem = z.object({ code: z.string(), message: z.string(), hint: z.string().optional() });
 
+/** The code of the one warning that does not degrade the node. */
+export const OLD_DATA = 'old-data';
+
 const ranges = z.array(z.object({ first: z.int(), end: z.int() }));
 
 export const nodeStatus = z.object({
@@ -89,6 +92,12 @@ export async function statusOf(node: Node, options: StatusOptions): Promise<Node
       code: 'payload-withheld',
       message: `payloads are missing, the first at version ${withheld}`,
       hint: 'Start the other nodes, or run qed archive repair, with --from if you have a backup.',
+    });
+  for (const folder of (await node.oldData?.().catch(() => undefined)) ?? [])
+    warnings.push({
+      code: OLD_DATA,
+      message: `a recovery has set aside ${folder}, which erasures and expiry do not reach`,
+      hint: `Delete it once you no longer need it: rm -r ${folder} (under Compose, after docker compose exec node).`,
     });
   const expiringKeys = keysExpiringSoon(node);
   const strangers = node.cluster.strangers?.() ?? [];

@@ -1,5 +1,6 @@
 // Replaces a running instance with a new one. LevelDB and the WAL accept no write after a failed
 // one, so a node recovers from a full disk on the same path as from a crash, but in its process.
+// A sole writer that has lost its archive takes that path too, and then waits as after a start.
 import { backoffMs } from '../../core/base/retry.ts';
 import { sleep } from '../../core/base/sleep.ts';
 
@@ -36,7 +37,7 @@ export function reopenable<Instance extends Closable>(
         isOpen = true;
         return;
       } catch (error) {
-        onFailure(error);
+        if (!stop.signal.aborted) onFailure(error);
         await sleep(backoffMs(attempt, BACKOFF), stop.signal);
       }
     }

@@ -29,7 +29,9 @@ import { reportRoute } from './status/routes.ts';
 import { startAccessLog } from '../administration/usage/access-log.ts';
 import { registerExpiryMetric } from '../administration/credentials/expiry.ts';
 import { TABLES } from '../administration/tables.ts';
-import { logThrottled } from '../../core/base/logger.ts';
+import { ArchiveCheck, type SoleWriterConfig } from '../runtime/archive/archive-check.ts';
+import { skipCheckHandler } from './skip-check-route.ts';
+import { assert } from '../../core/base/errors.ts';
 import { Cleanup } from '../../core/base/cleanup.ts';
 import { Mutex } from '../../core/base/mutex.ts';
 
@@ -47,6 +49,8 @@ export interface ServerOptions
   /** The listener for other nodes. By default any free port on loopback. */
   readonly raft?: ListenConfig | undefined;
   readonly httpLimits?: Partial<HttpLimits>;
+  /** Makes this the only node that may write `archive`, which it checks before it signs. Needs `logKeyPath`. */
+  readonly soleWriter?: SoleWriterConfig | undefined;
   /** Logs reads, exports and denied requests. */
   readonly logsAccess?: boolean | undefined;
   /** Enables network fault injection through the management API. */
@@ -74,14 +78,12 @@ const anyPort: ListenConfig = {
   allowPortFallback: true,
 };
 
-export async function startServer(options: ServerOptions): Promise<Server> {
+export async function startServer(given: ServerOptions): Promise<Server> {
+  const options = withArchiveCheck(given);
   let { tls } = options;
   let running: Reopenable<Server> | undefined = undefined;
   const closeFiles = () => Promise.all([options.archive?.store.close(), options.bootstrapFrom?.close()]);
-  function onReopenDue(): void {
-    logThrottled(options.logger, 'warn', 'the disk has space again; reopening the data directory');
-    running?.reopen();
-  }
+  const onReopenDue = (): void => running?.reopen();
   const first = await openServer({ ...options, onReopenDue }).catch(async (error: unknown) => {
     await closeFiles();
     throw error;
@@ -107,6 +109,17 @@ export async function startServer(options: ServerOptions): Promise<Server> {
   };
 }
 
+function withArchiveCheck(options: ServerOptions): ServerOptions {
+  const { soleWriter, archive, logKeyPath } = options;
+  if (!soleWriter) return options;
+  assert(
+    archive !== undefined && logKeyPath !== undefined,
+    'a sole writer needs an archive and a signing key',
+  );
+  const check = new ArchiveCheck({ ...options, ...soleWriter, logKeyPath, store: archive.store });
+  return { ...options, archive: { ...archive, check } };
+}
+
 function onSamePorts(options: ServerOptions, addresses: Addresses): ServerOptions {
   function pin<Config extends ListenConfig>(config: Config, used: string | null): Config {
     const port = Number(used?.split(':').at(-1));
@@ -124,24 +137,30 @@ function onSamePorts(options: ServerOptions, addresses: Addresses): ServerOption
 
 /** If one part cannot be opened, those opened before it are closed again. */
 async function openServer(options: ServerOptions): Promise<Server> {
-  const cleanup = new Cleanup();
-  try {
-    return await composeServer(options, cleanup);
-  } catch (error) {
-    await cleanup.close();
-    throw error;
+  for (;;) {
+    const cleanup = new Cleanup();
+    let server: Server | undefined;
+    try {
+      server = await composeServer(options, cleanup);
+    } finally {
+      if (!server) await cleanup.close();
+    }
+    if (server) return server;
   }
 }
 
-async function composeServer(options: ServerOptions, { defer, close }: Cleanup): Promise<Server> {
+/** Undefined if the archive has refused a sole writer, whose next call then waits. */
+async function composeServer(options: ServerOptions, { defer, close }: Cleanup): Promise<Server | undefined> {
   let certificate = options.tls?.cert;
-  const { path, logger, tls } = options;
+  const { path, logger, tls, signal } = options;
+  const check = options.archive?.check;
   const metrics = createMetrics();
   // Two late bindings remain, because a node applies records and answers peers as soon as it is
   // open: the outbox needs the open node, and the report needs the archive's state.
   let publishing: Publishing | undefined = undefined;
   let reported: { readonly node: Node; readonly options: StatusOptions } | undefined = undefined;
   const ports = await reservePorts(options, defer);
+  await check?.waitToOpen(signal);
   const { node, archive, repair, startArchiving, unconfigured } = await openNode({
     tables: TABLES,
     ...options,
@@ -156,6 +175,8 @@ async function composeServer(options: ServerOptions, { defer, close }: Cleanup):
     published: async (from) => publishing?.outbox.recent(from) ?? [],
   });
   defer(() => node.close());
+  // Nothing signs yet: the ports are closed, and the outbox opens below.
+  if (check && archive && !(await check.claim(node, archive.writer, signal))) return undefined;
   const apps: App[] = [];
   const closeApps = () => Promise.all(apps.map((app) => app.close()));
   let addresses: Addresses = {
@@ -186,7 +207,7 @@ async function composeServer(options: ServerOptions, { defer, close }: Cleanup):
   registerHostMetrics(metrics.registry, { ...options, certificate: () => certificate });
 
   const { witnesses, gossip, publishIntervalMs } = options;
-  const mirrors = [...(options.mirrors ?? []), ...(archive ? [archive.mirror] : [])];
+  const mirrors = [...(options.mirrors ?? []), ...(archive && !check ? [archive.mirror] : [])];
   publishing = await openPublishing({
     node,
     path,
@@ -196,11 +217,12 @@ async function composeServer(options: ServerOptions, { defer, close }: Cleanup):
     gossip,
     publishIntervalMs,
     mirrors,
+    hasArchiveCheck: check !== undefined,
   });
   defer(publishing.close);
   const { outbox } = publishing;
   // After the rollback check has begun, so that the node does not sign while it waits.
-  await archive?.checkLocation();
+  if (!check) await archive?.checkLocation();
   if (options.initialSettings) defer((await initialize(node, options.initialSettings, logger)).close);
   defer(startArchiving(() => outbox.newest()?.checkpoint).close);
   const accessLog = options.logsAccess ? startAccessLog(node, node.clock.now, logger) : undefined;
@@ -266,9 +288,12 @@ async function reservePorts(options: ServerOptions, defer: Cleanup['defer']): Pr
     warnPortFallback(config, reserved.config.address, options.logger);
     return reserved;
   }
-  const http = await reservePort(options.http, createStartingServer(options.tls));
-  const management = await reservePort(options.management, createStartingServer(options.tls));
-  const metrics = await reservePort(options.metrics, createStartingServer(undefined));
+  const { tls, access, archive: { check } = {} } = options;
+  const problem = () => check?.problem;
+  const handle = check && skipCheckHandler(check, access);
+  const http = await reservePort(options.http, createStartingServer(tls, { problem }));
+  const management = await reservePort(options.management, createStartingServer(tls, { problem, handle }));
+  const metrics = await reservePort(options.metrics, createStartingServer(undefined, { problem }));
   return { http, management, metrics, raft: await reservePort(options.raft ?? anyPort) };
 }
 

@@ -69,6 +69,15 @@ export interface Manifest extends Omit<Contents, 'segments'> {
   /** Catalog and snapshots are unchanged since this sequence. The writer replicates it. */
   readonly floor: number;
   readonly catalog: readonly CatalogRef[];
+  /** The mark of a sole writer (publish/sole-writer.ts). Every other writer omits it. */
+  readonly writer?: WriterMark | undefined;
+}
+
+export interface WriterMark {
+  /** Random bytes in hex, new for each write. */
+  readonly nonce: string;
+  /** False in the last write before a shutdown. */
+  readonly isRunning: boolean;
 }
 
 const count = z.int().nonnegative();
@@ -102,6 +111,7 @@ const manifestSchema = z.object({
   tail: partsSchema,
   lost: z.array(z.object(range)).default([]),
   snapshots: z.array(z.object({ size: count, parts: z.array(z.object(reference)) })),
+  writer: z.object({ nonce: z.string().max(64), isRunning: z.boolean() }).optional(),
 });
 
 export function encodeManifest(manifest: Manifest, signer: Pick<LogSigner, 'signManifest'>): Uint8Array {

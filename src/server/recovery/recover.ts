@@ -4,13 +4,15 @@
 // run resumes from that plan. The result belongs to no engine, and bootstraps a new cluster.
 //
 // A node that does not open is left as it is, and recovered into a new directory: see
-// damaged/copy-intact.ts.
+// damaged/copy-intact.ts. A sole writer must keep its directory, so data that is damaged, or behind
+// the archive, moves to a subfolder instead (runtime/startup/old-data.ts).
 import { randomBytes } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { MANIFEST } from '../archive/object-names.ts';
 import { archiveFiles, isArchiveFiles } from '../archive/open-archive.ts';
 import { checkEvicted, handOverArchive } from '../archive/publish/hand-over.ts';
+import { readNote } from '../archive/signed-notes.ts';
 import { discoverArchive } from '../archive/repair/discover.ts';
 import { type ObjectStore } from '../archive/store/object-store.ts';
 import { writeFileAtomic } from '../../core/base/atomic-file.ts';
@@ -40,8 +42,11 @@ import {
   writeState,
   type RecoveryPlan,
 } from '../runtime/startup/directory-state.ts';
-import { changeLogKey, checkStoresPayloads, readIdentity } from '../runtime/startup/identity.ts';
+import { changeLogKey, checkStoresPayloads, hasIdentity, readIdentity } from '../runtime/startup/identity.ts';
+import { findUnfinishedMove, moveToOldData } from '../runtime/startup/old-data.ts';
 import { setAside } from '../runtime/startup/rebuild.ts';
+import { ownWritesFile } from '../runtime/archive/own-writes-file.ts';
+import { standingOf, type Standing } from '../runtime/archive/standing.ts';
 import { credentialEvent, suspensionOf } from '../../core/protocol/system-events/credential.ts';
 import { recoveryEvent } from '../../core/protocol/system-events/recovery.ts';
 import { type AppendRequest } from '../state/record.ts';
@@ -76,6 +81,7 @@ import {
 import { repeatErasures } from './damaged/dropped-changes.ts';
 import { applyRecord } from './damaged/wal-tail.ts';
 import { readCheckpoint, restoreForRecovery, type RestoreOptions } from './restore.ts';
+import { checkNoOtherWriter } from './other-writer.ts';
 import { scanData } from './scan-data.ts';
 import { withScratchCopy, type ScratchCopy } from './scratch-copy.ts';
 import { type Gaps } from '../storage/sealed/gaps.ts';
@@ -102,10 +108,13 @@ export interface RecoverOptions
   readonly to?: string | undefined;
   /** The checkpoints that commands on this machine have verified. Such a copy must match them. */
   readonly storedHeads?: (() => Promise<readonly string[]>) | undefined;
-  /** Called if the data in `path` does not open. It can throw, to prevent the copy. */
-  readonly beforeCopy?: ((path: string) => void) | undefined;
-  /** Fails, instead of warning, if the new key cannot take over `archive`. */
-  readonly needsArchive?: boolean | undefined;
+  /**
+   * The node will run as a sole writer, on `path`. So the new key must take over `archive`, and data
+   * that cannot continue it is set aside for a restore.
+   */
+  readonly isForSoleWriter?: boolean | undefined;
+  /** Called if the recovery must wait, for at most this long, to see whether another machine writes. */
+  readonly onWait?: ((ms: number) => void) | undefined;
   /** The etcd that the node was on. */
   readonly etcd?: EtcdConfig | undefined;
   readonly acceptsDataLoss?: boolean | undefined;
@@ -129,6 +138,8 @@ export interface RecoveryReport extends RecoveryPlan {
   readonly term?: number | undefined;
   /** True if a node has published the log to an archive, or the data is from one. */
   readonly hadArchive: boolean;
+  /** True if the directory's earlier data is set aside, or would be without a dry run. */
+  readonly replacesData: boolean;
 }
 
 interface Context extends RecoverOptions {
@@ -139,6 +150,8 @@ interface Context extends RecoverOptions {
   readonly archiveState: ArchiveState;
   /** To be copied into `path` first. */
   readonly source?: DamagedSource;
+  /** True if the restore must first set aside the data in `path`. */
+  readonly replacesData?: boolean;
 }
 
 const FROM_ARCHIVE = 'the data is from an archive, which may lag behind its log';
@@ -156,15 +169,24 @@ export async function recover(options: RecoverOptions): Promise<RecoveryReport> 
   };
   if (options.from && options.to !== undefined)
     throw usage('--to cannot be combined with --from', { hint: 'Pass the new directory as --path.' });
-  const context = { ...given, archiveState: await inspectArchives(given) };
-  const copied = options.from || savedPlan(context) ? undefined : await recoverIfDamaged(context);
-  if (copied) return copied;
+  let context: Context = { ...given, archiveState: await inspectArchives(given) };
+  // A thief with the signing key could write for ever, which must not prevent the recovery.
+  const mayBeThief = options.isRevoked === true || options.head !== undefined;
+  if (options.archive && context.archiveState.kind === 'readable' && !mayBeThief)
+    await checkNoOtherWriter(options.archive, context, options.onWait);
+  if (!savedPlan(context)) {
+    if (options.isForSoleWriter && hasIdentity(path)) context = await chooseData(context);
+    else if (!options.from) {
+      const copied = await recoverIfDamaged(context);
+      if (copied) return copied;
+    }
+  }
   try {
     return await (options.isDryRun
       ? withScratchCopy(context, (copy) => run({ ...context, ...copy }))
       : run(context));
   } catch (cause) {
-    if (options.from || !(cause instanceof QedError) || !isDamage(cause)) throw cause;
+    if (context.from || !(cause instanceof QedError) || !isDamage(cause)) throw cause;
     throw new QedError(cause.code, cause.message, {
       hint: 'Recover another node, or use --from with an archive. Without either, add --to NEW_DIRECTORY to copy what is intact.',
       cause,
@@ -190,17 +212,64 @@ function planOfCopy(options: RecoverOptions): RecoveryPlan | undefined {
   return plan?.vkey === options.signer.vkey ? plan : undefined;
 }
 
-/** Where a recovery would cut an undamaged node. Applying its WAL changes only the scratch copy. */
-async function measure(scratch: ScratchCopy, context: Context): Promise<Extent> {
+/** Reads an undamaged node as a recovery would. Applying its WAL changes only the scratch copy. */
+async function readDrained<Result>(
+  scratch: ScratchCopy,
+  context: Context,
+  read: (state: StateMachine) => Result | Promise<Result>,
+): Promise<Result> {
   const trial = { ...context, ...scratch, isDryRun: true };
   const state = await openState(trial, context.archive);
   try {
     checkSettled(state, context);
     if (engineOf(scratch.path) === 'embedded') await drainEngine(state, vkeyOf(scratch.path), trial);
-    return { size: state.balloon.size, wasArchived: state.archiveFloor > 0 };
+    return await read(state);
   } finally {
     await state.close();
   }
+}
+
+/** Where a recovery would cut an undamaged node. */
+function measure(scratch: ScratchCopy, context: Context): Promise<Extent> {
+  return readDrained(scratch, context, (state) => ({
+    size: state.balloon.size,
+    wasArchived: state.archiveFloor > 0,
+  }));
+}
+
+/** Decides whether a sole writer continues from its data, or from `from` or its archive. */
+async function chooseData(context: Context): Promise<Context> {
+  const { path, from, archive, archiveState, head, isRevoked } = context;
+  // A thief could have written the archive, so only the operator can choose it then.
+  const isUsable = archiveState.kind === 'readable' && archiveState.size > 0 && !isRevoked;
+  const source = from ?? (archive && isUsable ? archiveFiles(archive) : undefined);
+  async function compare(scratch: ScratchCopy): Promise<Standing | 'damaged'> {
+    if ((await findDamage(scratch, context)) !== undefined) return 'damaged';
+    // A source without a manifest is compared when the recovery is planned.
+    const note = source && (head ?? (await readNote(source)));
+    if (!source || note === undefined) return 'ahead';
+    openHead(context.trustRoot, note, 'stored');
+    return readDrained(scratch, context, (state) => standingOf(treeOf(state), source, note));
+  }
+  const standing = (await findUnfinishedMove(path)) ? 'damaged' : await withScratchCopy(context, compare);
+  // With `from`, the restore refuses to replace events that only the data has.
+  if (standing === 'ahead' || (standing === 'level' && !from)) return context;
+  if (!source)
+    throw new QedError('node-mismatch', `cannot recover ${path}: its data is damaged`, {
+      hint: 'Check --archive and its credentials, and repeat the command. If the archive is lost too, pass a backup as --from.',
+    });
+  if (standing === 'forked' && !from) throw twoHistories(path, source.name);
+  return { ...context, from: source, replacesData: true };
+}
+
+function twoHistories(path: string, archive: string): QedError {
+  return new QedError(
+    'consistency-mismatch',
+    `cannot recover: two histories exist, because ${path} and ${archive} each have events that the other lacks`,
+    {
+      hint: `Nothing was changed, and neither choice deletes the other history. To continue the archive's, add --from ${archive}. To continue this disk's, pass a new location as --archive.`,
+    },
+  );
 }
 
 /** Undefined if the data opens, so that it can be recovered in place. */
@@ -222,7 +291,6 @@ async function recoverIfDamaged(context: Context): Promise<RecoveryReport | unde
     const to = copyPath(context);
     const target = isDryRun ? join(scratch.path, 'recovered') : to;
     const source = { path, scratch, damage };
-    if (damage) context.beforeCopy?.(path);
     return { ...(await run({ ...context, source, path: target, raftPath: join(target, 'raft') })), to };
   }
   const report = await withScratchCopy(context, inspect).catch((error: unknown) => {
@@ -293,7 +361,7 @@ async function continueLog(given: Context, copied?: Copied): Promise<RecoveryRep
     const last = plan.cut - 1;
     const time = last < 0 ? undefined : await entries.loadHeaders([last], () => entries.time(last));
     const hadArchive = state.archiveFloor > 0 || context.from !== undefined;
-    return { ...plan, warnings, term, time, hadArchive };
+    return { ...plan, warnings, term, time, hadArchive, replacesData: context.replacesData === true };
   } finally {
     await state.close();
   }
@@ -357,9 +425,9 @@ function headRequired(): QedError {
 }
 
 async function restoreArchive(files: Files, context: Context): Promise<void> {
-  const { raftPath, head, trustRoot } = context;
+  const { raftPath, head, trustRoot, replacesData } = context;
   requireConsent([FROM_ARCHIVE], context);
-  const hasLog = await hasWal(raftPath);
+  const hasLog = !replacesData && (await hasWal(raftPath));
   if (hasLog) await checkEmptyLog(context);
   const { key: log, size } = openHead(trustRoot, head ?? (await readCheckpoint(files)), 'stored');
   // The restore itself refuses an empty source.
@@ -378,6 +446,7 @@ async function restoreArchive(files: Files, context: Context): Promise<void> {
       await context.checkHistory?.(signed);
       // No later check precedes the restore's first write.
       if (hasLog) await discardEmptyLog(context);
+      if (replacesData) await moveToOldData(context, formatVkey(log), context.now());
     },
     method: head === undefined ? { kind: 'snapshot', leavesSegments } : { kind: 'replay', head },
   });
@@ -516,6 +585,7 @@ async function carryOut(plan: RecoveryPlan, state: StateMachine, context: Contex
   await state.finishImport(state.position, []);
   await removeWal(raftPath);
   await rm(etcdFolder(path), { recursive: true, force: true });
+  await rm(ownWritesFile(path), { force: true });
   await changeLogKey(path, key);
   await writeState(path, { state: 'recovered', vkey: plan.vkey, plan });
   return warnings;
@@ -524,7 +594,7 @@ async function carryOut(plan: RecoveryPlan, state: StateMachine, context: Contex
 /** A failure is only a warning if the node has all events, and so can fill a new location. */
 async function takeOverArchive(
   state: StateMachine,
-  { archive, needsArchive, signer, key, trustRoot, isDryRun = false }: Context,
+  { archive, isForSoleWriter, signer, key, trustRoot, isDryRun = false }: Context,
 ): Promise<string[]> {
   if (!archive) return [];
   const tree = treeOf(state);
@@ -532,6 +602,7 @@ async function takeOverArchive(
     await handOverArchive(archive, {
       signer,
       oldKeys: otherKeys({ key, trustRoot: { ...trustRoot, next: undefined } }),
+      isForSoleWriter,
       isDryRun,
       floor: state.archiveFloor,
       isPrefix: async ({ size, root }) => size <= tree.size && equalBytes(await tree.rootAt(size), root),
@@ -540,7 +611,7 @@ async function takeOverArchive(
   } catch (error) {
     if (!(error instanceof QedError)) throw error;
     const message = `the new signing key has not taken over the archive: ${error.message}`;
-    if (needsArchive)
+    if (isForSoleWriter)
       throw new QedError(error.code, message, {
         hint: `${error.hint ?? 'Repeat this command.'} To continue without that archive, pass a new location as --archive.`,
       });

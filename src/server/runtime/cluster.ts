@@ -1,12 +1,13 @@
 // A node's view of its cluster: members, leader changes, admin commands and gossip addresses.
+import { type QedError } from '../../core/base/errors.ts';
 import { PEER_VERSION_MIN } from '../../core/base/versions.ts';
 import { formatAddress, isLoopback, parseAddress, reachableHost } from '../http-toolkit/listen.ts';
 import { type BackgroundTask, type Cluster, type NodeContext } from './node.ts';
-import { readOnlyError } from './startup/directory-state.ts';
 import { call, route } from '../consensus/peers/peer-call.ts';
 import { PEER_API } from './peer-api.ts';
 
-export function createCluster(context: NodeContext, isReadOnly = false): Cluster {
+/** With `joinError`, the node refuses new members. */
+export function createCluster(context: NodeContext, joinError?: QedError): Cluster {
   const { identity, engine, state, tracing } = context;
   const nodeIds = () =>
     engine
@@ -18,7 +19,7 @@ export function createCluster(context: NodeContext, isReadOnly = false): Cluster
   return {
     ...engine,
     version: () => Math.max(state.clusterVersion, PEER_VERSION_MIN),
-    admin: isReadOnly ? { ...engine, join: () => Promise.reject(readOnlyError('add a member')) } : engine,
+    admin: joinError ? { ...engine, join: () => Promise.reject(joinError) } : engine,
     eventsBehind({ matchIndex = 0 }) {
       // A new leader initialises every match index to 0, meaning unknown.
       const size = matchIndex === 0 ? undefined : state.eventsBy(matchIndex);

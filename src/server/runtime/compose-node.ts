@@ -65,12 +65,15 @@ export interface NodeParts {
   readonly handshakes?: Pick<RollbackDetectorOptions, 'book' | 'isNew' | 'everyMs' | 'timeoutMs'>;
   /** Rejects appends and new members (directory-state.ts). */
   readonly isReadOnly?: boolean | undefined;
+  /** Why the node refuses new members, although it is not read-only. */
+  readonly joinError?: QedError | undefined;
   readonly tracing?: Tracing | undefined;
   /** The file in which the clock guard saves its state. */
   readonly clockPath?: string;
   /** The file for the public keys of viewer tokens. */
   readonly tokenKeysPath?: string;
   readonly reserve?: DiskReserve | undefined;
+  readonly oldData?: Node['oldData'];
 }
 
 /**
@@ -214,9 +217,10 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     archiveFloor: createArchiveFloor(context, reader),
     tokenKeys,
     losses: () => lossesOf(context.state),
+    oldData: parts.oldData,
     diskSpace: parts.reserve?.space,
     writer: createWriter(context, backpressure),
-    cluster: createCluster(context, parts.isReadOnly),
+    cluster: createCluster(context, parts.isReadOnly ? readOnlyError('add a member') : parts.joinError),
     checkpoints,
     health,
     close: () => closeNode(context, guards, runtime.tasks),

@@ -74,7 +74,8 @@ export function watchHealth({
   let failedWrite: QedError | undefined;
   let corruption: QedError | undefined;
   let warning: string | undefined;
-  let held: QedError | undefined;
+  const holds = new Set<QedError>();
+  const held = (): QedError | undefined => holds.values().next().value;
   let damage: readonly Damage[] = [];
 
   function reportDamage(found: Damage): void {
@@ -91,7 +92,7 @@ export function watchHealth({
 
   return {
     status: (): Health => {
-      const stateError = corruption ?? failedWrite ?? held ?? lagError();
+      const stateError = corruption ?? failedWrite ?? held() ?? lagError();
       const error = stateError ?? unavailable();
       return {
         isReady: error === undefined,
@@ -103,14 +104,14 @@ export function watchHealth({
       };
     },
     checkWritable: () => {
-      const error = corruption ?? failedWrite ?? held;
+      const error = corruption ?? failedWrite ?? held();
       if (error) throw error;
     },
     checkReadable: () => {
       if (corruption) throw corruption;
     },
     checkSigning: () => {
-      const error = corruption ?? held;
+      const error = corruption ?? held();
       if (error) throw error;
     },
     reportReadError: (error: unknown): unknown => {
@@ -131,8 +132,8 @@ export function watchHealth({
       }
     },
     hold: (reason: QedError): (() => void) => {
-      held = reason;
-      return () => (held = undefined);
+      holds.add(reason);
+      return () => holds.delete(reason);
     },
   };
 }

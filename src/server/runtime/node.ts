@@ -57,7 +57,10 @@ export interface NodeOptions {
   readonly monotonic?: (() => number) | undefined;
   readonly metrics: Metrics;
   readonly logger: Logger;
-  /** Called, until the node closes, once a disk that failed a write has space again. */
+  /**
+   * Called, until the node closes, once a disk that failed a write has space again, or a sole writer
+   * has lost its archive.
+   */
   readonly onReopenDue?: (() => void) | undefined;
   /** Called when the log has grown. */
   readonly onApplied?: (() => void) | undefined;
@@ -77,6 +80,8 @@ export interface Node {
   readonly archiveFloor: ArchiveFloor;
   readonly tokenKeys: TokenKeys;
   readonly losses?: () => Promise<Losses>;
+  /** The folders that a recovery has set aside on this node's disk (startup/old-data.ts). */
+  readonly oldData?: (() => Promise<readonly string[]>) | undefined;
   readonly diskSpace?: (() => DiskSpace) | undefined;
   readonly writer: Writer;
   readonly reader: Reader;

@@ -192,7 +192,7 @@ function EraseDialog({ query, preview, onClose }: EraseDialogProps) {
 }
 
 function Outcome({ result, preview }: { readonly result: ErasureResult; readonly preview: ErasurePreview }) {
-  const { verified, verdict, erased, erasures, archived, revertible, save } = result;
+  const { verified, verdict, erased, erasures, archived, revertible, oldData = [], save } = result;
   return (
     <>
       {verified ? (
@@ -228,6 +228,9 @@ function Outcome({ result, preview }: { readonly result: ErasureResult; readonly
         {archived === false &&
           revertible === undefined &&
           'It is unknown whether the erasure has reached the archive. To find out, erase again with the same reason. '}
+        {oldData.map(
+          (folder) => `No erasure reaches ${folder}, which a recovery has set aside on the node. `,
+        )}
         Exports and other copies are not affected.
       </p>
       {erasures.length > 0 && <ProofButton version={erasures[0]!} save={save} />}

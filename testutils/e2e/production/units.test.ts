@@ -29,7 +29,7 @@ function setting(unit: string, key: string): string[] {
 /** The command of a unit, with its variables as flags. */
 function unitCommand(name: string): string {
   const flags = setting(`qed-${name}.service`, 'Environment').flatMap((pair) => {
-    const [, variable, value] = /^QED_(?!TRUST)(\w+)=(.*)/.exec(pair) ?? [];
+    const [, variable, value] = /^QED_(?!TRUST|SOLE_WRITER)(\w+)=(.*)/.exec(pair) ?? [];
     return variable ? [`--${variable.toLowerCase().replaceAll('_', '-')}`, value] : [];
   });
   return [...setting(`qed-${name}.service`, 'ExecStart').slice(2), ...flags].join(' ');
@@ -44,6 +44,11 @@ function comparable(command: string): string {
 
 it('the target starts the services of the Compose file', () => {
   expect(setting('qed.target', 'Wants')).toEqual(names.map((name) => `qed-${name}.service`));
+});
+
+it('the node is a sole writer under both supervisors, whatever its folder says', () => {
+  expect(services['node']!.environment).toHaveProperty('QED_SOLE_WRITER', 'true');
+  expect(setting('qed-node.service', 'Environment')).toContain('QED_SOLE_WRITER=true');
 });
 
 describe.each(names.filter((name) => name !== 'proxy'))('%s', (name) => {

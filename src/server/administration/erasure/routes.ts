@@ -65,11 +65,22 @@ export const erasedResponse = systemEventResponse
       })
       .optional()
       .describe('replaced objects that Object Lock retains, and that may still contain the payloads'),
+    oldData: z
+      .array(z.string())
+      .readonly()
+      .optional()
+      .describe("folders that a recovery has set aside on the node's disk, which no erasure reaches"),
     ignored: z.array(version).describe('named versions that are not erased events of this tenant'),
   })
   .meta({ id: 'Erased' });
 
-const archiveStatus = erasedResponse.pick({ archived: true, revertible: true, purge: true, locked: true });
+const archiveStatus = erasedResponse.pick({
+  archived: true,
+  revertible: true,
+  purge: true,
+  locked: true,
+  oldData: true,
+});
 type ArchiveStatus = z.infer<typeof archiveStatus>;
 
 const archiveQuery = z.strictObject({
@@ -134,6 +145,28 @@ export function eraseRoute(app: App, node: Node, archive: ArchiveProgress): void
     return status ?? { archived: false, revertible: false };
   }
 
+  async function withOldData(status: Promise<ArchiveStatus>): Promise<ArchiveStatus> {
+    const [known, oldData = []] = await Promise.all([status, node.oldData?.().catch(() => undefined)]);
+    return oldData.length > 0 ? { ...known, oldData } : known;
+  }
+
+  async function statusOfErasures(request: FastifyRequest): Promise<ArchiveStatus> {
+    const { version, since = version, wait = 0 } = validate(archiveQuery, request.query);
+    const purged = archivePurged?.();
+    if (purged === undefined) return { archived: null };
+    // The request waits and lists the store, as an erasure does.
+    if (request.credential.tenant !== undefined) node.writer.chargeErasure(request.credential.tenant);
+    // A follower finds the locks only for erasures that it has applied.
+    await node.reader.linearize();
+    if (!archiveLastErasure || purged > version) return waitForArchive(request, since, version, wait);
+    // Events after the last erasure need not be archived.
+    const scan = () => archiveLastErasure({ first: purged, end: version + 1 }, turns.pauseFor(request));
+    const last = await turns.exclusive(request, scan, 'last erasure');
+    // A log without erasures has no locks to list, and its archive may have no manifest yet.
+    if (last === undefined && purged === 0) return { archived: true };
+    return waitForArchive(request, since, last ?? purged - 1, wait);
+  }
+
   app.get(
     '/erasures/archive',
     {
@@ -146,22 +179,7 @@ export function eraseRoute(app: App, node: Node, archive: ArchiveProgress): void
         response: { 200: archiveStatus },
       },
     },
-    async (request) => {
-      const { version, since = version, wait = 0 } = validate(archiveQuery, request.query);
-      const purged = archivePurged?.();
-      if (purged === undefined) return { archived: null };
-      // The request waits and lists the store, as an erasure does.
-      if (request.credential.tenant !== undefined) node.writer.chargeErasure(request.credential.tenant);
-      // A follower finds the locks only for erasures that it has applied.
-      await node.reader.linearize();
-      if (!archiveLastErasure || purged > version) return waitForArchive(request, since, version, wait);
-      // Events after the last erasure need not be archived.
-      const scan = () => archiveLastErasure({ first: purged, end: version + 1 }, turns.pauseFor(request));
-      const last = await turns.exclusive(request, scan, 'last erasure');
-      // A log without erasures has no locks to list, and its archive may have no manifest yet.
-      if (last === undefined && purged === 0) return { archived: true };
-      return waitForArchive(request, since, last ?? purged - 1, wait);
-    },
+    (request) => withOldData(statusOfErasures(request)),
   );
 
   app.post(
@@ -201,7 +219,7 @@ export function eraseRoute(app: App, node: Node, archive: ArchiveProgress): void
       };
       const { version, ignored } = await turns.exclusive(request, erase, 'erasure');
       const signed = node.reader.signed(version);
-      const status = await waitForArchive(request, since, version, wait);
+      const status = await withOldData(waitForArchive(request, since, version, wait));
       return sendJson(reply.code(201), withSnapshot({ version, ...status, ignored }, signed));
     },
   );

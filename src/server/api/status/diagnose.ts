@@ -1,7 +1,7 @@
 // Combines the reports of all members into the state of the cluster, its problems and remedies.
 // This is the only judgement: qed status and the console both display its result.
 import { z } from 'zod';
-import { nodeStatus, type NodeStatus } from '../node-status.ts';
+import { nodeStatus, OLD_DATA, type NodeStatus } from '../node-status.ts';
 import { diagnoseAgents, type AgentsDiagnosis, type Finding } from './diagnose-agents.ts';
 import { type AgentsReport } from './agents.ts';
 import { describeGaps } from '../../storage/sealed/gaps.ts';
@@ -100,6 +100,7 @@ export function diagnose(responses: Responses, agentsReport: AgentsReport | Faul
     warnings: [
       ...nodes.flatMap(strangerWarnings),
       ...nodes.flatMap(lossWarnings),
+      ...nodes.flatMap(oldDataWarnings),
       ...expiryWarnings(status),
       ...agents.warnings,
     ],
@@ -137,6 +138,12 @@ function lossWarnings({ nodeId, status }: NodeSummary): Finding[] {
   ];
   const next = `The loss was accepted. If you find a backup, run qed archive repair --from BACKUP on ${nodeId}.`;
   return losses.map((message) => ({ code: 'events-lost', message: `${nodeId}: ${message}`, next }));
+}
+
+/** The operator may keep old data as evidence, while the health URL must still show real problems. */
+function oldDataWarnings({ status }: NodeSummary): Finding[] {
+  const found = status?.warnings.filter(({ code }) => code === OLD_DATA) ?? [];
+  return found.map(({ code, message, hint = '' }) => ({ code, message, next: hint }));
 }
 
 const STRANGER_HINT =
@@ -229,7 +236,7 @@ function faultsOf(node: NodeSummary | undefined, response: Report | Fault): read
   else if (error) faults.push(error);
   if (disk && disk.free < disk.total * DISK_FREE_MIN && error?.code !== 'store-full')
     faults.push({ code: 'disk-low', message: `less than ${DISK_FREE_MIN * 100}% of the disk is free` });
-  return [...faults, ...strangerFaults(response.status), ...warnings];
+  return [...faults, ...strangerFaults(response.status), ...warnings.filter(({ code }) => code !== OLD_DATA)];
 }
 
 function nextStep(nodeId: string, { code, hint }: Fault, isAvailable: boolean, isLearner: boolean): string {

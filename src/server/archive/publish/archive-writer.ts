@@ -8,7 +8,14 @@ import { type LogSigner } from '../../../core/crypto/signer.ts';
 import { type Contents, type ObjectRef, type Part } from '../manifest.ts';
 import { checkpointName, parseObjectName, type ObjectClass } from '../object-names.ts';
 import { summarizeLocks, type LockClass, type Locks, type ObjectStore } from '../store/object-store.ts';
-import { runSteps, storeEffects, type Effects, type LogEffects, type Steps } from './effects.ts';
+import {
+  runSteps,
+  storeEffects,
+  type Effects,
+  type LogEffects,
+  type OwnWritesEffects,
+  type Steps,
+} from './effects.ts';
 import { extend, sizeOf, type Edit, type Extension, type LocalSegments } from './extend.ts';
 import { lockCheckpoint } from './lock-checkpoint.ts';
 import { ManifestWriter } from './manifest-writer.ts';
@@ -34,6 +41,11 @@ type Upload = (of: ObjectClass, bytes: Uint8Array, lock?: LockClass) => Promise<
 /** Bounds the work that a failure repeats when a large log is first published. */
 const STEP_SEGMENTS = 16;
 
+const NO_OWN_WRITES: OwnWritesEffects = {
+  readOwnWrites: () => Promise.resolve(undefined),
+  saveOwnWrites: () => Promise.resolve(),
+};
+
 export class ArchiveWriter {
   readonly #store: ObjectStore;
   readonly #log: PublishedLog;
@@ -47,11 +59,22 @@ export class ArchiveWriter {
   /** The payloads objects that sweeps have examined since the last whole sweep ended. */
   readonly #swept = new Set<string>();
 
-  constructor(store: ObjectStore, log: PublishedLog) {
+  /** With `ownWrites`, this is a sole writer (sole-writer.ts). */
+  constructor(store: ObjectStore, log: PublishedLog, ownWrites?: OwnWritesEffects) {
     this.#store = store;
     this.#log = log;
-    this.#effects = { ...log, ...storeEffects(store), remove: (name) => this.#remove(name) };
-    this.#manifest = new ManifestWriter({ location: store.name, signer: log.signer, random: randomBytes });
+    this.#effects = {
+      ...log,
+      ...(ownWrites ?? NO_OWN_WRITES),
+      ...storeEffects(store),
+      remove: (name) => this.#remove(name),
+    };
+    this.#manifest = new ManifestWriter({
+      location: store.name,
+      signer: log.signer,
+      random: randomBytes,
+      isSole: ownWrites !== undefined,
+    });
   }
 
   /** As of the last commit whose deletions have finished. Undefined unless this is the writer. */
@@ -158,6 +181,11 @@ export class ArchiveWriter {
   /** Detects a rollback or another writer while the log is idle. */
   confirm(): Promise<void> {
     return this.#exclusively(() => this.#run(this.#manifest.confirm()));
+  }
+
+  /** Stops writing before a shutdown. */
+  resign(): Promise<void> {
+    return this.#exclusively(() => this.#run(this.#manifest.resign()));
   }
 
   /** Locks a checkpoint from `contents`. False if there is nothing to lock. */

@@ -2,6 +2,7 @@
 // and resumes with the result or the error, so a simulator can crash or delay it at any of them.
 import { type Checkpoint } from '../../../core/crypto/checkpoint.ts';
 import { type ObjectStore } from '../store/object-store.ts';
+import { type OwnWrites } from './sole-writer.ts';
 
 /** What the protocol asks of the node. */
 export interface LogEffects {
@@ -12,8 +13,18 @@ export interface LogEffects {
   readonly hasEvicted: () => Promise<boolean>;
 }
 
+/** What the protocol asks of a sole writer's disk. */
+export interface OwnWritesEffects {
+  readonly readOwnWrites: () => Promise<OwnWrites | undefined>;
+  /** Durable when it resolves. */
+  readonly saveOwnWrites: (writes: OwnWrites) => Promise<void>;
+}
+
 export interface Effects
-  extends LogEffects, Pick<ObjectStore, 'get' | 'create' | 'swap' | 'remove' | 'checkWritable'> {
+  extends
+    LogEffects,
+    OwnWritesEffects,
+    Pick<ObjectStore, 'get' | 'create' | 'swap' | 'remove' | 'checkWritable'> {
   readonly list: () => Promise<readonly string[]>;
   /** Payloads objects that a versioned bucket has kept after another program deleted them. */
   readonly listDeleted: () => Promise<readonly string[]>;
@@ -47,7 +58,7 @@ export async function runSteps<Result>(steps: Steps<Result>, effects: Effects): 
   return step.value;
 }
 
-export function storeEffects(store: ObjectStore): Omit<Effects, keyof LogEffects> {
+export function storeEffects(store: ObjectStore): Omit<Effects, keyof LogEffects | keyof OwnWritesEffects> {
   return {
     get: (name) => store.get(name),
     create: (name, bytes, lock) => store.create(name, bytes, lock),

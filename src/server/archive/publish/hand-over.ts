@@ -16,6 +16,8 @@ export interface HandOver extends Pick<LogEffects, 'isPrefix'> {
   readonly signer: LogSigner;
   readonly oldKeys: readonly Verifier[];
   readonly floor: number;
+  /** Writes a manifest to an empty location in any case, because a sole writer never does. */
+  readonly isForSoleWriter?: boolean | undefined;
   readonly isDryRun?: boolean;
 }
 
@@ -42,11 +44,11 @@ export async function checkEvicted(
 /** Idempotent. Throws `archive-foreign` or `archive-damaged` without changing anything. */
 export async function handOverArchive(
   store: ObjectStore,
-  { signer, oldKeys, floor, isPrefix, isDryRun }: HandOver,
+  { signer, oldKeys, floor, isPrefix, isForSoleWriter, isDryRun }: HandOver,
 ): Promise<void> {
   const stored = await store.get(MANIFEST);
   // A leader creates no second archive, but a recovery may choose a new location for the new key.
-  if (!stored && (floor === 0 || !(await isEmpty(store)))) return;
+  if (!stored && ((floor === 0 && !isForSoleWriter) || !(await isEmpty(store)))) return;
   const old = stored
     ? openOwnManifest(stored.bytes, [signer.verifier, ...oldKeys], store.name)
     : emptyManifest(signer, floor);
@@ -55,7 +57,16 @@ export async function handOverArchive(
   // A manifest that was rolled back must stay below the floor.
   const sequence = old.sequence < floor ? old.sequence : old.sequence + 1;
   // Only the old key, which may be stolen, vouches for the snapshots and for `purged`.
-  const manifest = { ...old, sequence, floor: sequence, epoch: old.epoch + 1, purged: 0, snapshots: [] };
+  const distrusted = { purged: 0, snapshots: [] };
+  // Without a mark, the recovered node adopts the manifest.
+  const manifest = {
+    ...old,
+    ...distrusted,
+    sequence,
+    floor: sequence,
+    epoch: old.epoch + 1,
+    writer: undefined,
+  };
   await store.checkWritable();
   if (isDryRun) return;
   if ((await store.swap(MANIFEST, encodeManifest(manifest, signer), stored?.tag)) === undefined)

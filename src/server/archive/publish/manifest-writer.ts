@@ -7,9 +7,12 @@
 // - The floor rises before a sealed object is deleted, so no writer builds on a manifest that was
 //   rolled back to before the deletion.
 //
+// A sole writer also never creates an archive, and never takes one from another (sole-writer.ts).
+//
 // `upload` and `discard` may run at any time. The other operations must not overlap.
 import { assert, QedError, hasCode } from '../../../core/base/errors.ts';
 import { parseCheckpoint } from '../../../core/crypto/checkpoint.ts';
+import { encodeHex } from '../../../core/crypto/encoding.ts';
 import { parseNote } from '../../../core/crypto/note.ts';
 import { type LogSigner } from '../../../core/crypto/signer.ts';
 import {
@@ -26,6 +29,7 @@ import {
   type Manifest,
   type ObjectRef,
   type Part,
+  type WriterMark,
 } from '../manifest.ts';
 import {
   COPY_MARK,
@@ -47,6 +51,7 @@ import {
   openOwnManifest,
   REPAIR_HINT,
 } from './ownership.ts';
+import { authorOf, NONCE_BYTES, otherWriterError, withAttempt } from './sole-writer.ts';
 import { GapError } from '../../storage/sealed/gaps.ts';
 import { isSignedCheckpoint } from '../signed-notes.ts';
 
@@ -55,6 +60,7 @@ export interface WriterOptions {
   readonly location: string;
   readonly signer: LogSigner;
   readonly random: (length: number) => Uint8Array;
+  readonly isSole?: boolean;
 }
 
 interface Claim {
@@ -69,6 +75,8 @@ export class ManifestWriter {
   readonly #options: WriterOptions;
   #claim: Claim | undefined;
   #counter = 0;
+  /** True once a manifest of this writer is known to have been stored. */
+  #hasWritten = false;
 
   constructor(options: WriterOptions) {
     this.#options = options;
@@ -93,6 +101,7 @@ export class ManifestWriter {
     const found = stored
       ? openOwnManifest(stored.bytes, [signer.verifier], location)
       : emptyManifest(signer, floor);
+    if (yield* this.#isOutdated(found)) throw this.#damaged(MANIFEST, 'outdated');
     this.#checkFloor(found, floor);
     yield* this.#checkPrefix(found.checkpoint);
     const segments: Part[] = [];
@@ -114,7 +123,10 @@ export class ManifestWriter {
     const floor = yield* perform('readFloor');
     let found = emptyManifest(signer, floor);
     try {
-      if (stored) found = openOwnManifest(stored.bytes, [signer.verifier], location);
+      if (stored) {
+        found = openOwnManifest(stored.bytes, [signer.verifier], location);
+        yield* this.#isOutdated(found);
+      }
     } catch (error) {
       if (!hasCode(error, 'archive-damaged')) throw error;
     }
@@ -123,13 +135,27 @@ export class ManifestWriter {
     yield* this.#checkListedCheckpoints(names);
     yield* perform('checkWritable');
     const epoch = names.reduce((max, name) => Math.max(max, parseObjectName(name)?.epoch ?? 0), found.epoch);
-    const manifest = { ...emptyManifest(signer, Math.max(floor, found.sequence)), epoch };
+    // Copies of a sole writer's disk would take a lower sequence for a rollback.
+    const own = yield* perform('readOwnWrites');
+    const sequence = Math.max(floor, found.sequence, own?.sequence ?? 0);
+    const manifest = { ...emptyManifest(signer, sequence), epoch, writer: found.writer };
     this.#claim = { ...nextEpoch(manifest, [], stored?.tag), pending: new Set(names) };
   }
 
-  /** Throws if the manifest is no longer the one that this writer wrote. */
+  /**
+   * Throws if the manifest is no longer the one that this writer wrote. A sole writer also advances
+   * it, which outdates the copies of its disk.
+   */
   *confirm(): Steps<void> {
-    yield* this.#orRelease(this.#confirm(this.#held()));
+    const claim = this.#held();
+    yield* this.#orRelease(this.#options.isSole ? this.#advance(claim, true) : this.#confirm(claim));
+  }
+
+  /** Ends the claim. A sole writer says so in the manifest, so that a recovery need not wait. */
+  *resign(): Steps<void> {
+    const claim = this.#claim;
+    this.release();
+    if (claim && this.#options.isSole) yield* this.#advance(claim, false);
   }
 
   /** Returns the name of the new object. */
@@ -202,6 +228,10 @@ export class ManifestWriter {
     yield* this.#write(claim, { ...claim.manifest, sequence, floor: sequence });
   }
 
+  *#advance(claim: Claim, isRunning: boolean): Steps<void> {
+    yield* this.#write(claim, { ...claim.manifest, sequence: claim.manifest.sequence + 1 }, isRunning);
+  }
+
   *#commit(claim: Claim, next: Contents, added: readonly ObjectRef[]): Steps<void> {
     const { manifest, contents } = claim;
     // The objects that these replace may be the only copy.
@@ -238,20 +268,51 @@ export class ManifestWriter {
     return page;
   }
 
-  *#write(claim: Claim, manifest: Manifest): Steps<void> {
+  *#write(claim: Claim, next: Manifest, isRunning = true): Steps<void> {
+    const manifest = { ...next, writer: yield* this.#newMark(claim.manifest, isRunning) };
     const bytes = encodeManifest(manifest, this.#options.signer);
     // Never publish what readers would reject.
     parseManifest(bytes);
     // A rollback can make the tag of a replaced writer valid again.
     this.#checkFloor(claim.manifest, yield* perform('readFloor'));
     const tag = yield* perform('swap', MANIFEST, bytes, claim.tag);
-    if (tag === undefined) throw this.#claimLost();
+    if (tag === undefined) {
+      yield* this.#checkNoOtherWriter();
+      throw this.#claimLost();
+    }
+    this.#hasWritten = true;
     claim.manifest = manifest;
     claim.tag = tag;
     if (manifest.floor < manifest.sequence) return;
     yield* perform('raiseFloor', manifest.floor);
     // Until the floor rose, another writer could have continued from a rollback.
     yield* this.#confirm(claim);
+  }
+
+  /** Saves the nonce before its write, so that a crash just after that does not lock the node out. */
+  *#newMark(base: Manifest, isRunning: boolean): Steps<WriterMark | undefined> {
+    const { location, random, isSole } = this.#options;
+    if (!isSole) return undefined;
+    const nonce = encodeHex(random(NONCE_BYTES));
+    yield* perform('saveOwnWrites', withAttempt(yield* perform('readOwnWrites'), { location, base, nonce }));
+    return { nonce, isRunning };
+  }
+
+  /** Always false unless this is a sole writer. Throws if another writer has written since it did. */
+  *#isOutdated(found: Manifest): Steps<boolean> {
+    if (!this.#options.isSole) return false;
+    const author = authorOf(found, yield* perform('readOwnWrites'));
+    // A node adopts an unmarked manifest at its start. Later, one means that a plain node is writing.
+    if (author === 'other' || (author === 'unmarked' && this.#hasWritten))
+      throw otherWriterError(this.#options.location);
+    return author === 'outdated';
+  }
+
+  /** A sole writer must stop signing at a conflict, rather than at its next claim. */
+  *#checkNoOtherWriter(): Steps<void> {
+    const { location, signer, isSole } = this.#options;
+    const stored = isSole ? yield* perform('get', MANIFEST) : undefined;
+    if (stored) yield* this.#isOutdated(openOwnManifest(stored.bytes, [signer.verifier], location));
   }
 
   *#confirm({ manifest, tag }: Claim): Steps<void> {
@@ -262,7 +323,7 @@ export class ManifestWriter {
   /** Every claim raises the floor. Erasures would miss an archive that a second one replaced. */
   *#checkCreatable(floor: number): Steps<void> {
     if ((yield* perform('list')).some(isArchiveContent)) throw this.#damaged(MANIFEST, 'missing');
-    if (floor > 0 || (yield* perform('hasEvicted')))
+    if (floor > 0 || this.#options.isSole || (yield* perform('hasEvicted')))
       throw new EmptyLocationError(this.#options.location, 'archive-damaged', 'run qed archive repair');
   }
 
@@ -319,7 +380,7 @@ export class ManifestWriter {
     return new QedError('busy', `this node is not the current writer of ${this.#options.location}`);
   }
 
-  #damaged(name: string, state: 'missing' | 'corrupt'): QedError {
+  #damaged(name: string, state: 'missing' | 'corrupt' | 'outdated'): QedError {
     return new QedError('archive-damaged', `${name} of ${this.#options.location} is ${state}`, {
       hint: REPAIR_HINT,
     });

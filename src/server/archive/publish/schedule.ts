@@ -2,6 +2,7 @@
 import { readU64 } from '../../../core/crypto/encoding.ts';
 import { looksLikeCosignature, parseNote } from '../../../core/crypto/note.ts';
 import { sizeOf } from './extend.ts';
+import { IDLE_CHECK_MS } from './sole-writer.ts';
 import { type PublishedLog, type ArchiveWriter } from './archive-writer.ts';
 
 export interface ScheduleOptions {
@@ -19,7 +20,6 @@ export interface Round {
 }
 
 export const POLL_MS = 250;
-const IDLE_CHECK_MS = 60_000;
 const SWEEP_MS = 24 * 3_600_000;
 /** An upload of the previous writer, or one that timed out, may arrive after the first sweep. */
 const SECOND_SWEEP_MS = 600_000;

@@ -11,6 +11,8 @@ export interface StoredObject {
   readonly tag: string;
   /** Unix time in milliseconds at which a lock in compliance mode ends, if the store shows one. */
   readonly lockedUntil?: number | undefined;
+  /** Milliseconds since the object was written, by the store's own clock, if it tells. */
+  readonly ageMs?: number | undefined;
 }
 
 export interface ObjectVersion {

@@ -92,7 +92,8 @@ function currentObjects(bucket: Bucket) {
     if (isAbsent(response)) return undefined;
     if (response.status !== 200) throw response.toError();
     const { bytes, headers } = response;
-    const stored = { bytes, tag: tagOf(response) };
+    const ageMs = Date.parse(String(headers['date'])) - Date.parse(String(headers['last-modified']));
+    const stored = { bytes, tag: tagOf(response), ...(ageMs >= 0 && { ageMs }) };
     // The owner of a bucket can lift a lock in governance mode.
     if (headers[LOCK_MODE] !== 'COMPLIANCE') return stored;
     return { ...stored, lockedUntil: Date.parse(String(headers[RETAIN_UNTIL])) };

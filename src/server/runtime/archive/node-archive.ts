@@ -4,6 +4,8 @@
 // 2. It calls `checkLocation`, and does not start if the archive belongs to something else.
 // 3. It calls `startPublishing`. While it leads, it archives up to the last cosigned checkpoint.
 // 4. It closes that task. A last round archives the rest of the log, cosigned or not.
+//
+// A sole writer replaces the first two with the stricter ones of archive-check.ts.
 import { type Contents } from '../../archive/manifest.ts';
 import { openArchive } from '../../archive/open-archive.ts';
 import { ArchiveWriter } from '../../archive/publish/archive-writer.ts';
@@ -14,6 +16,7 @@ import { KIND } from '../../../core/protocol/entry-kinds.ts';
 import { type BackgroundTask, type Node, type NodeContext, type PurgeProgress } from '../node.ts';
 import { acceptedParts } from '../maintenance/repair/archive-repair.ts';
 import { startPublishLoop, type PublishLoop } from '../maintenance/publish-loop.ts';
+import { type ArchiveCheck } from './archive-check.ts';
 import { ManifestCache, type Progress } from './manifest-cache.ts';
 import { publishedLog } from './published-log.ts';
 import { archivedCheckpoint, checkLocation, STARTUP_CHECK_MS } from './startup-checks.ts';
@@ -34,6 +37,8 @@ export interface ArchiveConfig {
   readonly store: ObjectStore;
   /** The interval between publications while events arrive. */
   readonly everyMs: number;
+  /** Makes the node a sole writer. */
+  readonly check?: ArchiveCheck | undefined;
 }
 
 export interface NodeArchiveOptions extends ArchiveConfig {
@@ -83,7 +88,7 @@ type Phase =
   | { readonly name: 'closing' };
 
 export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
-  const { store, everyMs, node, context } = options;
+  const { store, everyMs, check, node, context } = options;
   const { state, logger, metrics, monotonic = () => performance.now() } = context;
   const key = node.identity.signer.verifier;
   let phase: Phase = { name: 'starting' };
@@ -91,7 +96,7 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
 
   // The first checkpoint may be waiting for witnesses, which is not a failure of the archive.
   const log = publishedLog(node, state, store, () => unless('busy', () => checkpointToPublish(phase, node)));
-  const writer = new ArchiveWriter(store, log);
+  const writer = new ArchiveWriter(store, log, check?.ownWrites);
   const manifest = new ManifestCache({ store, key, logger, maxAgeMs: everyMs });
 
   async function checkLocationAtStart(): Promise<void> {
@@ -106,7 +111,7 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
   function startPublishing(lastCosigned: CheckpointSource): BackgroundTask {
     phase = { name: 'publishing', lastCosigned };
     const round = createSchedule({ writer, log, everyMs, monotonic });
-    loop = startPublishLoop({ ...options, writer }, round);
+    loop = startPublishLoop({ ...options, writer, onLost: check && (() => check.lose(node)) }, round);
     return { close: stopPublishing };
   }
 

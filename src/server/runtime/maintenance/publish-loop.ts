@@ -1,7 +1,7 @@
 // Runs the rounds of the writer while this node leads, and reports their failures.
 import { POLL_MS, type Round } from '../../archive/publish/schedule.ts';
 import { waitAtMost } from '../../../core/base/clock.ts';
-import { QedError } from '../../../core/base/errors.ts';
+import { hasCode, QedError } from '../../../core/base/errors.ts';
 import { backoffMs } from '../../../core/base/retry.ts';
 import { sleep } from '../../../core/base/sleep.ts';
 import { type Warning } from '../health.ts';
@@ -17,6 +17,11 @@ export interface PublishLoop {
   readonly close: () => Promise<void>;
 }
 
+export interface PublishLoopOptions extends TieringOptions {
+  /** For a sole writer: called once it has found another writer's manifest, and has stopped signing. */
+  readonly onLost?: (() => Promise<void>) | undefined;
+}
+
 const GRACE_MS = 10_000;
 /** How long events may wait for the archive, beyond the publishing interval. */
 const DELAY_MINUTES_MAX = 15;
@@ -24,11 +29,11 @@ const DELAY_MINUTES_MAX = 15;
 const BACKOFF_INTERVALS = 6;
 
 export function startPublishLoop(
-  options: TieringOptions,
+  options: PublishLoopOptions,
   round: (isLast: boolean) => Promise<Round>,
 ): PublishLoop {
-  const { writer, store, everyMs, node } = options;
-  const { health, metrics, logger, monotonic = () => performance.now() } = options.context;
+  const { writer, store, everyMs, node, onLost } = options;
+  const { health, metrics, logger, onReopenDue, monotonic = () => performance.now() } = options.context;
   const failures = counter(
     metrics.registry,
     'qed_archive_failures_total',
@@ -38,7 +43,8 @@ export function startPublishLoop(
   let lastError: unknown;
   /** Failed publications in a row. A failed sweep does not stop them. */
   let attempts = 0;
-  let term = 0;
+  let { term } = node.cluster.status();
+  let isLost = false;
   let failed = { firstAt: 0, lastAt: 0 };
   const logSize = (): number => (node.reader.version ?? -1) + 1;
   const archivedSize = (): number => writer.contents?.size ?? 0;
@@ -85,6 +91,7 @@ export function startPublishLoop(
 
   /** Returns the pause before the next step. */
   async function step(): Promise<number> {
+    if (isLost) onReopenDue?.();
     const isWriter = mayWrite();
     if (!isWriter || archivedSize() >= goal.size) goal = { size: logSize(), at: monotonic() };
     if (!isWriter) {
@@ -101,6 +108,12 @@ export function startPublishLoop(
       report(maintenanceError);
       return pauseMs;
     } catch (error) {
+      if (onLost && hasCode(error, 'archive-foreign')) {
+        health.hold(new QedError('busy', 'this node has stopped: another machine has taken its archive'));
+        await onLost();
+        isLost = true;
+        return 0;
+      }
       attempts++;
       if (mayWrite()) report(health.reportReadError(error));
       return backoffMs(attempts - 1, { initialMs: everyMs, maxMs: BACKOFF_INTERVALS * everyMs });
@@ -110,6 +123,8 @@ export function startPublishLoop(
   async function run(): Promise<void> {
     while (!stop.signal.aborted) await sleep(await step(), stop.signal);
     await step();
+    // Without this write, a recovery only waits longer.
+    await writer.resign().catch((err: unknown) => logger.debug({ err }, `cannot release ${store.name}`));
   }
 
   const running = run();

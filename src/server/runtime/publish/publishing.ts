@@ -47,6 +47,8 @@ export interface PublishingOptions {
   readonly publishIntervalMs?: number | undefined;
   /** Stores and mirrors to query before signing. */
   readonly mirrors?: readonly Mirror[] | undefined;
+  /** True for a sole writer, which detects a rollback without any of these. */
+  readonly hasArchiveCheck?: boolean | undefined;
 }
 
 /** An external store of this log's checkpoints. */
@@ -141,7 +143,8 @@ export async function openPublishing({ node, path, ...options }: PublishingOptio
     if (options.gossip && options.gossip.join.length > 0)
       sources.push({ name: 'gossip', query: (signal) => waitForGossipHeads(() => gossip, signal) });
   }
-  if (sources.length === 0 && node.cluster.members().length < 2 && node.reader.version !== undefined)
+  const isUnchecked = sources.length === 0 && !options.hasArchiveCheck && node.cluster.members().length < 2;
+  if (isUnchecked && node.reader.version !== undefined)
     logger.warn(
       'rollback detection is unavailable: never restore an older copy of the data directory, or enable detection with --archive',
     );

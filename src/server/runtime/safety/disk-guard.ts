@@ -4,6 +4,7 @@
 import { QedError } from '../../../core/base/errors.ts';
 import { stopAll, repeat } from '../../../core/base/sleep.ts';
 import { requestBytes, type AppendRequest } from '../../state/record.ts';
+import { logThrottled } from '../../../core/base/logger.ts';
 import { type DiskReserve } from '../../storage/disk-reserve.ts';
 import { type NodeContext, type BackgroundTask } from '../node.ts';
 import { logStall } from '../readiness.ts';
@@ -73,7 +74,9 @@ export function createDiskGuard(
   async function tick(): Promise<void> {
     const status = health.status();
     if (!status.isStateUsable && isDiskFull(status.error)) {
-      if (await reserve.release()) onReopenDue?.();
+      if (!(await reserve.release()) || !onReopenDue) return;
+      logThrottled(logger, 'warn', 'the disk has space again; reopening the data directory');
+      onReopenDue();
       return;
     }
     await measure();

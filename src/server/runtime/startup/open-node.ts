@@ -66,8 +66,10 @@ import {
   stateOnDisk,
 } from './data-directory.ts';
 import { checkNewLog, type NewLogOptions } from './new-log.ts';
+import { findOldData } from './old-data.ts';
 import { prepareEmbedded } from './open-embedded.ts';
 import { checkStopped, REQUEST_FILE, setAside, type NodeData } from './rebuild.ts';
+import { soleWriterError } from '../archive/archive-check.ts';
 import { checkLocation, checkOwnLocation, STARTUP_CHECK_MS } from '../archive/startup-checks.ts';
 import { waitAtMost } from '../../../core/base/clock.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
@@ -208,9 +210,11 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenedNode> {
       storageBytes,
       handshakes,
       reserve,
+      oldData: () => findOldData(path),
       clockPath: join(path, CLOCK_FILE),
       tokenKeysPath: join(path, 'token_keys.json'),
       isReadOnly,
+      joinError: options.archive?.check && soleWriterError('cannot add a member'),
     };
     const opened = await startNode(parts, context, options);
     const { node } = opened;

@@ -1,0 +1,142 @@
+// Decides what keeps a sole writer from signing, and words it for the operator. The I/O is in
+// archive-check.ts.
+import { type Manifest } from '../../archive/manifest.ts';
+import { authorOf, isUnused, type OwnWrites } from '../../archive/publish/sole-writer.ts';
+import { type HealthProblem } from '../../http-toolkit/monitoring-routes.ts';
+import { type Standing } from './standing.ts';
+
+/** What the node finds at the location of its archive. */
+export type Found =
+  | { readonly kind: 'manifest'; readonly manifest: Manifest; readonly tag: string }
+  | { readonly kind: 'nothing' }
+  /** A `damaged` archive has objects, but no intact manifest. */
+  | { readonly kind: 'unreachable' | 'damaged' | 'foreign'; readonly reason: string };
+
+/** What the data directory holds. `other-key` is data from before a recovery. */
+export type Disk =
+  | { readonly kind: 'empty' | 'other-key' }
+  | { readonly kind: 'log'; readonly writes: OwnWrites | undefined };
+
+export interface Situation {
+  readonly location: string;
+  readonly found: Found;
+  readonly disk: Disk;
+  /** The result of the comparison, once the archive has refused this node's claim. */
+  readonly standing: Standing | undefined;
+  /** True if the node has recently seen another writer replace the manifest. */
+  readonly isOtherWriting: boolean;
+}
+
+export type Obstacle = keyof typeof OBSTACLES;
+
+/** Undefined if the node may open its data, and try to claim the archive. */
+export function obstacleOf(situation: Situation): Obstacle | undefined {
+  const { found, disk, location } = situation;
+  switch (found.kind) {
+    case 'unreachable':
+    case 'foreign':
+      return found.kind;
+    case 'damaged':
+      return disk.kind === 'empty' ? 'empty-disk' : 'damaged';
+    case 'nothing':
+      if (disk.kind !== 'log') return 'no-log';
+      return (disk.writes?.location ?? location) === location ? 'empty-location' : 'other-location';
+    case 'manifest':
+      return obstacleIn(found.manifest, situation);
+  }
+}
+
+function obstacleIn(manifest: Manifest, { disk, standing, isOtherWriting }: Situation): Obstacle | undefined {
+  // Only this disk has some events, which a message about copies must not make the operator drop.
+  if (standing === 'forked' || standing === 'ahead') return standing;
+  if (disk.kind === 'log' && standing === undefined)
+    // The claim refuses another writer's manifest, and the open node can then compare the histories.
+    return authorOf(manifest, disk.writes) === 'outdated' ? 'damaged' : undefined;
+  if (disk.kind === 'empty' && isUnused(manifest)) return undefined;
+  if (isOtherWriting) return 'in-use';
+  if (disk.kind !== 'empty') return 'behind';
+  return manifest.size > 0 ? 'empty-disk' : 'no-log';
+}
+
+/** True if the node lacks evidence, so that an operator may vouch for its disk instead. */
+export function isSkippable(obstacle: Obstacle): boolean {
+  return ['unreachable', 'damaged', 'empty-location', 'other-location'].includes(obstacle);
+}
+
+/** The problem for the health URL, which names no bucket. */
+export function describeObstacle(obstacle: Obstacle, recoverCommand: string): HealthProblem {
+  const { code, message, remedy } = OBSTACLES[obstacle];
+  const recover = `copy the keys back (docs/guides/production.md#a-dead-disk), and run: ${recoverCommand}`;
+  return { code, message, remedy: remedy(recover) };
+}
+
+const NOT_THE_ARCHIVE = "this is not the log's archive";
+const STAGING = 'A staging log needs a set-up of its own: see deploy/README.md#a-staging-log.';
+
+/** Each remedy gets the steps of a recovery, which come last so that the command can be copied. */
+const OBSTACLES = {
+  unreachable: {
+    code: 'archive-unchecked',
+    message: 'the node signs nothing until it has checked its archive, which it cannot read or write',
+    remedy: () =>
+      "Restore its access to the bucket: the node's log has the error. It then continues by itself, or after a restart if you edit its settings. If you cannot wait, see deploy/README.md#start-without-the-bucket.",
+  },
+  damaged: {
+    code: 'archive-unchecked',
+    message: 'the node signs nothing until it has checked its archive, which is damaged or was rolled back',
+    remedy: () =>
+      'Only if this disk is neither a snapshot nor a copy, run qed archive skip-check, and then qed archive repair. Otherwise see deploy/README.md#replace-a-lost-bucket.',
+  },
+  foreign: {
+    code: 'archive-foreign',
+    message: `${NOT_THE_ARCHIVE}: another signing key has written it, or it is a backup`,
+    remedy: (recover) =>
+      `Check QED_ARCHIVE in archive.env. If the log was recovered on another machine that still runs, stop this one. If this machine is a snapshot from before a recovery, ${recover}`,
+  },
+  'other-location': {
+    code: 'archive-foreign',
+    message: `${NOT_THE_ARCHIVE}: the location is empty, and this disk has written to another`,
+    remedy: () =>
+      `Set QED_ARCHIVE in archive.env back to the location in the node's log, and restart. ${STAGING} To move the archive, see deploy/README.md#replace-a-lost-bucket.`,
+  },
+  'empty-location': {
+    code: 'archive-foreign',
+    message: `${NOT_THE_ARCHIVE}: the location is empty`,
+    remedy: (recover) =>
+      `Check QED_ARCHIVE and the bucket's address in archive.env. Only if the archive is lost, ${recover}`,
+  },
+  'no-log': {
+    code: 'archive-foreign',
+    message: `${NOT_THE_ARCHIVE}: neither it nor the disk has the log, and a node never begins one`,
+    remedy: () =>
+      'Check that the disk is mounted, and QED_ARCHIVE in archive.env. If both are lost, see deploy/README.md#recover-from-the-backup. After a trial, see deploy/README.md#start-over.',
+  },
+  'empty-disk': {
+    code: 'disk-behind',
+    message: 'this disk is behind the archive: it is empty',
+    remedy: (recover) => `Check that the disk is mounted. If its data is lost, ${recover}`,
+  },
+  behind: {
+    code: 'disk-behind',
+    message:
+      'this disk is behind the archive: it is a snapshot or a copy, and the log has continued without it',
+    remedy: (recover) => `If the original still runs, stop this machine. ${STAGING} Otherwise ${recover}`,
+  },
+  'in-use': {
+    code: 'archive-in-use',
+    message: 'another machine writes the archive',
+    remedy: (recover) =>
+      `Stop the machine that is a copy. ${STAGING} If the other one was the copy, then ${recover}`,
+  },
+  ahead: {
+    code: 'archive-in-use',
+    message: 'another machine has taken the archive, which lacks the last events of this disk',
+    remedy: (recover) => `Stop the other machine before it accepts events. Then ${recover}`,
+  },
+  forked: {
+    code: 'two-histories',
+    message: 'two histories exist: this disk and the archive each have events that the other lacks',
+    remedy: () =>
+      'Nothing was deleted. Stop the other machine, and choose the history that continues: see deploy/README.md#two-histories.',
+  },
+} satisfies Record<string, Omit<HealthProblem, 'remedy'> & { remedy: (recover: string) => string }>;
