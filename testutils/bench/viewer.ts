@@ -1,6 +1,7 @@
 // `npm run bench viewer`: in Chromium, what the viewer downloads and how long it takes until its
-// verdict, for tenants of several sizes. Options: --events (several times), --runs, and
-// --directory, which keeps the logs for the next run. --only time or --only bytes runs one part.
+// verdict, and what that costs the node, for tenants of several sizes. Options: --events (several
+// times), --runs, and --directory, which keeps the logs for the next run. --only time or --only
+// bytes runs one part.
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -12,15 +13,17 @@ import { median } from '../../cmd/cluster/print-status.ts';
 import { writeFileAtomicSync } from '../../src/core/base/atomic-file.ts';
 import { createClient } from '../../src/client/client.ts';
 import { PRESETS } from '../../src/server/administration/label-rules/presets.ts';
+import { PAGE_BYTES } from '../../src/server/state/event-page.ts';
+import { CHECK_BYTES } from '../../src/web/viewer/search-limits.ts';
 import { findBrowser, startBrowser } from '../e2e/browser.ts';
 import { withProcesses, type Processes } from '../e2e/harness/processes.ts';
 import { sendAll } from './load.ts';
-import { describeMachine, elapsed, spread, untilIdle } from './machine.ts';
+import { cpuMsOf, describeMachine, elapsed, report, spread, untilIdle } from './machine.ts';
 import { API_KEY, BULK_CONNECTIONS, BULK_EVENTS, qedPost, startQed } from './servers.ts';
 
 const { values } = parseArgs({
   options: {
-    events: { type: 'string', multiple: true, default: ['3000', '50000', '1000000'] },
+    events: { type: 'string', multiple: true, default: ['3000', '10000', '50000', '1000000'] },
     runs: { type: 'string', default: '7' },
     only: { type: 'string' },
     directory: { type: 'string' },
@@ -35,6 +38,10 @@ const TICKS = 100;
 const CLOCK_POLL_MS = 10;
 /** A page is idle once it has had no request of a search in flight for this long. */
 const IDLE_MS = 500;
+/** The target for a step that the index answers. */
+const INDEXED_BYTES_MAX = 1_000_000;
+/** A trail of up to this many events must verify every step without a click. */
+const CHECKED_EVENTS_MAX = 10_000;
 
 /** Adds the offset in a file to the node's clock, so that events are logged on their own day. */
 const CLOCK = `const now = Date.now;
@@ -100,7 +107,7 @@ async function openTrail(processes: Processes, directory: string, size: number) 
   const client = createClient({ endpoints: [qed.url], trust: qed.vkey, apiKey: API_KEY, tenant: TENANT });
   const { link } = await client.createViewerToken();
   await untilIdle(qed.pid());
-  return { size, link, day: readFileSync(done, 'utf8') };
+  return { size, link, pid: qed.pid(), day: readFileSync(done, 'utf8') };
 }
 
 type Trail = Awaited<ReturnType<typeof openTrail>>;
@@ -130,6 +137,8 @@ interface Step {
   readonly name: string;
   readonly act?: (page: Page, trail: Trail) => Promise<void>;
   readonly zone?: string;
+  /** True if the step reads events that do not match, and so may need an unasked check. */
+  readonly scans?: boolean;
 }
 
 const STEPS: readonly Step[] = [
@@ -146,9 +155,9 @@ const STEPS: readonly Step[] = [
         .click(),
   },
   { name: 'a UTC day', act: chooseDay },
-  { name: 'a day in New York', act: chooseDay, zone: 'America/New_York' },
-  { name: 'a word in 1 of 5', act: (page) => search(page, 'refund') },
-  { name: 'a word in 1 of 1,000', act: (page) => search(page, 'chargeback') },
+  { name: 'a day in New York', act: chooseDay, zone: 'America/New_York', scans: true },
+  { name: 'a word in 1 of 5', act: (page) => search(page, 'refund'), scans: true },
+  { name: 'a word in 1 of 1,000', act: (page) => search(page, 'chargeback'), scans: true },
 ];
 
 /** Returns a function that waits for an idle page, and takes the bytes since its last call. */
@@ -173,18 +182,30 @@ function meter(page: Page): () => Promise<number> {
 async function measureBytes(
   browser: Browser,
   trail: Trail,
-  { name, act, zone = 'UTC' }: Step,
+  { name, act, zone = 'UTC', scans }: Step,
 ): Promise<void> {
   const page = await browser.newPage({ viewport: { width: 1440, height: 900 }, timezoneId: zone });
   const takeBytes = meter(page);
+  let cpuBefore = cpuMsOf(trail.pid);
   await page.goto(trail.link);
   if (act) {
     await takeBytes();
+    cpuBefore = cpuMsOf(trail.pid);
     await act(page, trail);
   }
-  const megabytes = ((await takeBytes()) / 1e6).toFixed(2);
-  const verdict = `${await page.innerText('.answer')}; ${await page.innerText('.verdict > button')}`;
-  console.log(`  ${name.padEnd(22)}${megabytes} MB  ${verdict}`);
+  const bytes = await takeBytes();
+  const cpuMs = (cpuMsOf(trail.pid) - cpuBefore).toFixed(0);
+  const badge = await page.innerText('.verdict > button');
+  const cost = `${(bytes / 1e6).toFixed(2).padStart(5)} MB, ${cpuMs.padStart(4)} ms of the node's CPU`;
+  const mustVerify = !scans || trail.size <= CHECKED_EVENTS_MAX;
+  const bytesMax = scans ? CHECK_BYTES : INDEXED_BYTES_MAX;
+  // Two requests can be in flight when a check reaches its limit.
+  const fits = bytes <= bytesMax + (scans ? 2 * PAGE_BYTES : 0);
+  report(
+    `  ${name.padEnd(22)}${cost}  ${await page.innerText('.answer')}; ${badge}`,
+    `${mustVerify ? 'verified ' : ''}within ${bytesMax / 1e6} MB`,
+    fits && (!mustVerify || badge.startsWith('Verified')),
+  );
   await page.close();
 }
 
@@ -217,7 +238,7 @@ async function measure(browser: Browser, trails: readonly Trail[]): Promise<void
   if (values.only !== 'bytes') await measureTimes(browser, trails);
   if (values.only === 'time') return;
   for (const trail of trails) {
-    console.log(`${trail.size} events (targets: 1 MB, and 2 MB for a word)`);
+    console.log(`${trail.size} events`);
     for (const step of STEPS) await measureBytes(browser, trail, step);
   }
 }

@@ -16,7 +16,6 @@ const eventAt = (i: number) => ({
   action: 'user.invited',
   actor: { id: `usr_${i % 4}` },
   targets: [{ type: 'user', id: `usr_${(i + 1) % 4}` }],
-  details: { reason: i % 1_000 === 0 ? 'rare' : 'routine' },
 });
 
 describeInBrowser((browserPath) => {
@@ -95,19 +94,12 @@ describeInBrowser((browserPath) => {
 
   it('verifies the newest page, and each further one', async () => {
     await open();
-    expect([await page.locator('.notes, .scan').count(), await findA11yViolations(page)]).toEqual([0, []]);
+    expect([await page.locator('.notes, .check-link').count(), await findA11yViolations(page)]).toEqual([
+      0,
+      [],
+    ]);
     await scrollToEnd();
     await waitForText(page, /^Verified: the newest [2-9]\d\d of 5,000$/);
-  });
-
-  it('offers to check the rest for a rare word', async () => {
-    await open();
-    await page.getByRole('combobox').fill('rare');
-    await page.keyboard.press('Enter');
-    await waitForText(page, 'has not run yet');
-    await waitForVerdict(page, 'partial', /^5 events/);
-    await page.getByRole('button', { name: 'Check all events' }).click();
-    await waitForVerdict(page, 'verified', /^5 events for rare, all verified/);
   });
 
   it('loads more of very large events only on request', async () => {

@@ -25,6 +25,8 @@ import { SNAPSHOT_BYTES_MAX } from '../../src/server/gossip/snapshots.ts';
 import { EVENT_LIMITS } from '../../src/server/ingest/http/append-bodies.ts';
 import { SHIPPED_BYTES_MAX } from '../../src/server/ingest/http/shipper-requests.ts';
 import { AHEAD_MS_MAX } from '../../src/server/runtime/safety/clock-skew.ts';
+import { LIMITS } from '../../src/web/explorer/results.ts';
+import { CHECK_BYTES } from '../../src/web/viewer/search-limits.ts';
 import { ROOT } from './sources.ts';
 
 /** The constant of each row, with sizes in bytes and times in milliseconds. */
@@ -53,6 +55,8 @@ const CONSTANTS = {
   'Buckets of a histogram': search.BUCKETS_MAX,
   'Time of a search request, by default': search.TIMEOUT_MS_DEFAULT,
   'Time of a search request, at most': search.TIMEOUT_MS_MAX,
+  'Download, uncompressed, with which the viewer verifies a search unasked': CHECK_BYTES,
+  'The same without a filter, in the console, or if the browser saves data': LIMITS.unaskedBytes,
   'Events in one proof of membership': MEMBERSHIPS_MAX,
   'Exports that `qed verify` compares at once': FILES_MAX,
   'Versions in one erasure request': ERASURE_VERSIONS_MAX,
@@ -72,6 +76,7 @@ const CONSTANTS = {
 };
 
 const UNITS = new Map([
+  ['MB', 1e6],
   ['MiB', 2 ** 20],
   ['GiB', 2 ** 30],
   ['seconds', 1_000],

@@ -95,7 +95,7 @@ export async function readQuick(
   client: ReadClient,
   { query, ...bounds }: QuickRequest,
   { signal }: Control,
-  received: Meter,
+  meter: Meter,
 ): Promise<QuickPage> {
   const stop = new AbortController();
   signal?.addEventListener('abort', () => stop.abort());
@@ -105,13 +105,13 @@ export async function readQuick(
     signal: stop.signal,
     // At its deadline, the node returns a short page. Its rows are shown at once.
     onProgress: ({ matches }) => {
-      if (matches > 0 && (!query.sort || received() >= LIMITS.unaskedBytes)) stop.abort();
+      if (matches > 0 && (!query.sort || meter.bytes >= LIMITS.unaskedBytes)) stop.abort();
     },
   });
   const { events, isCut } = await takePage(search);
   const { status } = search;
   const isLast = !isCut && status.cursor === undefined;
-  return { events, isLast, status, bytes: received() };
+  return { events, isLast, status, bytes: meter.bytes };
 }
 
 /** True if a page has few rows because they are large. */

@@ -20,6 +20,7 @@ const ALL_EVENTS = parseView(new URLSearchParams()).query;
 const LIMITS = {
   recent: Infinity,
   unaskedBytes: 0,
+  checkBytes: 0,
   wholeBytes: 0,
   eventBytes: 1,
   first: 0,
@@ -130,11 +131,10 @@ it('claims only what is proven', () => {
   expect(plainVerdict('partial', results, undefined, false)).toMatchObject({
     answer: 'At least 10 events',
     badge: 'Partly verified',
-    caveats: [
-      'These events are authentic. The rest have not been checked yet.',
-      '2 events with erased or missing details could not be searched.',
-    ],
+    unchecked: 'These events are authentic. The rest have not been checked yet.',
+    caveats: ['2 events with erased or missing details could not be searched.'],
   });
+  expect(plainVerdict('partial', results, undefined, true).caveats).toHaveLength(1);
   expect(summarize(query, results, new QedError('unreachable', ''), true, 0).status).toBe('incomplete');
   expect(summarize(query, results, new QedError('log-invalid', ''), true, 0).status).toBe('failed');
   expect(summarize(query, undefined, undefined, true, 0).status).toBe('pending');
@@ -184,7 +184,7 @@ it.each(['asc', 'desc'] as const)(
         client,
         pageRequest({ ...ALL_EVENTS, sort }, results, step, LIMITS),
         {},
-        () => 0,
+        { bytes: 0 },
       );
       results = addPage(results, page, step, 0, LIMITS);
       expect(hasOlder(results)).toBe(false);

@@ -27,10 +27,15 @@ export const LIMITS = {
   /** Number of events that one step of a scan reads. The page is updated after each step. */
   step: 10_000,
   /**
-   * The bytes that a search, or a further page of it, may download without being asked to. The
-   * response that reaches this limit is the last.
+   * The bytes that a search, or a further page of it, may download without being asked to. No
+   * request starts after this limit.
    */
   unaskedBytes: 1_400_000,
+  /**
+   * The bytes that a search may download in all, without being asked to, if its verdict would
+   * otherwise stay partial. The viewer raises this limit. It never applies to a view without filters.
+   */
+  checkBytes: 0,
   /** A search that downloads at most this much in all does not stop at its first page. */
   wholeBytes: 700_000,
   /** The assumed size of an event with its proof, until a search has measured its own. */
@@ -133,7 +138,7 @@ export interface PageRequest {
   readonly options: SearchOptions;
   /** If set, the job reads all matches, and keeps the first by time. */
   readonly top?: Top;
-  /** The job ends with the response that reaches this many bytes. */
+  /** The job ends where it would send a request after this many bytes, but not before one page. */
   readonly bytesMax?: number;
   /** If true, the job also proves the number of all matches, where a single chain has them. */
   readonly wantsTotal?: boolean;
@@ -142,8 +147,13 @@ export interface PageRequest {
 /** The number of all matches, which the positions in a chain prove. */
 export type Total = Pick<SearchStatus, 'matches' | 'verdict'>;
 
-/** Returns the bytes that a job has downloaded so far. */
-export type Meter = () => number;
+/** Watches the requests of one job. */
+export interface Meter {
+  /** The bytes that the job has downloaded so far. */
+  bytes: number;
+  /** Called before each request, which is not sent if this aborts its signal. */
+  onRequest?: (() => void) | undefined;
+}
 
 export interface Page {
   readonly bytes: number;
@@ -224,7 +234,7 @@ export async function readPage(
   client: ReadClient,
   request: PageRequest,
   { signal, onProgress }: Pick<SearchOptions, 'signal' | 'onProgress'>,
-  received: Meter,
+  meter: Meter,
 ): Promise<Page> {
   const { text, options, bytesMax = Infinity, wantsTotal } = request;
   const stop = new AbortController();
@@ -235,15 +245,19 @@ export async function readPage(
     signal: stop.signal,
     onProgress(status) {
       onProgress?.(status);
-      // The first report is that of the plan, whose response may have unread events.
-      if (++reports > 1 && received() >= bytesMax) stop.abort();
+      reports++;
     },
   });
+  // A long search requests pages ahead of its progress, so the limit applies to the requests.
+  meter.onRequest = () => {
+    // The first report is that of the plan, whose response may have unread events.
+    if (reports > 1 && meter.bytes >= bytesMax) stop.abort();
+  };
   const page = await readMatches(search, request);
   const { next, searched, read } = page.status;
   const isOpen = wantsTotal && next && read > 0;
   const total = isOpen ? await proveTotal(client, text, { ...options, to: searched.to, signal }) : undefined;
-  return { ...page, total, bytes: received() };
+  return { ...page, total, bytes: meter.bytes };
 }
 
 /** Without a budget to read events, a count finishes only if a single chain has the matches. */

@@ -137,6 +137,7 @@ function settle(world: World): World {
 describe.each([
   ['an exact value', 'q=a=b', { unaskedBytes: 4 }],
   ['a word', 'q=word', { unaskedBytes: 4 }],
+  ['a word that is checked unasked', 'q=word', { unaskedBytes: 1, checkBytes: 40 }],
   ['a word that is never proven unasked', 'q=word', { unaskedBytes: 0.5 }],
 ])('a search for %s', (_, view, limits) => {
   it.each([0, 1, 2, 3, 4])('lists one run of matches in every order, after %i pages', (pages) => {

@@ -6,6 +6,8 @@
 //
 // A scan that finds too few matches within its bytes continues with `rows`. The second path joins
 // `scan` if the node has no answer, or once the rows that it has sent are proven.
+//
+// A search pauses when its budget is spent. unasked-check.ts decides whether it then gets a larger one.
 import { type QedError } from '../../core/base/errors.ts';
 import { type Snapshot } from '../../core/protocol/proofs/proof.ts';
 import { parseQuery } from '../../core/search/parse.ts';
@@ -13,7 +15,7 @@ import { labelClauses } from '../../core/search/plan.ts';
 import { type ClientVerdict } from '../../core/verify/checks.ts';
 import { type Claim, type Remark } from './comparison.ts';
 import { readQuery } from './query-text.ts';
-import { type ExplorerQuery } from './query.ts';
+import { isUnfiltered, type ExplorerQuery } from './query.ts';
 import { withNodeFigures, withStats, type QuickRequest, type Stats, type StatsRequest } from './quick.ts';
 import {
   addVerdict,
@@ -41,8 +43,10 @@ export interface Quick {
   readonly results: Results;
   /** Undefined until the node has counted, and if it declines to. */
   readonly stats: Stats | undefined;
-  /** The bytes that are left for the complete search, unless the reader asks for it. */
-  readonly bytesLeft: number;
+  /** The bytes of the node's first page, which count towards the limits of the search. */
+  readonly bytes: number;
+  /** What a scan had proven before the node was asked. The complete search continues from there. */
+  readonly above: Results | undefined;
   /** What the node's pages assert, for comparison with the complete search. */
   readonly claims: readonly Claim[];
 }
@@ -124,6 +128,8 @@ export interface SearchState {
   readonly isLive: boolean;
   /** The search is paused once it has downloaded this many bytes. Stop sets it to 0. */
   readonly budget: number;
+  /** Whether the search may raise its budget to `limits.checkBytes`, or has done so. */
+  readonly unaskedCheck: 'allowed' | 'started' | 'off';
 
   /** The request that advances the phase. */
   readonly searching: Request | undefined;
@@ -176,6 +182,7 @@ export function initialState(query: ExplorerQuery, limits: Limits): SearchState 
     head: undefined,
     isLive: false,
     budget: limits.unaskedBytes,
+    unaskedCheck: limits.checkBytes > 0 && !isUnfiltered(query) ? 'allowed' : 'off',
     searching: undefined,
     loading: undefined,
     nextId: 0,
@@ -231,6 +238,9 @@ export const isPaused = (state: SearchState): boolean => bytesLeft(state) <= 0;
 export const bytesPerEvent = (complete: Results | undefined, limits: Limits): number =>
   complete?.read ? complete.bytes / complete.read : limits.eventBytes;
 
+/** The number of events that the scan has yet to read, by the node's word. */
+export const eventsLeft = ({ scan }: Results): number => scan.total - scan.read;
+
 /** What a scan does next: fill the page, check the rest, have the node count, or nothing. */
 export function workOf(state: SearchState, phase: ScanPhase): 'page' | 'rest' | 'stats' | undefined {
   const { query, limits, budget } = state;
@@ -238,8 +248,9 @@ export function workOf(state: SearchState, phase: ScanPhase): 'page' | 'rest' | 
   if (!complete) return 'page';
   if (!isPaused(state)) {
     if (lacking > 0) return 'page';
-    const rest = (complete.scan.total - complete.scan.read) * bytesPerEvent(complete, limits);
-    if (budget === Infinity || complete.bytes + rest <= limits.wholeBytes) return 'rest';
+    const whole = complete.bytes + eventsLeft(complete) * bytesPerEvent(complete, limits);
+    const wholeMax = state.unaskedCheck === 'started' ? budget : limits.wholeBytes;
+    if (budget === Infinity || whole <= wholeMax) return 'rest';
   }
   return stats === 'unasked' && !(total && query.omitsChart) ? 'stats' : undefined;
 }
@@ -261,7 +272,7 @@ export function scanOf(state: SearchState): Scan {
   const planned = phase.name === 'compare' ? phase.planned : 0;
   const { read: readInStep, total: left } = searching?.progress ?? {
     read: 0,
-    total: complete ? complete.scan.total - complete.scan.read : planned,
+    total: complete ? eventsLeft(complete) : planned,
   };
   // The time of a short step is mostly latency.
   const rate = read < limits.step ? EVENTS_PER_MS : read / scanMs;

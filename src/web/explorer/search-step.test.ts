@@ -197,6 +197,35 @@ describe('pausing and cancelling', () => {
   });
 });
 
+describe('an unasked check', () => {
+  /** Half of the log is read, which has spent the first budget. */
+  function halfRead(input?: Input) {
+    const run = search({ ...LIMITS, unaskedBytes: 5, checkBytes: 20, eventBytes: 3 });
+    run.follow();
+    run.respond(quickPage([7, 3]));
+    run.respond(stats(2));
+    run.respond(page([], 0, 9));
+    if (input) run.send(input);
+    const half = page([7], 5, 9, { next: { to: 4 } });
+    return { ...run, actions: run.respond(half, run.state().searching, input !== undefined) };
+  }
+
+  it('continues with the larger budget, and is verified only at its end', () => {
+    const { state, status, respond, actions } = halfRead();
+    expect([actions, status()]).toEqual([['step'], 'partial']);
+    expect(state().searching?.input).toMatchObject({ bytesMax: 15 });
+    expect([respond(page([3], 0, 4)), status()]).toEqual([[], 'verified']);
+  });
+
+  it('does not start after Stop', () => {
+    expect(halfRead({ type: 'pause' }).actions).toEqual([]);
+  });
+
+  it('ends with the next search', () => {
+    expect(halfRead().send({ type: 'cancel' })).toEqual(['abort step']);
+  });
+});
+
 describe('errors and gaps', () => {
   it('starts nothing after a transient error until it is retried', () => {
     const { status, send, follow, reject } = comparing();

@@ -48,6 +48,7 @@ import {
   type Task,
 } from './search-state.ts';
 import { isUnused } from './summary.ts';
+import { startUnaskedCheck } from './unasked-check.ts';
 import { type JobResult, type Progress } from './worker/jobs.ts';
 
 /** Maximum number of the node's pages to compare with the complete search. */
@@ -89,7 +90,8 @@ export function step(
 ): { readonly state: SearchState; readonly actions: readonly Action[] } {
   const applied = apply(before, input, now);
   if (applied === before) return { state: before, actions: [] };
-  const state = startDue(chooseColumns(dropDetachedMove(finishComparison(applied, now))), now);
+  const settled = dropDetachedMove(finishComparison(applied, now));
+  const state = startDue(startUnaskedCheck(chooseColumns(settled)), now);
 
   const hasEnded = ({ id }: Request) => 'isAborted' in input && input.id === id;
   const aborted = requestsOf(before).filter((one) => !hasEnded(one) && !findRequest(state, one.id));
@@ -126,7 +128,7 @@ function apply(state: SearchState, input: Input, now: number): SearchState {
     case 'move':
       return startMove(state, input.move, now);
     case 'pause':
-      return { ...state, budget: 0 };
+      return stop(state);
     case 'resume':
       // To continue a count or the first page is not to ask for a long complete search.
       return { ...state, budget: isCheckOffered(state) ? Infinity : limits.unaskedBytes };
@@ -146,6 +148,8 @@ function apply(state: SearchState, input: Input, now: number): SearchState {
       return onError(state, input);
   }
 }
+
+const stop = (state: SearchState): SearchState => ({ ...state, budget: 0, unaskedCheck: 'off' });
 
 const isCheckOffered = (state: SearchState): boolean =>
   'complete' in state.phase && scanOf(state).kind === 'complete';
@@ -174,7 +178,9 @@ function onError(
     return { ...afterStats(state, state.phase.quick), remark: remarkOf(error) };
   if (error.kind === 'caller' && request.type === 'stats' && state.phase.name === 'scan')
     return { ...state, phase: { ...state.phase, stats: 'declined' }, remark: remarkOf(error) };
-  return fail(state, error);
+  // A failed step does not report its bytes, so retries could download the large budget many times.
+  const isUnasked = state.unaskedCheck === 'started' && state.budget !== Infinity;
+  return fail(request.type === 'step' && isUnasked ? stop(state) : state, error);
 }
 
 /** A query for system events needs no remark: it has only a complete search. */
@@ -268,9 +274,8 @@ function addFirstRows(state: SearchState, page: QuickPage, newest: Head): Search
   const head = above ? { version: Math.min(state.seen, above.to), time: above.upTo } : newest;
   const isCut = isCutShort({ ...page, bytes: page.bytes + (above?.bytes ?? 0) }, limits);
   const results = { ...quickResults(query, page, above, head.time), isCut };
-  const left = above ? 0 : limits.unaskedBytes - page.bytes;
   const quick = addClaim(
-    { to: results.to, head, results, stats: undefined, bytesLeft: left, claims: [] },
+    { to: results.to, head, results, stats: undefined, bytes: page.bytes, above, claims: [] },
     page,
     query,
   );
@@ -287,9 +292,11 @@ function withoutQuick(state: SearchState): SearchState {
   return { ...state, phase: { ...startScan(query, limits, 'declined'), complete: windowOf(phase) } };
 }
 
-/** In a small log, every complete search is short, and so needs no plan. */
+/** A scan that has spent its budget needs no plan, and neither does the search of a small log. */
 function afterStats(state: SearchState, quick: Quick): SearchState {
-  return quick.to * state.limits.eventBytes < quick.bytesLeft
+  const { limits } = state;
+  if (quick.above) return { ...state, phase: { name: 'compare', quick, complete: quick.above, planned: 0 } };
+  return quick.to * limits.eventBytes < limits.unaskedBytes - quick.bytes
     ? startComparison(state, quick, 0)
     : { ...state, phase: { name: 'plan', quick } };
 }
@@ -300,8 +307,16 @@ function startComparison(state: SearchState, quick: Quick, planned: number): Sea
   const { to, results, stats } = quick;
   const share = query.sort ? 1 : limits.first / Math.max(limits.first, stats?.count ?? 0);
   const events = Math.min(planned * share, to + 1 - results.rowsFrom);
-  const budget = events * limits.eventBytes * SMALL_EVENT_SHARE > quick.bytesLeft ? 0 : quick.bytesLeft;
-  return { ...state, budget, phase: { name: 'compare', quick, complete: undefined, planned } };
+  const budget = firstBudget(state, quick.bytes + events * limits.eventBytes * SMALL_EVENT_SHARE, quick);
+  const unaskedCheck = budget === 0 ? 'off' : state.unaskedCheck;
+  return { ...state, budget, unaskedCheck, phase: { name: 'compare', quick, complete: undefined, planned } };
+}
+
+/** The budget of a complete search that takes at least `bytesMin`, with the node's first page. */
+function firstBudget({ limits, unaskedCheck }: SearchState, bytesMin: number, quick: Quick): number {
+  if (bytesMin <= limits.unaskedBytes) return limits.unaskedBytes - quick.bytes;
+  // Only a first step shows how large the events are, and so whether the whole check fits.
+  return unaskedCheck === 'allowed' && bytesMin <= limits.checkBytes ? limits.unaskedBytes : 0;
 }
 
 /** The results to continue. An unused scope starts afresh: its first event changes the verdict. */
@@ -346,7 +361,7 @@ function finish(state: SearchState, complete: Results, stats: ScanPhase['stats']
 
 /** True if an unasked search has listed a page, and every version that the node's rows span. */
 function coversQuickRows({ query, limits, budget }: SearchState, quick: Quick, complete: Results): boolean {
-  if (query.sort || budget !== quick.bytesLeft) return false;
+  if (query.sort || budget === 0 || budget === Infinity) return false;
   return complete.count >= limits.first && complete.rowsFrom <= quick.results.rowsFrom;
 }
 
@@ -459,13 +474,15 @@ function scanStep(state: SearchState, work: 'page' | 'rest'): Task {
 
 /**
  * The limits of a step. Unless the reader has asked for it, a step ends with the first page, and
- * reads only the events that `bytesMax` and the budget are likely to pay for.
+ * reads only the events that `bytesMax` and the budget are likely to pay for. The budget of an
+ * unasked check is spent in long steps, which only the bytes received end.
  */
 function stepLimits(state: SearchState, bytesMax = Infinity): Limits {
   const { query, phase, limits, budget } = state;
   if (budget === Infinity) return limits;
   const complete = completeOf(phase);
-  const events = Math.ceil(Math.min(bytesMax, bytesLeft(state)) / bytesPerEvent(complete, limits));
+  const bytes = state.unaskedCheck === 'started' ? bytesMax : Math.min(bytesMax, bytesLeft(state));
+  const events = Math.ceil(bytes / bytesPerEvent(complete, limits));
   const isFirstPage = !query.sort && (complete?.count ?? 0) < limits.first;
   return {
     ...limits,
@@ -539,5 +556,6 @@ function startPage(state: SearchState, phase: ScanPhase, { bytes }: Results): Se
   const { query, limits, searching, head, error } = state;
   if (query.sort || searching?.type === 'step' || !head || error) return state;
   const budget = bytes + limits.unaskedBytes;
-  return { ...state, phase: { ...phase, lacking: limits.first }, budget, searching: undefined };
+  const unaskedCheck = state.unaskedCheck === 'started' ? 'allowed' : state.unaskedCheck;
+  return { ...state, phase: { ...phase, lacking: limits.first }, budget, unaskedCheck, searching: undefined };
 }

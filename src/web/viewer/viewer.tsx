@@ -15,6 +15,7 @@ import { FindingNotes } from '../shared/components.tsx';
 import { parseRoute, useCounter, useQuery } from '../shared/hooks.tsx';
 import { openHostChannel, type HostChannel } from './host-channel.tsx';
 import { KeyChange, useContinuity } from './key-change/key-change.tsx';
+import { searchLimitsOf, type DataPreference } from './search-limits.ts';
 import { renewalDelay, renewedToken, withToken } from './token-renewal.ts';
 import { checkViewerKey, enteredKey, parseLinkKey, viewerHeadName } from '../shared/trust.ts';
 import { BASE, storage, type Findings } from '../shared/this-node.tsx';
@@ -137,6 +138,7 @@ export function Viewer({ link }: { readonly link: StyledLink }) {
           log={log}
           isFirstVisit={isFirstVisit && continuity !== 'proven'}
           findings={findings}
+          limits={searchLimitsOf(navigator as DataPreference)}
           view={{
             ...view,
             query: { ...view.query, tenant: log.client.tenant ?? null, scopeName, omitsChart: true },

@@ -6,7 +6,7 @@ import { exportCsv, exportVerifiable } from '../export/exports.ts';
 import { readTrailRows } from '../export/trail-rows.ts';
 import { TOP_VALUES } from '../../../client/display/columns.ts';
 import { readQuick, readStats } from '../quick.ts';
-import { readPage, type PageRequest } from '../results.ts';
+import { readPage, type Meter, type PageRequest } from '../results.ts';
 
 export type Progress = Pick<SearchStatus, 'read' | 'total' | 'matches'>;
 
@@ -48,15 +48,16 @@ export type RunJob = <Name extends JobName>(
 /** Runs each job with a client of its own, which counts the bytes that the job downloads. */
 export function jobRunnerOf(options: ClientOptions & { readonly transport: Transport }): RunJob {
   return (name, input, control = {}) => {
-    let bytes = 0;
+    const meter: Meter = { bytes: 0 };
     const transport: Transport = async (method, url, headers, body, signal) => {
+      meter.onRequest?.();
       // A search that has been stopped still asks for its next page.
       signal.throwIfAborted();
       const response = await options.transport(method, url, headers, body, signal);
-      bytes += response.bytes.length;
+      meter.bytes += response.bytes.length;
       return response;
     };
     const client = createReadClient({ ...options, discover: false, allowIncomplete: true, transport });
-    return JOBS[name](client, input as never, control, () => bytes) as never;
+    return JOBS[name](client, input as never, control, meter) as never;
   };
 }

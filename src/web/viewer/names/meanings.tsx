@@ -9,13 +9,15 @@ import { Named, useNames } from './named.tsx';
 /** Maximum number of meanings to show for the same words, until the reader asks for all. */
 const SHOWN_MAX = 3;
 
+/** Says that the words were taken for no name. */
+export function NoMeanings() {
+  // Without the host's names, rows show only the names in the events, which the words find.
+  if (!useNames()?.hasHost()) return null;
+  return <p class="meanings">Searched only the recorded text, not for a person or target by name.</p>;
+}
+
 export function Meanings({ meanings }: { readonly meanings: readonly Meaning[] }) {
-  const names = useNames();
-  if (meanings.length === 0) {
-    // Without the host's names, rows show only the names in the events, which the words find.
-    if (!names?.hasHost()) return null;
-    return <p class="meanings">Searched only the recorded text, not for a person or target by name.</p>;
-  }
+  if (meanings.length === 0) return null;
   return (
     <div class="meanings">
       {/* The list is focusable, so that the keyboard can scroll a long one. */}

@@ -11,22 +11,20 @@ import {
   useExploration,
   type ExplorationProps,
 } from '../../explorer/exploration.tsx';
-import { Meanings } from '../names/meanings.tsx';
+import { Meanings, NoMeanings } from '../names/meanings.tsx';
 import { NamesNote, SearchByName, useNamedChoices, useNames } from '../names/named.tsx';
 import { readQuery } from '../../explorer/query-text.ts';
 import { hasRange, UNFILTERED, type ExplorerQuery } from '../../explorer/query.ts';
 import { ResultsArea } from '../../explorer/results-area.tsx';
-import { LIMITS, type ShownNote } from '../../explorer/results.ts';
-import { ScanProgress } from '../../explorer/scan-progress.tsx';
+import { type ShownNote } from '../../explorer/results.ts';
 import { InvalidQuery, SearchBar } from '../../explorer/search-bar.tsx';
-import { type Scan } from '../../explorer/search-state.ts';
-import { describeEstimate } from '../../explorer/summary.ts';
 import { Table, type TableProps } from '../../explorer/table.tsx';
 import { VerdictLine } from '../../explorer/verdict-line.tsx';
 import { ActivityPanel } from './activity-panel.tsx';
 import { ACTIVITY_HEAD, ActivityCells } from './activity-row.tsx';
 import { ON_BEHALF_FIELD } from '../../shared/activity/activity.ts';
 import { changesOf } from '../../shared/activity/changes.ts';
+import { checkLinkOf } from './check-link.tsx';
 import { foldExpired } from './expired.ts';
 import { ChoiceMenu, OutcomeMenu, PeriodMenu, TargetFilter, UnindexedRoleNote } from './filter-menus.tsx';
 import { formatFilters, parseFilters } from './filters.ts';
@@ -38,7 +36,7 @@ export function Trail(props: ExplorationProps) {
   const question = useViewerQuery(props.log, props.view.query, useNames());
   const exploration = useExploration(props, question);
   const { meanings } = question;
-  const { state, results, error, failure, unfinished, notes, onEdge } = exploration;
+  const { state, results, error, failure, notes, onEdge } = exploration;
   const { query, event, search } = state;
   // The query that runs also has the identifiers whose names match its words.
   const asked = props.view.query.text;
@@ -59,12 +57,6 @@ export function Trail(props: ExplorationProps) {
 
   if (error?.code === 'unauthorized') return <>{props.renderDenied(error)}</>;
   const isAsTyped = text !== '' && query.text === asked;
-  const isLong = unfinished?.state === 'running' && unfinished.total > LIMITS.step;
-  // Verified rows need no further check, but one that the reader has started can be stopped.
-  const showsProgress =
-    results?.listing === 'newest'
-      ? isLong && unfinished.kind === 'complete'
-      : (isLong && unfinished.kind !== undefined) || unfinished?.state === 'paused';
   return (
     <ExplorationProvider {...exploration} state={{ ...state, highlight }}>
       <div class="explorer trail" data-changes={hasChanges || undefined}>
@@ -91,16 +83,21 @@ export function Trail(props: ExplorationProps) {
             <VerdictLine
               {...exploration}
               notes={notes.filter((note) => (isAsTyped && !isUnusedRole(note)) || note.time)}
-              about={<AboutVerdict isFirstVisit={exploration.isFirstVisit} />}
+              about={
+                <>
+                  {meanings?.length === 0 && <NoMeanings />}
+                  <AboutVerdict isFirstVisit={exploration.isFirstVisit} />
+                </>
+              }
+              checkLink={checkLinkOf(exploration)}
             >
               <Actions {...exploration}>{canExport(exploration) && <TrailExport />}</Actions>
             </VerdictLine>
             {results && <UnindexedRoleNote filters={filters} />}
             {results && meanings && <Meanings key={query.text} meanings={meanings} />}
+            {/* An empty result could be read as proof that a person has done nothing. */}
+            {results?.rows.length === 0 && meanings?.length === 0 && <NoMeanings />}
             {results && isAsTyped && <SearchByName text={text} onSubmit={submit} />}
-            {unfinished && showsProgress && (
-              <ScanProgress scan={unfinished} setPaused={exploration.setPaused} describe={plainWordsOf} />
-            )}
             <ResultsArea {...exploration} NoRows={NoRows}>
               {results?.rows[0] && <ActivityTable key={query} results={results} onEdge={onEdge} />}
               {results && event !== undefined && (
@@ -130,14 +127,6 @@ function AboutVerdict({ isFirstVisit }: { readonly isFirstVisit: boolean }) {
       </p>
     </>
   );
-}
-
-/** Words the progress for a customer, who need not know that there are two searches. */
-function plainWordsOf({ state, remainingMs }: Scan) {
-  const time = describeEstimate(remainingMs);
-  return state === 'running'
-    ? { title: 'Checking all events', text: `, ${time} left`, action: 'Stop' }
-    : { title: 'A full check', text: ` takes ${time}`, action: 'Check all events' };
 }
 
 /** Many trails have no `onBehalfOf`, so the Person menu's term for it is not a typing error. */

@@ -1,0 +1,31 @@
+// The link beside the badge that checks the rest of a search, or stops a long check. Its reader need
+// not know that there are two searches.
+import { type Exploration } from '../../explorer/exploration.tsx';
+import { LIMITS } from '../../explorer/results.ts';
+import { describeEstimate, formatShare } from '../../explorer/summary.ts';
+
+/** Returns undefined if the reader has nothing to decide. */
+export function checkLinkOf({ unfinished, results, setPaused }: Exploration) {
+  if (!unfinished) return undefined;
+  const { state, kind, read, total, remainingMs } = unfinished;
+  const isRunning = state === 'running';
+  const isLong = isRunning && kind !== undefined && total > LIMITS.step;
+  // Verified rows need no further check, but one that is running can be stopped.
+  const isShown = results?.listing === 'newest' ? isLong && kind === 'complete' : isLong || !isRunning;
+  if (!isShown) return undefined;
+  const start = kind === 'quick' ? 'Continue' : 'Check all events';
+  const duration = kind === 'quick' ? undefined : `Takes ${describeEstimate(remainingMs)}`;
+  return (
+    <span class="check-link" data-state={state}>
+      {isRunning && <span class="quiet">{formatShare(read, total)}</span>}
+      <button
+        type="button"
+        class="link"
+        title={isRunning ? undefined : duration}
+        onClick={() => setPaused(isRunning)}
+      >
+        {isRunning ? 'Stop' : start}
+      </button>
+    </span>
+  );
+}
