@@ -15,6 +15,8 @@ export interface TestBucket {
   readonly denied: Set<string>;
   /** The status with which it refuses a request. */
   refusal: number;
+  /** The age that it reports for every object. */
+  ageMs: number;
 }
 
 /** The user `writer` may do anything, and `reader` only read. */
@@ -26,12 +28,15 @@ function isAllowed({ method, headers }: IncomingMessage): boolean {
 /** Restores the environment and the umask, which the commands change. */
 export function withBucket(work: (bucket: TestBucket) => Promise<void>): Promise<void> {
   const { respond } = fakeS3();
-  const bucket: TestBucket = { denied: new Set(), refusal: 403 };
+  const bucket: TestBucket = { denied: new Set(), refusal: 403, ageMs: 0 };
   return withListener(
     (request, response) =>
       bucket.denied.has(request.method!) || !isAllowed(request)
         ? void response.writeHead(bucket.refusal).end('<Error><Code>AccessDenied</Code></Error>')
-        : respond(request, response),
+        : respond(
+            request,
+            response.setHeader('last-modified', new Date(Date.now() - bucket.ageMs).toUTCString()),
+          ),
     async (endpoint) => {
       const saved = { ...process.env };
       const umask = process.umask(0o077);

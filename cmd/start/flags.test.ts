@@ -1,7 +1,7 @@
 import { mkdir, mkdtemp, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { readNodeOptions, type StartFlags } from './flags.ts';
+import { readNodeOptions, readSoleWriter, type StartFlags } from './flags.ts';
 
 it.each([
   ['disk/data', 'link'],
@@ -38,4 +38,30 @@ describe('etcd endpoints', () => {
   it.each(['https://etcd:2379', 'http://127.0.0.1:2379'])('accepts %s', async (endpoint) =>
     expect((await read(endpoint)).etcd?.endpoints).toEqual([endpoint]),
   );
+});
+
+describe('--sole-writer', () => {
+  const usual = {
+    'sole-writer': true,
+    archive: 's3://audit/log',
+    'private-key': 'key.pem',
+    'archive-every': '5s',
+  };
+  const read = (more: object, env = {}) =>
+    readSoleWriter({ ...usual, ...more } as unknown as StartFlags, env);
+
+  it("takes the command of a recovery from the service's definition", () => {
+    expect(read({}, { QED_RECOVER_COMMAND: './recover' })).toEqual({ recoverCommand: './recover' });
+    expect(read({ 'sole-writer': undefined })).toBeUndefined();
+  });
+
+  it.each([
+    [{ 'join-addr': [':8700'] }, 'cannot be combined'],
+    [{ engine: 'etcd' }, 'cannot be combined'],
+    [{ archive: 'none' }, 'requires --archive'],
+    [{ 'private-key': undefined }, 'requires --archive and --private-key'],
+    [{ 'archive-every': '61s' }, 'at most 60 s'],
+  ])('refuses %j', (more, message) => {
+    expect(() => read(more)).toThrow(message);
+  });
 });

@@ -1,0 +1,246 @@
+import { appendFileSync, cpSync, existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { type Server } from '../../src/server/api/server.ts';
+import { readManifest } from '../../src/server/archive/read/layout.ts';
+import { openStore } from '../../src/server/archive/store/open-store.ts';
+import { writeState } from '../../src/server/runtime/startup/directory-state.ts';
+import { findOldData } from '../../src/server/runtime/startup/old-data.ts';
+import { parseTrust } from '../../src/core/verify/trust.ts';
+import { runQed, type RunOptions } from '../../testutils/fixtures/run-client.ts';
+import {
+  add,
+  has,
+  OPERATOR_KEY,
+  withTestCluster,
+  type TestCluster,
+} from '../../testutils/fixtures/servers.ts';
+import { launchSoleWriter } from '../../testutils/fixtures/sole-writer.ts';
+import { until } from '../../testutils/fixtures/wait-until.ts';
+import { ARCHIVE, filesIn, generate, withBucket, type TestBucket } from '../generate/deployment.suite.ts';
+
+const LOSSY = '--accept-data-loss';
+
+/** A stopped node `a` with the event `before`, and a snapshot of its disk and its folder. */
+async function deploy(cluster: TestCluster, bucket: TestBucket) {
+  const pathOf = (name: string) => join(cluster.path, name);
+  const [folder, data] = [pathOf('qed'), pathOf('a')];
+  await generate(folder);
+  appendFileSync(join(folder, 'node.env'), `QED_PATH='${data}'\n`);
+  let location = ARCHIVE;
+  async function launch(name = 'a') {
+    const archive = { store: await openStore(location), everyMs: 20 };
+    return launchSoleWriter(cluster, name, { logKeyPath: join(folder, 'node/log_key.pem'), archive });
+  }
+  /** Starts a node, and stops it after `work`. */
+  async function serve<Result>(work: (server: Server) => Result | Promise<Result>, name = 'a') {
+    const node = await launch(name);
+    const result = await work(await node.started);
+    await node.stop();
+    return result;
+  }
+  function copy(from: string, to: string): void {
+    rmSync(pathOf(to), { recursive: true, force: true });
+    cpSync(pathOf(from), pathOf(to), { recursive: true });
+  }
+  await serve((server) => add(server, 'before'));
+  copy('a', 'snapshot');
+  copy('qed', 'qed.snapshot');
+  return {
+    bucket,
+    data,
+    launch,
+    serve,
+    copy,
+    /** Which of the events the restarted node has. */
+    kept: (...events: string[]) => serve((server) => events.filter((event) => has(server, event))),
+    recover: (flags: string[], options?: RunOptions) =>
+      runQed(['recover', '--deployment', folder, ...flags], options),
+    moveArchive(to: string) {
+      location = to;
+      appendFileSync(join(folder, 'archive.env'), `QED_ARCHIVE='${to}'\n`);
+    },
+    trust: () => parseTrust(filesIn(folder)['trust/trust.txt']!),
+    /** Adds an event that no upload follows, as before a crash. */
+    addUnarchived: (event: string, name = 'a') =>
+      serve((server) => (bucket.denied.add('PUT'), add(server, event)), name).finally(() =>
+        bucket.denied.clear(),
+      ),
+  };
+}
+
+const withDeployment = (work: (deployment: Awaited<ReturnType<typeof deploy>>) => Promise<void>) =>
+  withBucket((bucket) => withTestCluster(async (cluster) => work(await deploy(cluster, bucket))));
+
+it('recovers a restored snapshot with one command, beside the node that refuses it', () =>
+  withDeployment(async ({ data, launch, serve, copy, kept, recover }) => {
+    await serve((server) => add(server, 'after'));
+    copy('snapshot', 'a');
+    const refusing = await launch();
+    await refusing.problem('disk-behind');
+    expect((await recover([])).err).toMatch(`${LOSSY} is required`);
+    expect((await recover(['--dry-run'])).err).toMatch(`The data in ${data} would be set aside`);
+    expect(await findOldData(data)).toEqual([]);
+
+    const { err, exitCode } = await recover([LOSSY]);
+    const [oldData] = await findOldData(data);
+    expect([exitCode, err]).toEqual([0, expect.stringContaining(`old data is in ${oldData}.`)]);
+    expect(readdirSync(oldData!)).toEqual(expect.arrayContaining(['db', 'node.json', 'raft', 'segments']));
+    await refusing.stop();
+    expect(await kept('before', 'after')).toEqual(['before', 'after']);
+  }));
+
+it('names the old data in qed status and qed erase until it is gone, and stays healthy', () =>
+  withDeployment(async ({ data, serve, copy, recover }) => {
+    await serve((server) => add(server, 'after'));
+    copy('snapshot', 'a');
+    await recover([LOSSY]);
+    const [oldData] = await findOldData(data);
+    await serve(async ({ addresses: { httpAddr, mgmtAddr } }) => {
+      const erase = ['erase', '--reason', 'case 41', '-e', `http://${httpAddr}`];
+      const run = async (...lines: string[][]) => {
+        const results = [];
+        for (const line of lines) results.push(await runQed([...line, '-k', OPERATOR_KEY]));
+        return results.map(({ out, exitCode }) => [exitCode, out.includes(oldData!)]);
+      };
+      const status = ['status', '--mgmt-endpoint', mgmtAddr!];
+      // The second query finds nothing to erase, and only asks for the status of the first.
+      const byQuery = [...erase, '--query', 'after', '--yes'];
+      expect(await run(status, [...erase, '--version', '0'], byQuery, byQuery)).toEqual(
+        Array(4).fill([0, true]),
+      );
+      expect((await fetch(`http://${httpAddr}/health`)).status).toBe(200);
+      rmSync(oldData!, { recursive: true });
+      expect(await run(status, byQuery)).toEqual(Array(2).fill([0, false]));
+    });
+  }));
+
+it('recovers a snapshot from before an earlier recovery, once the keys are copied back', () =>
+  withDeployment(async ({ launch, serve, copy, kept, recover }) => {
+    await recover([]);
+    await serve((server) => add(server, 'after'));
+    copy('qed', 'qed.saved');
+    copy('snapshot', 'a');
+    copy('qed.snapshot', 'qed');
+    const outdated = await launch();
+    expect(await outdated.problem('archive-foreign')).toMatch(
+      'a snapshot from before a recovery, copy the keys back',
+    );
+    await outdated.stop();
+    copy('qed.saved', 'qed');
+    const refusing = await launch();
+    await refusing.problem('disk-behind');
+    await refusing.stop();
+    expect(await recover([LOSSY])).toMatchObject({ exitCode: 0 });
+    expect(await kept('before', 'after')).toEqual(['before', 'after']);
+  }));
+
+it('keeps the events that only the disk has, if the archive has no others', () =>
+  withDeployment(async ({ data, addUnarchived, kept, recover, bucket }) => {
+    await addUnarchived('unarchived');
+    bucket.ageMs = 3_600_000;
+    expect((await recover([LOSSY, '--from', ARCHIVE])).err).toMatch('without --from');
+    expect(await recover([LOSSY])).toMatchObject({ exitCode: 0 });
+    expect(await findOldData(data)).toEqual([]);
+    expect(await kept('before', 'unarchived')).toEqual(['before', 'unarchived']);
+  }));
+
+it.each(['archive', 'disk'])("leaves two histories to the operator, who continues the %s's", (choice) =>
+  withDeployment(async ({ data, launch, serve, copy, kept, recover, moveArchive, trust, bucket }) => {
+    const original = await launch();
+    const server = await original.started;
+    bucket.denied.add('PUT');
+    await add(server, 'disk');
+    await original.stop();
+    bucket.denied.clear();
+    // The copy is as recent as the last upload, but lacks the event.
+    cpSync(join(data, 'archive.json'), join(data, '../snapshot/archive.json'));
+    copy('snapshot', 'clone');
+    await serve((clone) => add(clone, 'archive'), 'clone');
+    const { log } = trust();
+
+    const { err } = await recover([LOSSY]);
+    expect(err).toMatch(new RegExp(`two histories exist.*--from ${ARCHIVE}.*QED_ARCHIVE in`, 's'));
+    expect([await findOldData(data), trust().log]).toEqual([[], log]);
+    if (choice === 'disk') moveArchive('s3://audit/new');
+    expect(await recover(choice === 'disk' ? [LOSSY] : [LOSSY, '--from', ARCHIVE])).toMatchObject({
+      exitCode: 0,
+    });
+    expect(await kept('before', 'disk', 'archive')).toEqual(['before', choice]);
+    if (choice === 'archive') return expect(await findOldData(data)).toHaveLength(1);
+    const store = await openStore(ARCHIVE);
+    expect(await readManifest(store, log).finally(() => store.close())).toMatchObject({ size: 2 });
+  }),
+);
+
+it('refuses while another machine writes, or the node runs here', () =>
+  withDeployment(async ({ data, launch, copy, recover, trust }) => {
+    const own = await launch();
+    await own.started;
+    expect((await recover([LOSSY])).err).toMatch(/lock|in use/);
+    await own.stop();
+
+    renameSync(data, join(data, '../elsewhere'));
+    const other = await (await launch('elsewhere')).started;
+    copy('snapshot', 'a');
+    let err = '';
+    const recovering = recover([LOSSY], { err: (line) => (err += line) });
+    await until('it waits', () => err.includes('to see whether it still runs'));
+    await add(other, 'after');
+    await recovering;
+    expect(err).toMatch(`another machine writes ${ARCHIVE}`);
+    expect([await findOldData(data), trust().past]).toEqual([[], []]);
+  }));
+
+it('waits after a crash only until the manifest has been silent for 90 seconds', () =>
+  withDeployment(async ({ data, addUnarchived, recover, bucket }) => {
+    await addUnarchived('lost');
+    rmSync(data, { recursive: true });
+    bucket.ageMs = 88_000;
+    expect(await recover([LOSSY])).toMatchObject({
+      exitCode: 0,
+      err: expect.stringMatching(/Waiting [123] s/),
+    });
+  }));
+
+it('is not held up by a thief who keeps writing', () =>
+  withDeployment(async ({ launch, copy, recover, moveArchive }) => {
+    copy('a', 'stolen');
+    await (
+      await launch('stolen')
+    ).started;
+    const { err } = await recover([LOSSY, '--revoke', '--dry-run']);
+    expect(err).not.toMatch(/Waiting|another machine/);
+    moveArchive('s3://audit/new');
+    expect(await recover([LOSSY, '--revoke'])).toMatchObject({ exitCode: 0 });
+  }));
+
+it.each([0, 1, 3])('resumes after it had set aside %i files, while no node starts', (count) =>
+  withDeployment(async ({ data, launch, serve, copy, kept, recover }) => {
+    await serve((server) => add(server, 'after'));
+    copy('snapshot', 'a');
+    const oldData = join(data, 'old-data-2027-01-04T10-00-00-000Z');
+    await writeState(data, { state: 'recovering', vkey: JSON.parse(filesIn(data)['node.json']!).vkey });
+    mkdirSync(oldData);
+    for (const name of ['db', 'archive.json', 'raft'].slice(0, count))
+      renameSync(join(data, name), join(oldData, name));
+    await expect((await launch()).started).rejects.toThrow('the recovery is incomplete');
+
+    expect(await recover([LOSSY])).toMatchObject({ exitCode: 0 });
+    expect(await findOldData(data)).toEqual([oldData]);
+    expect(
+      ['db', 'raft', 'segments', 'node.json'].filter((name) => !existsSync(join(oldData, name))),
+    ).toEqual([]);
+    expect(await kept('before', 'after')).toEqual(['before', 'after']);
+  }),
+);
+
+it('continues in an empty bucket, from the disk and from a backup', () =>
+  withDeployment(async ({ data, serve, kept, recover, moveArchive }) => {
+    moveArchive('s3://audit/second');
+    expect(await recover([LOSSY])).toMatchObject({ exitCode: 0 });
+    await serve((server) => add(server, 'after'));
+    rmSync(data, { recursive: true });
+    moveArchive('s3://audit/third');
+    expect(await recover([LOSSY, '--from', 's3://audit/second'])).toMatchObject({ exitCode: 0 });
+    expect(await kept('before', 'after')).toEqual(['before', 'after']);
+  }));
