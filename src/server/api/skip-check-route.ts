@@ -10,9 +10,10 @@ import { notWaiting, type ArchiveCheck } from '../runtime/archive/archive-check.
 const PATH = '/archive/skip-check';
 
 /** For the starting server, which knows only the local API keys. */
-export function skipCheckHandler(check: Pick<ArchiveCheck, 'skip'>, access: () => Access) {
+export function skipCheckHandler(check: Pick<ArchiveCheck, 'problem' | 'skip'>, access: () => Access) {
   return ({ method, url, headers }: IncomingMessage): Response | undefined => {
-    if (method !== 'POST' || url !== PATH) return undefined;
+    // A node that has not found an obstacle yet responds with `busy`, and the command retries.
+    if (method !== 'POST' || url !== PATH || !check.problem) return undefined;
     try {
       // The closed log may have keys or tenants, so a node without local keys admits nobody.
       const local = { keys: access().keys, hasKeyFile: true };

@@ -87,6 +87,7 @@ export async function startOneMachine(site: Site, application: Application): Pro
     },
     async outgrow() {
       await site.stop('node1', 'relay', 'feed');
+      write('etc/node.env', read('etc/node.env').replace(/^QED_SOLE_WRITER=.*\n/m, ''));
       const names = ['node1', 'node2', 'node3'];
       const join = `--join-addr @node1-mgmt,@node2-mgmt,@node3-mgmt --api-key ${keyOf('admin')}`;
       for (const name of names) await site.start(name, `${nodeLine(name)} --raft-addr @${name}-raft ${join}`);

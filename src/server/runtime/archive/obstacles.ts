@@ -71,7 +71,7 @@ export function describeObstacle(obstacle: Obstacle, recoverCommand: string): He
 }
 
 const NOT_THE_ARCHIVE = "this is not the log's archive";
-const STAGING = 'A staging log needs a set-up of its own: see deploy/README.md#a-staging-log.';
+const STAGING = 'A staging log needs a set-up of its own: see deploy/README.md#run-a-staging-log.';
 
 /** Each remedy gets the steps of a recovery, which come last so that the command can be copied. */
 const OBSTACLES = {
