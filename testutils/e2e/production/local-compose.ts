@@ -1,6 +1,14 @@
 // A stand-in for `docker compose`, which runs the services of deploy/compose.yaml as supervised
 // local processes. It replaces their paths, ports and host names, and does not isolate them.
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs, parseEnv } from 'node:util';
 import { parse } from 'yaml';
@@ -100,6 +108,7 @@ export class LocalCompose {
     if (verb === 'run') return this.#oneOff(args);
     if (verb === 'logs') return `echo ${shellQuote(this.logs(args[0]!))}`;
     if (verb === 'up') await this.#up(args);
+    else if ([verb, ...args].join(' ') === '--profile * down --volumes') await this.#removeAll();
     else if (verb === 'stop') await this.stop('SIGTERM', args);
     else if (verb === 'restart') {
       await this.stop('SIGTERM', args);
@@ -134,6 +143,12 @@ export class LocalCompose {
     return fetch(this.place(`http://${name}:${PORTS[name]}${path}`))
       .then((response) => response.text().then(() => response.status))
       .catch(() => 0);
+  }
+
+  async #removeAll(): Promise<void> {
+    await this.stop('SIGTERM');
+    this.#containers.clear();
+    rmSync(join(this.#root, 'volumes'), { recursive: true });
   }
 
   async #up(args: string[]): Promise<void> {

@@ -102,6 +102,19 @@ describeMachine('the health URLs', (step) => {
     await expectAllDelivered(machine);
   });
 
+  step('fail while a restarted node waits for its bucket, until it may start without', async (machine) => {
+    const { storage, run, follow } = machine;
+    await run('docker compose stop node');
+    storage.network = 'down';
+    await run('docker compose up --detach');
+    await expectPage(machine, 'node', /archive-unchecked.*#start-without-the-bucket/);
+    expect(await machine.compose.probe('node', '/livez')).toBe(200);
+    await follow('Start without the bucket');
+    await run('docker compose up --detach --wait');
+    storage.network = 'up';
+    await expectAllDelivered(machine);
+  });
+
   step('fail after a backup and an audit of a damaged archive', async (machine) => {
     const { server } = machine.storage;
     const store = openBucket(server.bucket('log', 'example-audit'));

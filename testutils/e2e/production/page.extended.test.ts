@@ -101,11 +101,11 @@ describeInBrowser((browserPath) =>
       await underLoad(machine, async () => {
         await destroyDisk(machine);
         // While the bucket is unreachable, the node signs nothing, however long that lasts.
-        const countAttempts = () => compose.logs('node').split('cannot tell yet').length - 1;
-        await eventually(() => expect(countAttempts()).toBeGreaterThan(0));
+        await expectPage(machine, 'node', /archive-unchecked/);
         compose.simulate('node', { uptimeShiftMs: 3_600_000 });
-        await eventually(() => expect(countAttempts()).toBeGreaterThan(1));
-        await expectPage(machine, 'node', /./);
+        const { dropped } = storage;
+        await eventually(() => expect(storage.dropped).toBeGreaterThan(dropped + 10));
+        await expectPage(machine, 'node', /archive-unchecked/);
         expect((await compose.caddy.send('/snapshots/latest')).status).toBe(503);
         expect(readdirSync(compose.place('/var/lib/qed'))).toEqual([]);
 
@@ -123,7 +123,25 @@ describeInBrowser((browserPath) =>
       await expectHealthy(machine);
     });
 
-    step("recovers a second time, after the loss of the machine with the feed's state", async (machine) => {
+    step('recovers a restored snapshot, which loses no event', async (machine) => {
+      const { root, compose, run, follow } = machine;
+      const copy = (from: string, to: string) =>
+        run(`mkdir -p ${to} && rsync -a --delete ${from}/settings ${from}/volumes ${to}`);
+      await compose.stop('SIGKILL');
+      await copy(root, 'snapshot');
+      await run('docker compose up --detach --wait');
+      await expectAllDelivered(machine);
+      await compose.stop('SIGKILL');
+      await copy('snapshot', root);
+      await run('docker compose up --detach');
+      await expectPage(machine, 'node', /disk-behind.*a snapshot or a copy.*setup recover --deployment/);
+      await follow('A dead disk', 'Take the keys off the machine');
+      await expectAllDelivered(machine);
+      const [oldData] = /\S+old-data-[\w-]+/.exec(await run('docker compose run --rm qed status'))!;
+      rmSync(oldData, { recursive: true });
+    });
+
+    step("recovers once more, after the loss of the machine with the feed's state", async (machine) => {
       const { root, compose, storage, follow } = machine;
       await underLoad(machine, async () => {
         await compose.stop('SIGKILL');
@@ -131,7 +149,7 @@ describeInBrowser((browserPath) =>
         storage.network = 'up';
         await follow('A dead disk', 'Take the keys off the machine');
       });
-      expect(originOf(machine)).toBe('localhost/audit/3');
+      expect(originOf(machine)).toBe('localhost/audit/4');
       await expectAllDelivered(machine);
       await expectVerified(browserPath, machine, await machine.run(CUSTOMER_LINK));
       await expectPlainStatus(machine);

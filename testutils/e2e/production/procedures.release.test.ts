@@ -6,6 +6,7 @@ import {
   destroyDisk,
   expectAllDelivered,
   expectHealthy,
+  expectPage,
   loggedInvoices,
   originOf,
   repeatJobs,
@@ -54,8 +55,8 @@ describeMachine('the other procedures', (step) => {
     await expectHealthy(machine);
     application.database.sql(`DELETE FROM invoices WHERE id > ${backedUp.at(-1)}`);
     await destroyDisk(machine);
-    await compose.stop('SIGKILL', ['node']);
     await replaceBucket(machine);
+    await expectPage(machine, 'node', /#recover-from-the-backup/);
     await run(COPY_KEYS_BACK);
     await follow('Recover from the backup', SAVE_KEYS);
     await expectAllWorks(machine);
@@ -78,8 +79,8 @@ describeMachine('the other procedures', (step) => {
 
   step('move the archive to another location', async (machine) => {
     edit(machine, 'archive.env', 'example-audit/log', 'example-audit/moved');
-    await machine.run('docker compose up --detach --wait');
-    await machine.follow('Replace a lost bucket');
+    await machine.run('docker compose up --detach');
+    await machine.follow('Start without the bucket', 'Replace a lost bucket');
     await expectAllWorks(machine);
   });
 
@@ -102,5 +103,14 @@ describeMachine('the other procedures', (step) => {
     rmSync(compose.place('/var/lib/qed-backup/log'), { recursive: true });
     await expectHealthy(machine);
     await storage.server.send('example-backup', { method: 'GET', key: 'log/manifest' });
+  });
+
+  step('start over', async (machine) => {
+    await machine.follow('Start over');
+    await machine.run(
+      `rm .env\n${commandsUnder('Start the log').replace('example-audit/log', 'example-audit/again')}`,
+    );
+    expect(originOf(machine)).toBe('localhost/audit');
+    await expectHealthy(machine, ['node', 'backup', 'audit']);
   });
 });

@@ -5,6 +5,7 @@ import { type AddressInfo } from 'node:net';
 import { pipeline } from 'node:stream/promises';
 import { text } from 'node:stream/consumers';
 import pg from 'pg';
+import { SILENCE_MS } from '../../../src/server/archive/publish/sole-writer.ts';
 import { type Cleanup } from '../../../src/core/base/cleanup.ts';
 import { seaweedFs, startObjectStore, type S3Server } from '../harness/object-store.ts';
 import { findPostgres, startPostgres, type PostgresServer } from '../harness/postgres-server.ts';
@@ -33,6 +34,8 @@ export interface Storage {
   /** The requests to `url` that a policy has refused. */
   readonly denied: readonly string[];
   network: 'up' | 'down';
+  /** The requests that the network has dropped. */
+  dropped: number;
 }
 
 export async function startStorage(cleanup: Cleanup): Promise<Storage> {
@@ -41,7 +44,10 @@ export async function startStorage(cleanup: Cleanup): Promise<Storage> {
   await server.send('example-audit');
   const denied: string[] = [];
   const url = await serve(cleanup, async (incoming, response) => {
-    if (storage.network === 'down') throw new Error('the network is down');
+    if (storage.network === 'down') {
+      storage.dropped++;
+      throw new Error('the network is down');
+    }
     const { method, url: path, headers } = incoming;
     const sent = request(server.env['AWS_ENDPOINT_URL']!, { method, path, headers, agent: false });
     const [[answer]] = await Promise.all([
@@ -49,9 +55,12 @@ export async function startStorage(cleanup: Cleanup): Promise<Storage> {
       pipeline(incoming, sent),
     ]);
     if (answer.statusCode === 403) denied.push(`${method} ${path} ${headers.authorization?.split('/')[0]}`);
+    // A recovery waits until the manifest of a crashed node is old, as it is once an operator arrives.
+    const modified = Date.parse(answer.headers['last-modified'] ?? '');
+    if (modified) answer.headers['last-modified'] = new Date(modified - SILENCE_MS).toUTCString();
     await pipeline(answer, response.writeHead(answer.statusCode!, answer.headers));
   });
-  const storage: Storage = { url, server, denied, network: 'up' };
+  const storage: Storage = { url, server, denied, network: 'up', dropped: 0 };
   return storage;
 }
 
