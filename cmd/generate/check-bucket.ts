@@ -1,5 +1,6 @@
-// Tries a new deployment's bucket as each of its two users, and creates the log in it. A wrong access
-// key would otherwise show only as a service that does not start, after the folder has been written.
+// Tries a new deployment's bucket as each of its two users, and creates the log in it. A wrong
+// access key would otherwise show only as a service that does not start, after the folder has been
+// written.
 import { randomUUID } from 'node:crypto';
 import { encodeManifest, openManifest, parseManifest } from '../../src/server/archive/manifest.ts';
 import { isArchiveContent, MANIFEST } from '../../src/server/archive/object-names.ts';
@@ -70,7 +71,9 @@ export async function createLog(location: string, { verifier, privateKey }: Sign
   }
 }
 
-/** A log that no node has begun has no history to lose. Its unverified manifest suffices to tell. */
+/**
+ * A log that no node has begun has no history to lose. Its unverified manifest suffices to tell.
+ */
 async function checkVacant(store: ObjectStore, manifest: StoredObject | undefined): Promise<void> {
   let isVacant = !manifest || ifValid(() => isUnused(parseManifest(manifest.bytes))) === true;
   // The new log's node would delete the objects of an archive that has lost its manifest.

@@ -1,6 +1,7 @@
 // qed generate deployment: creates every key, secret and setting for production on one machine.
 // It checks all input and the bucket first, so that a mistake leaves nothing to clean up. It then
-// creates the log in the bucket, which the node never does: it cannot tell a first start from a loss.
+// creates the log in the bucket, which the node never does: it cannot tell a first start from a
+// loss.
 import { chmodSync, existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseEnv } from 'node:util';

@@ -4,6 +4,7 @@ import { type Server } from '../../src/server/api/server.ts';
 import { readManifest } from '../../src/server/archive/read/layout.ts';
 import { openStore } from '../../src/server/archive/store/open-store.ts';
 import { writeState } from '../../src/server/runtime/startup/directory-state.ts';
+import { readIdentity } from '../../src/server/runtime/startup/identity.ts';
 import { findOldData } from '../../src/server/runtime/startup/old-data.ts';
 import { parseTrust } from '../../src/core/verify/trust.ts';
 import { runQed, type RunOptions } from '../../testutils/fixtures/run-client.ts';
@@ -55,7 +56,7 @@ async function deploy(cluster: TestCluster, bucket: TestBucket) {
     kept: (...events: string[]) => serve((server) => events.filter((event) => has(server, event))),
     recover: (flags: string[], options?: RunOptions) =>
       runQed(['recover', '--deployment', folder, ...flags], options),
-    moveArchive(to: string) {
+    moveArchive: (to: string) => {
       location = to;
       appendFileSync(join(folder, 'archive.env'), `QED_ARCHIVE='${to}'\n`);
     },
@@ -166,7 +167,8 @@ it.each(['archive', 'disk'])("leaves two histories to the operator, who continue
       exitCode: 0,
     });
     expect(await kept('before', 'disk', 'archive')).toEqual(['before', choice]);
-    if (choice === 'archive') return expect(await findOldData(data)).toHaveLength(1);
+    expect(await findOldData(data)).toHaveLength(choice === 'archive' ? 1 : 0);
+    if (choice === 'archive') return;
     const store = await openStore(ARCHIVE);
     expect(await readManifest(store, log).finally(() => store.close())).toMatchObject({ size: 2 });
   }),
@@ -196,10 +198,7 @@ it('waits after a crash only until the manifest has been silent for 90 seconds',
     await addUnarchived('lost');
     rmSync(data, { recursive: true });
     bucket.ageMs = 88_000;
-    expect(await recover([LOSSY])).toMatchObject({
-      exitCode: 0,
-      err: expect.stringMatching(/Waiting [123] s/),
-    });
+    expect((await recover([LOSSY])).err).toMatch(/Waiting [123] s.*The log continues/s);
   }));
 
 it('is not held up by a thief who keeps writing', () =>
@@ -219,7 +218,7 @@ it.each([0, 1, 3])('resumes after it had set aside %i files, while no node start
     await serve((server) => add(server, 'after'));
     copy('snapshot', 'a');
     const oldData = join(data, 'old-data-2027-01-04T10-00-00-000Z');
-    await writeState(data, { state: 'recovering', vkey: JSON.parse(filesIn(data)['node.json']!).vkey });
+    await writeState(data, { state: 'recovering', vkey: readIdentity(data)!.vkey });
     mkdirSync(oldData);
     for (const name of ['db', 'archive.json', 'raft'].slice(0, count))
       renameSync(join(data, name), join(oldData, name));

@@ -13,6 +13,7 @@ const RULES = [
       'src/server/consensus/trace/trace-file.ts',
       'src/server/runtime/startup/rebuild.ts',
       'src/server/runtime/startup/data-directory.ts',
+      'src/server/runtime/startup/old-data.ts',
       'src/server/state/hyper-disk/tree-store.ts',
     ],
   },

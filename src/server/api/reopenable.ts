@@ -37,7 +37,8 @@ export function reopenable<Instance extends Closable>(
         isOpen = true;
         return;
       } catch (error) {
-        if (!stop.signal.aborted) onFailure(error);
+        // A sole writer that waits for its archive rejects with the reason of the stop.
+        if (error !== stop.signal.reason) onFailure(error);
         await sleep(backoffMs(attempt, BACKOFF), stop.signal);
       }
     }

@@ -49,7 +49,10 @@ export interface ServerOptions
   /** The listener for other nodes. By default any free port on loopback. */
   readonly raft?: ListenConfig | undefined;
   readonly httpLimits?: Partial<HttpLimits>;
-  /** Makes this the only node that may write `archive`, which it checks before it signs. Needs `logKeyPath`. */
+  /**
+   * Makes this the only node that may write `archive`, which it checks before it signs. Needs
+   * `logKeyPath`.
+   */
   readonly soleWriter?: SoleWriterConfig | undefined;
   /** Logs reads, exports and denied requests. */
   readonly logsAccess?: boolean | undefined;

@@ -23,7 +23,10 @@ export interface Starting {
   readonly handle?: ((request: IncomingMessage) => Response | undefined) | undefined;
 }
 
-/** `/livez` returns 200. Any request that `handle` leaves is rejected with `busy`, and has no effect. */
+/**
+ * `/livez` returns 200. Any request that `handle` leaves is rejected with `busy`, and has no
+ * effect.
+ */
 export function createStartingServer(tls: Tls | undefined, { problem, handle }: Starting = {}): Server {
   const respond = (request: IncomingMessage, response: ServerResponse): void =>
     send(response, handle?.(request) ?? responseTo(request, problem?.()));

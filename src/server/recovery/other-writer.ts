@@ -1,6 +1,6 @@
-// Refuses a recovery while a sole writer runs on another machine, which would go on accepting events
-// that the recovered log lacks. Such a writer replaces its manifest every minute, and marks the last
-// one before it stops. So only after a recent crash does a recovery have to wait.
+// Refuses a recovery while a sole writer runs on another machine, which would go on accepting
+// events that the recovered log lacks. Such a writer replaces its manifest every minute, and marks
+// the last one before it stops. So only after a recent crash does a recovery have to wait.
 import { parseManifest } from '../archive/manifest.ts';
 import { MANIFEST } from '../archive/object-names.ts';
 import { SILENCE_MS } from '../archive/publish/sole-writer.ts';
@@ -11,7 +11,9 @@ import { checkStopped, type NodeData } from '../runtime/startup/rebuild.ts';
 
 const POLL_MS = 2_000;
 
-/** The caller has authenticated the manifest. `onWait` receives the longest time that this may take. */
+/**
+ * The caller has authenticated the manifest. `onWait` receives the longest time that this may take.
+ */
 export async function checkNoOtherWriter(
   archive: ObjectStore,
   data: NodeData,

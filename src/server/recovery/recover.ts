@@ -109,11 +109,13 @@ export interface RecoverOptions
   /** The checkpoints that commands on this machine have verified. Such a copy must match them. */
   readonly storedHeads?: (() => Promise<readonly string[]>) | undefined;
   /**
-   * The node will run as a sole writer, on `path`. So the new key must take over `archive`, and data
-   * that cannot continue it is set aside for a restore.
+   * The node will run as a sole writer, on `path`. So the new key must take over `archive`, and
+   * data that cannot continue it is set aside for a restore.
    */
   readonly isForSoleWriter?: boolean | undefined;
-  /** Called if the recovery must wait, for at most this long, to see whether another machine writes. */
+  /**
+   * Called if the recovery must wait, for at most this long, to see whether another machine writes.
+   */
   readonly onWait?: ((ms: number) => void) | undefined;
   /** The etcd that the node was on. */
   readonly etcd?: EtcdConfig | undefined;

@@ -58,8 +58,8 @@ export interface NodeOptions {
   readonly metrics: Metrics;
   readonly logger: Logger;
   /**
-   * Called, until the node closes, once a disk that failed a write has space again, or a sole writer
-   * has lost its archive.
+   * Called, until the node closes, once a disk that failed a write has space again, or a sole
+   * writer has lost its archive.
    */
   readonly onReopenDue?: (() => void) | undefined;
   /** Called when the log has grown. */

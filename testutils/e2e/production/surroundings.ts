@@ -55,7 +55,8 @@ export async function startStorage(cleanup: Cleanup): Promise<Storage> {
       pipeline(incoming, sent),
     ]);
     if (answer.statusCode === 403) denied.push(`${method} ${path} ${headers.authorization?.split('/')[0]}`);
-    // A recovery waits until the manifest of a crashed node is old, as it is once an operator arrives.
+    // A recovery waits until the manifest of a crashed node is old, as it is once an operator
+    // arrives.
     const modified = Date.parse(answer.headers['last-modified'] ?? '');
     if (modified) answer.headers['last-modified'] = new Date(modified - SILENCE_MS).toUTCString();
     await pipeline(answer, response.writeHead(answer.statusCode!, answer.headers));

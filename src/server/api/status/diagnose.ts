@@ -140,7 +140,9 @@ function lossWarnings({ nodeId, status }: NodeSummary): Finding[] {
   return losses.map((message) => ({ code: 'events-lost', message: `${nodeId}: ${message}`, next }));
 }
 
-/** The operator may keep old data as evidence, while the health URL must still show real problems. */
+/**
+ * The operator may keep old data as evidence, while the health URL must still show real problems.
+ */
 function oldDataWarnings({ status }: NodeSummary): Finding[] {
   const found = status?.warnings.filter(({ code }) => code === OLD_DATA) ?? [];
   return found.map(({ code, message, hint = '' }) => ({ code, message, next: hint }));

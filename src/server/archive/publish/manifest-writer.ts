@@ -289,7 +289,9 @@ export class ManifestWriter {
     yield* this.#confirm(claim);
   }
 
-  /** Saves the nonce before its write, so that a crash just after that does not lock the node out. */
+  /**
+   * Saves the nonce before its write, so that a crash just after that does not lock the node out.
+   */
   *#newMark(base: Manifest, isRunning: boolean): Steps<WriterMark | undefined> {
     const { location, random, isSole } = this.#options;
     if (!isSole) return undefined;
@@ -298,11 +300,14 @@ export class ManifestWriter {
     return { nonce, isRunning };
   }
 
-  /** Always false unless this is a sole writer. Throws if another writer has written since it did. */
+  /**
+   * Always false unless this is a sole writer. Throws if another writer has written since it did.
+   */
   *#isOutdated(found: Manifest): Steps<boolean> {
     if (!this.#options.isSole) return false;
     const author = authorOf(found, yield* perform('readOwnWrites'));
-    // A node adopts an unmarked manifest at its start. Later, one means that a plain node is writing.
+    // A node adopts an unmarked manifest at its start. Later, one means that a plain node is
+    // writing.
     if (author === 'other' || (author === 'unmarked' && this.#hasWritten))
       throw otherWriterError(this.#options.location);
     return author === 'outdated';

@@ -1,10 +1,10 @@
 // The rules of a sole writer: the node of a log on one machine, which has no peers to tell it that
 // its disk is a snapshot or a copy. Its archive tells it instead.
 //
-// Every manifest that it writes has a new nonce, which it first saves on its disk. It continues only
-// a manifest with a saved nonce, and writes one at each start and at least once a minute. Of two
-// machines with the same disk, the first to write thus locks the other out.
-// See "Archive manifest" in docs/reference/spec.md.
+// Every manifest that it writes has a new nonce, which it first saves on its disk. It continues
+// only a manifest with a saved nonce, and writes one at each start and at least once a minute. Of
+// two machines with the same disk, the first to write thus locks the other out. See "Archive
+// manifest" in docs/reference/spec.md.
 import { QedError } from '../../../core/base/errors.ts';
 import { type Manifest } from '../manifest.ts';
 

@@ -46,18 +46,18 @@ function setUp(cluster: TestCluster) {
     launch,
     /** The same bucket, over a connection that can fail by itself. */
     connect: () => memoryObjectStore(store.content),
-    copy(from: string, to: string) {
+    copy: (from: string, to: string) => {
       rmSync(pathOf(to), { recursive: true, force: true });
       // Reading a lock file would release the lock.
       cpSync(pathOf(from), pathOf(to), { recursive: true, filter: (file) => !file.endsWith('LOCK') });
     },
     /** Starts a node, archives an event, and stops it. */
-    async run(name: string, event: string, more: Partial<ServerOptions> = {}) {
+    run: async (name: string, event: string, more: Partial<ServerOptions> = {}) => {
       const node = await launch(name, store, more);
       expect(await add(await node.started, event)).toEqual(ADDED);
       await node.stop();
     },
-    async passMinute() {
+    passMinute: async () => {
       const { sequence } = manifestIn(store)!;
       aheadMs += 61_000;
       await until('the manifest has advanced', () => manifestIn(store)!.sequence > sequence);

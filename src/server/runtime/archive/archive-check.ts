@@ -3,8 +3,9 @@
 //
 // 1. `waitToOpen` reads the manifest. It neither locks nor writes the data directory, so that
 //    qed recover can run beside a node that waits here.
-// 2. `claim` replaces the manifest, after the node has opened and before it serves. If another writer
-//    was first, it compares the two histories, and the server closes the node and returns to step 1.
+// 2. `claim` replaces the manifest, after the node has opened and before it serves. If another
+//    writer was first, it compares the two histories, and the server closes the node and returns to
+//    step 1.
 // 3. `lose` does the same when a running node finds another writer's manifest.
 import { COPY_MARK, isArchiveContent, MANIFEST } from '../../archive/object-names.ts';
 import { archiveFiles } from '../../archive/open-archive.ts';
@@ -50,7 +51,9 @@ export interface ArchiveCheckOptions
 /** The check lasts as long as the process, which may open its node several times. */
 type Phase =
   | { readonly name: 'checking' }
-  /** The operator has vouched for the disk. The node still stops if it later finds another writer. */
+  /**
+   * The operator has vouched for the disk. The node still stops if it later finds another writer.
+   */
   | { readonly name: 'skipped' }
   | { readonly name: 'claimed' }
   /** Only a recovery ends this. */
@@ -264,7 +267,10 @@ async function findManifest(store: ObjectStore, key: Verifier): Promise<Found> {
   }
 }
 
-/** Undefined during a restore or a recovery, and after one that this key has not made: see open-node.ts. */
+/**
+ * Undefined during a restore or a recovery, and after one that this key has not made: see
+ * open-node.ts.
+ */
 async function inspectDisk(path: string, key: Verifier): Promise<Disk | undefined> {
   const state = readState(path);
   if (state && (state.state !== 'recovered' || state.vkey !== formatVkey(key))) return undefined;

@@ -50,7 +50,8 @@ function obstacleIn(manifest: Manifest, { disk, standing, isOtherWriting }: Situ
   // Only this disk has some events, which a message about copies must not make the operator drop.
   if (standing === 'forked' || standing === 'ahead') return standing;
   if (disk.kind === 'log' && standing === undefined)
-    // The claim refuses another writer's manifest, and the open node can then compare the histories.
+    // The claim refuses another writer's manifest, and the open node can then compare the
+    // histories.
     return authorOf(manifest, disk.writes) === 'outdated' ? 'damaged' : undefined;
   if (disk.kind === 'empty' && isUnused(manifest)) return undefined;
   if (isOtherWriting) return 'in-use';

@@ -1,4 +1,5 @@
-// The file in which a sole writer saves the nonces of its manifests (archive/publish/sole-writer.ts).
+// The file in which a sole writer saves the nonces of its manifests
+// (archive/publish/sole-writer.ts).
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';

@@ -18,7 +18,9 @@ export interface PublishLoop {
 }
 
 export interface PublishLoopOptions extends TieringOptions {
-  /** For a sole writer: called once it has found another writer's manifest, and has stopped signing. */
+  /**
+   * For a sole writer: called once it has found another writer's manifest, and has stopped signing.
+   */
   readonly onLost?: (() => Promise<void>) | undefined;
 }
 

@@ -1,6 +1,6 @@
 // Old data: the contents of a data directory that a recovery has replaced with the archive's, such
-// as a restored snapshot. They move to a subfolder, which only the operator deletes, because they may
-// hold events that the archive lacks. Erasures do not reach them, so the node reports them.
+// as a restored snapshot. They move to a subfolder, which only the operator deletes, because they
+// may hold events that the archive lacks. Erasures do not reach them, so the node reports them.
 import { existsSync } from 'node:fs';
 import { readdir, rename } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
@@ -29,7 +29,9 @@ export async function findUnfinishedMove(path: string): Promise<string | undefin
   return (await findOldData(path)).find((folder) => !existsSync(join(folder, IDENTITY)));
 }
 
-/** Empties the directory for a restore, and returns the subfolder. No node starts on it meanwhile. */
+/**
+ * Empties the directory for a restore, and returns the subfolder. No node starts on it meanwhile.
+ */
 export async function moveToOldData(data: NodeData, vkey: string, now: number): Promise<string> {
   const { path } = data;
   await checkStopped(data);
