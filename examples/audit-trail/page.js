@@ -35,7 +35,7 @@ async function showCustomer() {
     actions: ACTIONS,
     title: `${name} activity`,
     accent,
-    // The page's address holds the filter, so a view survives a reload and can be shared.
+    // The page's address holds the filter and the open event, so a view survives a reload and can be shared.
     filter: new URLSearchParams(location.search),
     onFilter: (filter) => history.replaceState(null, '', `?${new URLSearchParams({ customer, ...filter })}`),
     // The filter stays out of the log, because the reader may have typed a name.

@@ -28,9 +28,11 @@ export type ViewerFilter = {
   readonly sort?: string;
   /** `all` for the whole of a large trail. Default without other filters: its latest events. */
   readonly range?: string;
+  /** The version of the open event. It selects no events, so exports ignore it. */
+  readonly event?: string;
 };
 
-export const FILTER_NAMES = ['query', 'since', 'until', 'time', 'sort', 'range'] as const;
+export const FILTER_NAMES = ['query', 'since', 'until', 'time', 'sort', 'range', 'event'] as const;
 
 /** Collects a filter from untrusted values, and drops all that are empty or not text. */
 export function readFilter(valueOf: (name: string) => unknown): ViewerFilter {
@@ -53,15 +55,22 @@ export interface ViewerExport {
   readonly filter: ViewerFilter;
 }
 
+export const APPEARANCE_NAMES = ['title', 'accent', 'background', 'theme'] as const;
+
+/** Values that replace those in the link. Empty text selects the default. */
+export type AppearanceFields = Partial<Record<(typeof APPEARANCE_NAMES)[number], string>>;
+
 export type ViewerMessage =
   | { readonly type: 'qed:filter'; readonly filter: ViewerFilter }
   | ({ readonly type: 'qed:export' } & ViewerExport)
   | { readonly type: 'qed:token-request' }
+  | { readonly type: 'qed:appearance-request' }
   | { readonly type: 'qed:question'; readonly serial: number; readonly question: Question };
 
 /** An answer repeats the `serial` of its question, and has no `captions` if the lookup failed. */
 export type HostMessage =
   | { readonly type: 'qed:token'; readonly token: string }
+  | { readonly type: 'qed:appearance'; readonly appearance: AppearanceFields }
   | { readonly type: 'qed:answer'; readonly serial: number; readonly captions?: readonly Caption[] };
 
 /** Maximum number of identifiers in one question. */

@@ -115,3 +115,25 @@ it.each([
   );
   expect(onError).toHaveBeenCalledTimes(sent ? 0 : 1);
 });
+
+it('sends the current appearance whenever its frame asks, and then each change', async () => {
+  contentWindow.postMessage.mockClear();
+  let viewer: MountedViewer | undefined;
+  const frame = await new Promise<{ src: string }>((append) => {
+    viewer = mountViewer({ ownerDocument, append }, { link: () => LINK, theme: 'light', accent: '#123456' });
+  });
+  expect(frame.src).toBe(`${LINK}&accent=%23123456&theme=light`);
+  viewer!.setAppearance({ theme: 'dark' });
+  const request = { data: { type: 'qed:appearance-request' }, source: contentWindow };
+  for (const origin of ['https://evil.example', 'https://log.example'])
+    ownerDocument.defaultView.dispatchEvent(Object.assign(new Event('message'), request, { origin }));
+  viewer!.setAppearance({ theme: undefined, background: '#101418' });
+  expect(await refusalOf(() => viewer!.setAppearance({ theme: 'blue' as never }))).toContain('bad-request');
+  viewer!.unmount();
+  expect(contentWindow.postMessage.mock.calls).toEqual(
+    [
+      { accent: '#123456', theme: 'dark' },
+      { accent: '#123456', theme: '', background: '#101418' },
+    ].map((appearance) => [{ type: 'qed:appearance', appearance }, 'https://log.example']),
+  );
+});

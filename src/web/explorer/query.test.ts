@@ -1,4 +1,4 @@
-import { formatView, parseView, type View } from './query.ts';
+import { filterOf, formatView, parseView, viewOf, type View } from './query.ts';
 
 const parse = (text: string): View => parseView(new URLSearchParams(text));
 
@@ -28,4 +28,9 @@ it('ignores malformed fields', () => {
 it.each([undefined, null])('distinguishes all tenants from the default one (%s)', (tenant) => {
   const view = parse('');
   expect(parse(formatView({ ...view, query: { ...view.query, tenant } })).query.tenant).toBe(tenant);
+});
+
+it("keeps the open event in a viewer's filter, apart from the query that an export reads", () => {
+  const { query, event } = viewOf({ query: 'a', event: '0' });
+  expect([filterOf(query, event), filterOf(query)]).toEqual([{ query: 'a', event: '0' }, { query: 'a' }]);
 });

@@ -110,9 +110,9 @@ export function parseView(fields: URLSearchParams): View {
   };
 }
 
-/** A query as the viewer reports it to its host. The tenant is not part of a filter. */
-export function filterOf(query: ExplorerQuery): ViewerFilter {
-  const fields = new URLSearchParams(formatView({ query, columns: undefined, utc: true, event: undefined }));
+/** A query and its open event as the viewer reports them to its host, without the tenant. */
+export function filterOf(query: ExplorerQuery, event?: number): ViewerFilter {
+  const fields = new URLSearchParams(formatView({ query, columns: undefined, utc: true, event }));
   return readFilter((name) => (name === 'query' ? (query.typedText ?? query.text) : fields.get(name)));
 }
 

@@ -1,16 +1,17 @@
 // The page behind a viewer link: the audit trail of one tenant or label. It trusts the link's vkey
 // unless the user has entered a key or trust file. It never uses the operator's API key.
 import { useEffect, useLayoutEffect, useMemo, useState } from 'preact/hooks';
+import { fieldsOf } from '../../core/base/json.ts';
 import { sleep } from '../../core/base/sleep.ts';
 import { parseBoundCredential } from '../../core/verify/live/bound-credential.ts';
 import { fetchTransport } from '../../client/transport/transport.ts';
 import { parseViewerLink, type ViewerLink } from '../../client/viewer-token.ts';
-import { readFilter, type ViewerFilter } from '../../client/viewer/messages.ts';
+import { readFilter, type AppearanceFields, type ViewerFilter } from '../../client/viewer/messages.ts';
 import { formatVkey } from '../../core/crypto/vkey.ts';
 import { Trail } from './trail/trail.tsx';
 import { Names } from './names/names.ts';
 import { filterOf, formatView, parseView, viewOf, type View } from '../explorer/query.ts';
-import { parseAppearance, type Appearance } from './appearance.ts';
+import { parseAppearance, readAppearance } from './appearance.ts';
 import { FindingNotes } from '../shared/components.tsx';
 import { parseRoute, useCounter, useQuery } from '../shared/hooks.tsx';
 import { openHostChannel, type HostChannel } from './host-channel.tsx';
@@ -25,7 +26,9 @@ import { NamesContext } from './names/named.tsx';
 /** How long a rejected request waits for a token from the parent page. */
 const RENEWAL_TIMEOUT_MS = 3_000;
 
-type StyledLink = ViewerLink & Appearance & { readonly filter: ViewerFilter };
+const DEFAULT_TITLE = 'Audit trail';
+
+type StyledLink = ViewerLink & { readonly appearance: AppearanceFields; readonly filter: ViewerFilter };
 
 /** Moves a link from the address bar to the state of its history entry, which survives a reload. */
 export function takeViewerLink(): StyledLink | undefined {
@@ -35,8 +38,13 @@ export function takeViewerLink(): StyledLink | undefined {
   const link = parseViewerLink(state);
   if (!link) return undefined;
   const fields = new URLSearchParams(state.slice(1));
-  const filter = readFilter((name) => fields.get(name));
-  return { ...link, vkey: parseLinkKey(link.vkey), ...parseAppearance(state), filter };
+  const valueOf = (name: string) => fields.get(name);
+  return {
+    ...link,
+    vkey: parseLinkKey(link.vkey),
+    appearance: readAppearance(valueOf),
+    filter: readFilter(valueOf),
+  };
 }
 
 /** Requests tokens from the parent page, if there is one. */
@@ -73,6 +81,27 @@ function createRenewal(first: string, host: HostChannel | undefined) {
   return { transport: withToken(fetchTransport(), () => token, renew), listen };
 }
 
+/** Applies the link's appearance, and then the host's changes to it. Returns the title. */
+function useAppearance(inLink: AppearanceFields, host: HostChannel | undefined): string | undefined {
+  const [changes, setChanges] = useState<AppearanceFields>({});
+  const { title, style } = useMemo(() => parseAppearance({ ...inLink, ...changes }), [changes]);
+  useLayoutEffect(() => {
+    document.title = title ?? DEFAULT_TITLE;
+    const root = document.documentElement;
+    for (const [name, value] of Object.entries(style)) root.style.setProperty(name, value);
+    return () => root.removeAttribute('style');
+  }, [style]);
+  useEffect(() => {
+    const stop = new AbortController();
+    host?.listen(({ type, appearance }) => {
+      if (type === 'qed:appearance') setChanges(readAppearance((name) => fieldsOf(appearance)[name]));
+    }, stop.signal);
+    void host?.send({ type: 'qed:appearance-request' });
+    return () => stop.abort();
+  }, []);
+  return title;
+}
+
 export function Viewer({ link }: { readonly link: StyledLink }) {
   const [findings, setFindings] = useState<Findings>({});
   const [attempt, restart] = useCounter();
@@ -103,12 +132,7 @@ export function Viewer({ link }: { readonly link: StyledLink }) {
     const { tenant } = parseBoundCredential(link.token);
     return new Names({ ask: host.ask, tenant, onChange: redraw, sleep });
   }, []);
-  useLayoutEffect(() => {
-    document.title = link.title;
-    const root = document.documentElement;
-    for (const [name, value] of Object.entries(link.style)) root.style.setProperty(name, value);
-    return () => root.removeAttribute('style');
-  }, []);
+  const title = useAppearance(link.appearance, host);
   useEffect(() => {
     const stop = new AbortController();
     if (log) void listen(stop.signal, onToken);
@@ -121,14 +145,15 @@ export function Viewer({ link }: { readonly link: StyledLink }) {
     // A new history entry would lose the token, and take over the Back button of a parent page.
     history.replaceState(history.state, '', `#/?${formatView(next)}`);
     setView(next);
-    const filter = filterOf(next.query);
-    if (JSON.stringify(filter) !== JSON.stringify(filterOf(view.query)))
+    const filter = filterOf(next.query, next.event);
+    if (JSON.stringify(filter) !== JSON.stringify(filterOf(view.query, view.event)))
       void host?.send({ type: 'qed:filter', filter });
   }
   return (
     <NamesContext.Provider value={names}>
-      <header>
-        <h1 class="name">{link.title}</h1>
+      {/* The page around a frame has a heading of its own. */}
+      <header class={host && title === undefined ? 'offscreen' : undefined}>
+        <h1 class="name">{title ?? DEFAULT_TITLE}</h1>
       </header>
       <main id="content" class="full">
         <KeyChange vkey={link.vkey} visits={visits} continuity={continuity} />

@@ -3,7 +3,7 @@ import { type ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { formatVkey } from '../../../core/crypto/vkey.ts';
 import { ErrorNotice, KeepEvidenceLink, Note, saveAs } from '../../shared/components.tsx';
-import { downloadName } from '../../shared/download-name.ts';
+import { downloadName, nameWithPeriod } from '../../shared/download-name.ts';
 import { sentence, formatCount } from '../../shared/format.ts';
 import { useQuery } from '../../shared/hooks.tsx';
 import { gapsOf, widenedPeriod, type ExportFile } from './exports.ts';
@@ -36,7 +36,7 @@ interface ExportMenuProps {
 
 /** Unmounting cancels a running export. */
 export function ExportMenu({ buildCsv, mayWiden = false, isTechnical = false, children }: ExportMenuProps) {
-  const { runJob, query, columns, onExport } = useExplorer();
+  const { runJob, query, columns, utc, onExport } = useExplorer();
   const [request, setRequest] = useState<{ readonly job: (typeof FORMATS)[number][0] }>();
   const [count, setCount] = useState(0);
   const { value: file, error } = useQuery(run, [request], { retries: false });
@@ -51,10 +51,13 @@ export function ExportMenu({ buildCsv, mayWiden = false, isTechnical = false, ch
     setCount(0);
     const onProgress = ({ matches }: Progress): void => setCount(matches);
     const control = { signal, onProgress };
-    const result =
+    const built =
       request.job === 'exportCsv' && buildCsv
         ? await buildCsv(control)
         : await runJob(request.job, { query, columns, mayWiden }, control);
+    const widened = built.isWidened ? widenedPeriod(query) : undefined;
+    const name = nameWithPeriod(built.name, widened ?? query, utc || widened !== undefined);
+    const result = { ...built, name };
     if (!isIncomplete(query, result)) save(result);
     return result;
   }

@@ -48,6 +48,37 @@ export function withoutChanges(fields: readonly Field[], changes: readonly Chang
 export const formatSide = (values: readonly string[]): string =>
   values.length === 0 ? '(none)' : values.map((value) => value || '""').join(', ');
 
+export interface ListEdit {
+  /** The positions in `to` of the new items. */
+  readonly added: readonly number[];
+  /** The positions in `from` of the items that are gone. */
+  readonly removed: readonly number[];
+}
+
+/**
+ * What happened to a list. If nothing was added or removed, it was reordered. Undefined if both
+ * sides say it best: for single values, an empty side, or equal lists.
+ */
+export function listEditOf({ from, to }: Change): ListEdit | undefined {
+  if (from.length === 0 || to.length === 0 || from.length + to.length === 2) return undefined;
+  if (from.length === to.length && from.every((value, i) => value === to[i])) return undefined;
+  return { added: positionsOnlyIn(to, from), removed: positionsOnlyIn(from, to) };
+}
+
+export const isReordered = ({ added, removed }: ListEdit): boolean => added.length + removed.length === 0;
+
+/** A repeated item counts each time. */
+function positionsOnlyIn(list: readonly string[], other: readonly string[]): readonly number[] {
+  const unmatched = new Map<string, number>();
+  for (const value of other) unmatched.set(value, (unmatched.get(value) ?? 0) + 1);
+  return list.flatMap((value, i) => {
+    const count = unmatched.get(value) ?? 0;
+    unmatched.set(value, count - 1);
+    return count > 0 ? [] : i;
+  });
+}
+
+/** A change with both sides in full, for files. */
 export const formatChange = ({ field, from, to }: Change): string =>
   `${field}: ${formatSide(from)} → ${formatSide(to)}`;
 

@@ -3,6 +3,7 @@
 import { useState } from 'preact/hooks';
 import { revealControls } from '../../../client/display/reveal-controls.ts';
 import { formatNumber } from '../../shared/format.ts';
+import { shortId } from './identifiers.ts';
 import { type Meaning } from './name-search.ts';
 import { Named, useNames } from './named.tsx';
 
@@ -50,10 +51,12 @@ function MeaningsOfWords({
       <span>
         Took “<bdi>{revealControls(typed)}</bdi>” to include
       </span>
-      {shown.map(({ value, caption }) => (
+      {shown.map(({ value, caption, isParty }) => (
         <>
           {' '}
-          <Named caption={caption}>{revealControls(value)}</Named>
+          <Named caption={caption} brief={isParty ? shortId(value) : undefined}>
+            {revealControls(value)}
+          </Named>
         </>
       ))}{' '}
       {hidden > 0 && (

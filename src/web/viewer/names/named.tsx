@@ -1,11 +1,11 @@
-// How the host's names look: plain text, always beside the identifier that the log has.
+// How the host's names look: plain text, beside the identifier that the log has.
 import { createContext, type ComponentChildren } from 'preact';
 import { useContext } from 'preact/hooks';
 import { sleep } from '../../../core/base/sleep.ts';
 import { useQuery } from '../../shared/hooks.tsx';
 import { useExplorer } from '../../explorer/context.tsx';
-import { revealControls } from '../../../client/display/reveal-controls.ts';
 import { suggestByName, type Suggestion } from './captions.ts';
+import { shortId } from './identifiers.ts';
 import { hasWords } from './name-search.ts';
 import { type Names } from './names.ts';
 import { type Choice } from '../../explorer/search-bar.tsx';
@@ -22,21 +22,26 @@ interface NamedProps {
   readonly caption: string | undefined;
   /** The name that the event itself gives. */
   readonly fallback?: ComponentChildren;
-  /** The identifier. */
+  /** The identifier, which stands alone if there is no name. */
   readonly children: ComponentChildren;
+  /** What stands beside a name in place of the whole identifier. False for nothing. */
+  readonly brief?: ComponentChildren;
 }
 
-export function Named({ caption, fallback, children }: NamedProps) {
+export function Named({ caption, fallback, children, brief = children }: NamedProps) {
   const name = caption ?? fallback;
   return (
     <span class="named">
-      <bdi class="caption ellipsis" title={caption && `${caption} (from the application, not verified)`}>
+      <bdi
+        class={`caption ellipsis ${name ? '' : 'unnamed'}`}
+        title={caption && `${caption} (from the application, not verified)`}
+      >
         {name || children}
       </bdi>
-      {name && (
+      {name && brief && (
         <>
           {' '}
-          <bdi class="identifier ellipsis">{children}</bdi>
+          <bdi class="identifier ellipsis">{brief}</bdi>
         </>
       )}
     </span>
@@ -71,7 +76,7 @@ function useSuggestions(text: string): readonly Suggestion[] {
 /** The people and actions that the host knows by this name, as choices of the search bar. */
 export function useNamedChoices(typed: string): readonly Choice[] {
   return useSuggestions(typed).map(({ id, caption, query }) => ({
-    label: <Named caption={caption}>{revealControls(id)}</Named>,
+    label: <Named caption={caption}>{shortId(id)}</Named>,
     query,
   }));
 }
@@ -91,7 +96,7 @@ export function SearchByName({
       Did you mean
       {suggestions.map(({ id, caption, query }) => (
         <button key={query} type="button" onClick={() => onSubmit(query)}>
-          <Named caption={caption}>{revealControls(id)}</Named>
+          <Named caption={caption}>{shortId(id)}</Named>
         </button>
       ))}
     </p>

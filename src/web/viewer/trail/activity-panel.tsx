@@ -19,21 +19,39 @@ import { revealControls } from '../../../client/display/reveal-controls.ts';
 import { Payload } from '../../explorer/detail/payload.tsx';
 import { Surrounding } from '../../explorer/detail/surrounding.tsx';
 import { type Field } from '../../../client/display/message.ts';
-import { Marked } from '../../explorer/fields/value.tsx';
+import { hasRange } from '../../explorer/query.ts';
+import { isProgram } from '../names/identifiers.ts';
 import { NamesNote, useNames } from '../names/named.tsx';
 import { isGap } from '../../explorer/results.ts';
-import { ActionName, ActivityLine, ChangeText, Failure, PartyLink, useActivity } from './activity-row.tsx';
+import { ActionName, ActivityLine, Failure, PartyLink, useActivity } from './activity-row.tsx';
 import { labelOf, type Party } from '../../shared/activity/activity.ts';
 import { formatLocal } from '../../shared/time.ts';
+import { ChangeTable } from './change-views.tsx';
+import { ValueLink } from './pivot.tsx';
 
 /** Minimum delay between an event's own time and its recording that the panel points out. */
 const LATE_MS = 60_000;
 
 export function ActivityPanel(props: PanelProps) {
-  const { utc } = useExplorer();
+  const { utc, query } = useExplorer();
   const { event, proof, error } = useProof(props);
+  const isUnknown = error?.code === 'version-unknown';
+  const isFiltered = query.text !== '' || hasRange(query);
+  const isListed = props.rows.some(({ version }) => version === props.version);
   return (
-    <Panel title="Event" error={error}>
+    <Panel
+      title="Event"
+      badge={<EventBadge proof={proof} error={error} />}
+      error={isUnknown ? undefined : error}
+    >
+      {isUnknown && (
+        <Note tone="warn" title="This event was not found">
+          <p>The link may belong to another audit trail.</p>
+        </Note>
+      )}
+      {event && isFiltered && !isListed && (
+        <p class="note outside">This event may be outside the current filter.</p>
+      )}
       {proof && isGap(proof.verdict) && <p class="note warn">{INCOMPLETE}</p>}
       {event && (
         <>
@@ -44,7 +62,6 @@ export function ActivityPanel(props: PanelProps) {
           <Section title="Proof">
             <div class="detail-actions">
               <DownloadProof proof={proof} />
-              <ProofBadge proof={proof} />
             </div>
             <Facts
               facts={{
@@ -63,6 +80,13 @@ export function ActivityPanel(props: PanelProps) {
   );
 }
 
+/** The verdict on this event alone. The list's badge does not cover a linked event. */
+function EventBadge({ proof, error }: Omit<ReturnType<typeof useProof>, 'event'>) {
+  if (proof?.verdict.status === 'verified') return <ProofBadge proof={proof} />;
+  if (proof?.verdict.status === 'partial') return <span class="badge">Partly verified</span>;
+  return <span class="badge">{(proof ?? error) ? 'Not verified' : 'Verifying…'}</span>;
+}
+
 function Description({ event }: { readonly event: Match }) {
   const { utc } = useExplorer();
   const names = useNames();
@@ -74,23 +98,20 @@ function Description({ event }: { readonly event: Match }) {
     const isRenamed = displayName !== undefined && (names?.nameOf(value) ?? displayName) !== displayName;
     return (
       <div>
-        <PartyLink party={party} />
+        <PartyLink party={party} isWhole />
         {isRenamed && <small class="quiet">Recorded as {revealControls(displayName)}</small>}
       </div>
     );
   }
   const facts = {
-    Person: actor && describe(actor),
+    [actor && isProgram(actor) ? 'Actor' : 'Person']: actor && describe(actor),
     'On behalf of': onBehalfOf && describe(onBehalfOf),
-    Action: action && <ActionName action={action} />,
+    Action: action && (
+      <ValueLink field={action}>
+        <ActionName action={action} isWhole />
+      </ValueLink>
+    ),
     Target: targets.length > 0 && targets.slice(0, FIELDS_MAX).map(describe),
-    Changes:
-      changes.length > 0 &&
-      changes.slice(0, FIELDS_MAX).map((change, i) => (
-        <div key={i}>
-          <ChangeText change={change} />
-        </div>
-      )),
     Outcome: isOutcomeUnknown ? 'Unknown' : failure && <Failure failure={failure} isOutcomeUnknown={false} />,
     Time: event.payload && formatLocal(eventTime, 'full', utc),
     Recorded: (!event.payload || time - eventTime > LATE_MS) && formatLocal(time, 'full', utc),
@@ -105,6 +126,7 @@ function Description({ event }: { readonly event: Match }) {
           <p>{whyMissing(event, utc)}</p>
         </Note>
       )}
+      <ChangeTable changes={changes} />
       <Fields title="Origin" fields={origin} />
       <Fields title="Details" fields={details} />
       {[targets, origin, changes, details].some(({ length }) => length > FIELDS_MAX) && (
@@ -135,7 +157,7 @@ function Fields({ title, fields }: { readonly title: string; readonly fields: re
         {fields.slice(0, FIELDS_MAX).map((field) => [
           <dt title={revealControls(field.name)}>{labelOf(field.name)}</dt>,
           <dd class="event">
-            <Marked {...field} />
+            <ValueLink field={field} />
           </dd>,
         ])}
       </dl>

@@ -7,7 +7,6 @@ import { MessageLine } from '../../explorer/fields/message-line.tsx';
 import { messageOf, type Field } from '../../../client/display/message.ts';
 import { Marked } from '../../explorer/fields/value.tsx';
 import { Named, useNames } from '../names/named.tsx';
-import { UNFILTERED } from '../../explorer/query.ts';
 import { OpenButton, type CellsProps } from '../../explorer/table.tsx';
 import {
   activityOf,
@@ -17,12 +16,16 @@ import {
   type Activity,
   type Party,
 } from '../../shared/activity/activity.ts';
-import { formatSide, pathOf, type Change } from '../../shared/activity/changes.ts';
+import { formatNumber } from '../../shared/format.ts';
+import { isProgram, keepsId, shortId } from '../names/identifiers.ts';
+import { ChangeText } from './change-views.tsx';
+import { PivotLink } from './pivot.tsx';
 import { historyOf } from './filters.ts';
 import { formatLocal } from '../../shared/time.ts';
 
 const VALUE_CHARS = 200;
 const DETAILS_MAX = 2;
+const TARGETS_MAX = 2;
 
 /**
  * The activity of a row. An erased or expired event keeps its action, if the host lists that
@@ -35,31 +38,36 @@ export function useActivity(event: Match): Activity {
   return value === undefined ? activity : { ...activity, action: { name: 'action', value } };
 }
 
-function PartyName({ party: { name, value, displayName } }: { readonly party: Party }) {
+interface PartyProps {
+  readonly party: Party;
+  /** True to show the whole identifier beside the name. */
+  readonly isWhole?: boolean;
+}
+
+function PartyName({ party, isWhole = false }: PartyProps) {
+  const { name, value, displayName, type = '' } = party;
+  const { highlight } = useExplorer();
   const hosted = useNames()?.nameOf(value);
-  const id = <Marked name={name} value={value} chars={VALUE_CHARS} />;
   const own = displayName && (
     <Marked name={name.replace(/id$/, 'name')} value={displayName} chars={VALUE_CHARS} />
   );
+  const short = highlight(value, name).length > 0 ? <mark>{shortId(value)}</mark> : shortId(value);
   return (
-    <Named caption={hosted} fallback={own}>
-      {id}
-    </Named>
+    <>
+      {isProgram(party) && <span class="program">{inWords(type)} </span>}
+      <Named caption={hosted} fallback={own} brief={isWhole ? undefined : keepsId(party) && short}>
+        <Marked name={name} value={value} chars={isWhole ? Infinity : VALUE_CHARS} />
+      </Named>
+    </>
   );
 }
 
-/** Leads to the whole history of an actor or target, whatever the filters were. */
-export function PartyLink({ party, tabIndex }: { readonly party: Party; readonly tabIndex?: number }) {
-  const { search } = useExplorer();
-  function showHistory(click: MouseEvent): void {
-    // Otherwise the click would reach the row, which opens its event.
-    click.stopPropagation();
-    search({ ...UNFILTERED, text: historyOf(party) });
-  }
+/** Leads to the whole history of an actor or target. */
+export function PartyLink({ tabIndex, ...props }: PartyProps & { readonly tabIndex?: number }) {
   return (
-    <button type="button" class="party" title="Show history" tabIndex={tabIndex} onClick={showHistory}>
-      <PartyName party={party} />
-    </button>
+    <PivotLink class="party" title="Show history" query={historyOf(props.party)} tabIndex={tabIndex}>
+      <PartyName {...props} />
+    </PivotLink>
   );
 }
 
@@ -72,28 +80,26 @@ function OnBehalfOf({ party }: { readonly party: Party }) {
   );
 }
 
-export function ChangeText({
-  change,
-  chars = Infinity,
+/** The host's title is not verified, so the logged action stays beside it. */
+export function ActionName({
+  action,
+  isWhole = false,
 }: {
-  readonly change: Change;
-  readonly chars?: number;
+  readonly action: Field;
+  readonly isWhole?: boolean;
 }) {
-  const side = (name: 'from' | 'to') => (
-    <Marked name={pathOf(change, name)} value={formatSide(change[name])} chars={chars} />
-  );
-  return (
-    <>
-      <Marked value={change.field} chars={chars} />: {side('from')} → {side('to')}
-    </>
-  );
-}
-
-export function ActionName({ action }: { readonly action: Field }) {
+  const { highlight } = useExplorer();
   const hosted = useNames()?.titles().get(action.value);
   const words = inWords(action.value.slice(0, VALUE_CHARS));
+  const showsLogged = isWhole || hosted !== undefined;
+  const isMatch = !showsLogged && highlight(action.value, action.name).length > 0;
+  const isReworded = words.toLowerCase() !== action.value.toLowerCase();
   return (
-    <Named caption={hosted} fallback={words.toLowerCase() !== action.value.toLowerCase() && words}>
+    <Named
+      caption={hosted}
+      fallback={isReworded && (isMatch ? <mark>{words}</mark> : words)}
+      brief={showsLogged ? undefined : false}
+    >
       <Marked {...action} chars={VALUE_CHARS} />
     </Named>
   );
@@ -126,7 +132,10 @@ export function ActivityCells({ event, tabIndex }: CellsProps) {
     useActivity(event);
   const { version, eventTime, payloadStatus } = event;
   const extra = useMemo(() => {
-    const fields = [...details, ...origin].filter(({ value }) => value !== 'success');
+    const fields = [...details, ...origin].filter(
+      (field) =>
+        highlight(field.value, field.name).length > 0 || (field.value !== 'success' && !isUserAgent(field)),
+    );
     return messageOf(fields, ['targets.name'], highlight).slice(0, Math.max(0, DETAILS_MAX - changes.length));
   }, [event, highlight]);
   const missing = payloadStatus in MISSING && (
@@ -138,7 +147,7 @@ export function ActivityCells({ event, tabIndex }: CellsProps) {
     <>
       <td class="when">
         <OpenButton version={version} time={`${date} ${time}`} tabIndex={tabIndex}>
-          {date} <span class="quiet">{time}</span>
+          <span>{date}</span> <span class="quiet">{time}</span>
         </OpenButton>
       </td>
       <td class="who">
@@ -154,12 +163,18 @@ export function ActivityCells({ event, tabIndex }: CellsProps) {
       {action && (
         <td class="target">
           {actor && missing}
-          {targets[0] && (
-            <div>
-              <PartyLink party={targets[0]} tabIndex={tabIndex} />
-              {targets.length > 1 && <span class="quiet">+{targets.length - 1}</span>}
+          {targets.slice(0, TARGETS_MAX).map((party, i) => (
+            <div key={i}>
+              {i > 0 && ' '}
+              <PartyLink party={party} tabIndex={tabIndex} />
+              {i === TARGETS_MAX - 1 && targets.length > TARGETS_MAX && (
+                <span class="further" title={`${formatNumber(targets.length)} targets in all`}>
+                  {' '}
+                  +{formatNumber(targets.length - TARGETS_MAX)}
+                </span>
+              )}
             </div>
-          )}
+          ))}
         </td>
       )}
       <td class="extra">
@@ -173,7 +188,7 @@ export function ActivityCells({ event, tabIndex }: CellsProps) {
         ))}
         {action &&
           extra.map((field, i) => (
-            <p key={i} class={isUserAgent(field) ? 'user-agent ellipsis' : 'ellipsis'}>
+            <p key={i} class="ellipsis">
               <bdi>{labelOf(field.name)}</bdi>: <Marked {...field} chars={VALUE_CHARS} />
             </p>
           ))}
@@ -193,9 +208,13 @@ export function ActivityLine({ event }: { readonly event: Match }) {
         <Failure failure={failure} isOutcomeUnknown={isOutcomeUnknown} />
       </small>
       <span class="activity-line">
-        {actor ? <PartyName party={actor} /> : <span>{MISSING[event.payloadStatus]}</span>}
+        <span>{actor ? <PartyName party={actor} /> : MISSING[event.payloadStatus]}</span>
         {action ? <ActionName action={action} /> : <Description event={event} />}
-        {targets[0] && <PartyName party={targets[0]} />}
+        <span>
+          {targets.slice(0, TARGETS_MAX).map((party, i) => (
+            <PartyName key={i} party={party} />
+          ))}
+        </span>
       </span>
       {onBehalfOf && <OnBehalfOf party={onBehalfOf} />}
     </>

@@ -13,6 +13,7 @@ import { activityOf, ON_BEHALF_FIELD, outcomeFieldOf, type Party } from '../../s
 import { choicesIn, listChoices, STANDARD_FIELDS, titleOf, type Subject } from './choices.ts';
 import { formatFilters, operandsOf, type Filters } from './filters.ts';
 import { dayOf, describeDays, periodOfDays, presetsAt, type Period } from './periods.ts';
+import { shortId } from '../names/identifiers.ts';
 import { useNames } from '../names/named.tsx';
 
 const DEBOUNCE_MS = 200;
@@ -203,7 +204,9 @@ function ChoiceList({ subject, inRows, chosen, onChoose }: ChoiceListProps) {
         <Item
           key={`${one.name}=${one.value}`}
           title={one.title}
-          note={revealControls(one.value)}
+          note={
+            subject === 'person' && one.title !== one.value ? shortId(one.value) : revealControls(one.value)
+          }
           isChosen={one.value === chosen?.value}
           onClick={() => onChoose(one)}
         />

@@ -27,6 +27,7 @@ export function presetsAt(now: number, utc: boolean): readonly (readonly [title:
   const today = new Date(dayOf(now, utc));
   const date = today.getUTCDate();
   const monday = date - ((today.getUTCDay() + 6) % 7);
+  const monthsIntoQuarter = today.getUTCMonth() % 3;
   const day = (ofMonth: number, months = 0) =>
     dayOf(Date.UTC(today.getUTCFullYear(), today.getUTCMonth() + months, ofMonth), true);
   return [
@@ -37,6 +38,7 @@ export function presetsAt(now: number, utc: boolean): readonly (readonly [title:
     ['Past 30 days', periodOfDays(day(date - 29), day(date), utc)],
     ['Last week', periodOfDays(day(monday - 7), day(monday - 1), utc)],
     ['Last month', periodOfDays(day(1, -1), day(0), utc)],
+    ['Last quarter', periodOfDays(day(1, -monthsIntoQuarter - 3), day(0, -monthsIntoQuarter), utc)],
   ];
 }
 

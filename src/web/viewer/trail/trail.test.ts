@@ -3,7 +3,7 @@ import { encodeUtf8 } from '../../../core/crypto/encoding.ts';
 import { parseQuery } from '../../../core/search/parse.ts';
 import { isUndated } from '../../../client/display/undated.ts';
 import { activityOf, labelOf, OUTCOME_FIELDS, outcomeFieldOf } from '../../shared/activity/activity.ts';
-import { changesOf, formatChange } from '../../shared/activity/changes.ts';
+import { changesOf, formatChange, listEditOf } from '../../shared/activity/changes.ts';
 import { choicesIn, listChoices } from './choices.ts';
 import { formatFilters, historyOf, parseFilters } from './filters.ts';
 import { dayOf, periodOfDays, presetsAt } from './periods.ts';
@@ -93,6 +93,27 @@ it.each([
   ]);
 });
 
+it.each([
+  ['abc', 'abxc', { added: [2], removed: [] }],
+  ['abc', 'cx', { added: [1], removed: [0, 1] }],
+  ['a', 'aa', { added: [1], removed: [] }],
+  ['abc', 'cba', { added: [], removed: [] }],
+  ['abc', 'abc', undefined],
+  ['a', 'b', undefined],
+  ['', 'ab', undefined],
+])('finds what happened between the lists %j and %j', (from, to, edit) => {
+  expect(listEditOf({ field: 'list', from: from.split(''), to: to.split('') })).toEqual(edit);
+});
+
+it.each([
+  ['2026-03-31', '2025-10-01 2025-12-31'],
+  ['2026-04-01', '2026-01-01 2026-03-31'],
+  ['2026-08-31', '2026-04-01 2026-06-30'],
+])('offers the last whole quarter on %s', (today, days) => {
+  const { since, until } = new Map(presetsAt(Date.parse(today), true)).get('Last quarter')!;
+  expect(`${dayOf(since!, true)} ${dayOf(until!, true)}`).toBe(days);
+});
+
 it('keeps as details whatever the changes do not show', () => {
   const changes = { a: { from: 1, to: 2, by: 3 }, 'a.to': 4, b: { from: { x: 5 }, to: 6 }, c: [7] };
   const activity = activityOf(eventOf({ metadata: { changes } }));
@@ -151,6 +172,7 @@ it.each([true, false])('makes periods of whole days (UTC: %s)', (utc) => {
     'Past 30 days 2025-12-06 2026-01-04',
     'Last week 2025-12-22 2025-12-28',
     'Last month 2025-12-01 2025-12-31',
+    'Last quarter 2025-10-01 2025-12-31',
   ]);
   expect(periodOfDays('2026-02-01', '2026-01-04', utc).since).toBe(sunday.since);
 });

@@ -23,12 +23,12 @@ import { VerdictLine } from '../../explorer/verdict-line.tsx';
 import { ActivityPanel } from './activity-panel.tsx';
 import { ACTIVITY_HEAD, ActivityCells } from './activity-row.tsx';
 import { ON_BEHALF_FIELD } from '../../shared/activity/activity.ts';
-import { changesOf } from '../../shared/activity/changes.ts';
 import { checkLinkOf } from './check-link.tsx';
 import { foldExpired } from './expired.ts';
 import { ChoiceMenu, OutcomeMenu, PeriodMenu, TargetFilter, UnindexedRoleNote } from './filter-menus.tsx';
 import { formatFilters, parseFilters } from './filters.ts';
 import { NoRows } from './no-rows.tsx';
+import { BackButton, PivotContext, usePivots } from './pivot.tsx';
 import { TrailExport } from './trail-export.tsx';
 import { useViewerQuery } from './use-viewer-query.tsx';
 
@@ -41,10 +41,7 @@ export function Trail(props: ExplorationProps) {
   // The query that runs also has the identifiers whose names match its words.
   const asked = props.view.query.text;
   const filters = useMemo(() => parseFilters(asked), [asked]);
-  const hasChanges = useMemo(
-    () => results?.rows.some((row) => changesOf(row.text).length > 0),
-    [results?.rows],
-  );
+  const pivots = usePivots(props.view, props.onNavigate);
   // Invalid text stays out of the query, so that a typing error does not reset the menus.
   const [refused, setRefused] = useState<{ readonly query: ExplorerQuery; readonly text: string }>();
   const text = refused?.query === query ? refused.text : filters.text;
@@ -59,54 +56,57 @@ export function Trail(props: ExplorationProps) {
   const isAsTyped = text !== '' && query.text === asked;
   return (
     <ExplorationProvider {...exploration} state={{ ...state, highlight }}>
-      <div class="explorer trail" data-changes={hasChanges || undefined}>
-        <div class="query">
-          <SearchBar text={text} useChoices={useNamedChoices} problem={problem} onSubmit={submit} />
-          <ChoiceMenu subject="person" filters={filters} rows={results?.rows} />
-          <ChoiceMenu subject="action" filters={filters} rows={results?.rows} />
-          <OutcomeMenu filters={filters} rows={results?.rows} />
-          <PeriodMenu />
-          <TargetFilter filters={filters} rows={results?.rows} />
-          {(query.text !== '' || hasRange(query)) && (
-            <button type="button" class="link" onClick={() => search(UNFILTERED)}>
-              Clear
-            </button>
+      <PivotContext.Provider value={pivots.pivot}>
+        <div class="explorer trail">
+          <div class="query" tabIndex={-1}>
+            <BackButton {...pivots} />
+            <SearchBar text={text} useChoices={useNamedChoices} problem={problem} onSubmit={submit} />
+            <ChoiceMenu subject="person" filters={filters} rows={results?.rows} />
+            <ChoiceMenu subject="action" filters={filters} rows={results?.rows} />
+            <OutcomeMenu filters={filters} rows={results?.rows} />
+            <PeriodMenu />
+            <TargetFilter filters={filters} rows={results?.rows} />
+            {(query.text !== '' || hasRange(query)) && (
+              <button type="button" class="link" onClick={() => search(UNFILTERED)}>
+                Clear
+              </button>
+            )}
+          </div>
+          {error?.code === 'forbidden' ? (
+            props.renderDenied(error)
+          ) : problem && !failure ? (
+            <InvalidQuery text={text} problem={problem} onSubmit={submit} />
+          ) : (
+            <>
+              {/* A choice from a menu, or a name that was found, is not a near miss. */}
+              <VerdictLine
+                {...exploration}
+                notes={notes.filter((note) => (isAsTyped && !isUnusedRole(note)) || note.time)}
+                about={
+                  <>
+                    {meanings?.length === 0 && <NoMeanings />}
+                    <AboutVerdict isFirstVisit={exploration.isFirstVisit} />
+                  </>
+                }
+                checkLink={checkLinkOf(exploration)}
+              >
+                <Actions {...exploration}>{canExport(exploration) && <TrailExport />}</Actions>
+              </VerdictLine>
+              {results && <UnindexedRoleNote filters={filters} />}
+              {results && meanings && <Meanings key={query.text} meanings={meanings} />}
+              {/* An empty result could be read as proof that a person has done nothing. */}
+              {results?.rows.length === 0 && meanings?.length === 0 && <NoMeanings />}
+              {results && isAsTyped && <SearchByName text={text} onSubmit={submit} />}
+              <ResultsArea {...exploration} NoRows={NoRows}>
+                {results?.rows[0] && <ActivityTable key={query} results={results} onEdge={onEdge} />}
+                {results && event !== undefined && (
+                  <ActivityPanel key={event} version={event} rows={results.rows} />
+                )}
+              </ResultsArea>
+            </>
           )}
         </div>
-        {error?.code === 'forbidden' ? (
-          props.renderDenied(error)
-        ) : problem && !failure ? (
-          <InvalidQuery text={text} problem={problem} onSubmit={submit} />
-        ) : (
-          <>
-            {/* A choice from a menu, or a name that was found, is not a near miss. */}
-            <VerdictLine
-              {...exploration}
-              notes={notes.filter((note) => (isAsTyped && !isUnusedRole(note)) || note.time)}
-              about={
-                <>
-                  {meanings?.length === 0 && <NoMeanings />}
-                  <AboutVerdict isFirstVisit={exploration.isFirstVisit} />
-                </>
-              }
-              checkLink={checkLinkOf(exploration)}
-            >
-              <Actions {...exploration}>{canExport(exploration) && <TrailExport />}</Actions>
-            </VerdictLine>
-            {results && <UnindexedRoleNote filters={filters} />}
-            {results && meanings && <Meanings key={query.text} meanings={meanings} />}
-            {/* An empty result could be read as proof that a person has done nothing. */}
-            {results?.rows.length === 0 && meanings?.length === 0 && <NoMeanings />}
-            {results && isAsTyped && <SearchByName text={text} onSubmit={submit} />}
-            <ResultsArea {...exploration} NoRows={NoRows}>
-              {results?.rows[0] && <ActivityTable key={query} results={results} onEdge={onEdge} />}
-              {results && event !== undefined && (
-                <ActivityPanel key={event} version={event} rows={results.rows} />
-              )}
-            </ResultsArea>
-          </>
-        )}
-      </div>
+      </PivotContext.Provider>
     </ExplorationProvider>
   );
 }
