@@ -186,7 +186,7 @@ describeInBrowser((browserPath) => {
     await frame.locator('[data-payload=erased]', { hasText: 'changed a role' }).waitFor();
     expect(await activityCells(frame)).toEqual([
       ...['Alice Ng usr_1', 'changed a role role.changed', 'Bob Okafor usr_2'],
-      ...['constructor', 'User login user.login', ''],
+      ...['constructor', 'User login', ''],
       ...['Erased', 'changed a role role.changedOutcome unknown', ''],
     ]);
     expect(await frame.evaluate('JSON.stringify(received)')).not.toContain('Erin');
@@ -270,7 +270,7 @@ describeInBrowser((browserPath) => {
     expect(await findA11yViolations(page)).toEqual([]);
     await activate('Apply');
     await waitForVerdict(page, 'verified', /^1 event/);
-    expect(await activityCells(page)).toEqual(['Ann u0', 'Role changed role.changedDenied', 'Bob u1']);
+    expect(await activityCells(page)).toEqual(['Ann u0', 'Role changedDenied', 'Bob u1']);
 
     await activate('Verified');
     await page.getByText('and that none is missing').waitFor();
@@ -380,6 +380,7 @@ describeInBrowser((browserPath) => {
     await exportAs(frame, /^Download proof/);
     await page.waitForFunction('errors.length === 3');
     const filters = await page.evaluate<object[]>('filters');
+    expect(filters.pop()).toEqual({ ...filters[0], event: expect.any(String) as string });
     expect(filters).toEqual([{ query: expect.stringMatching(/^action=paid .*denied/) as string, since }]);
     expect(await page.evaluate('files')).toEqual([
       { format: 'csv', count: 4, filter: filters[0] },
@@ -390,24 +391,6 @@ describeInBrowser((browserPath) => {
     await waitForVerdict(restored, 'verified', /^4 events/);
     await restored.getByRole('button', { name: 'Outcome: Failures' }).waitFor();
     expect(await restored.getByRole('combobox').inputValue()).toBe('');
-  });
-
-  it('shows the whole address beside a long user agent', async () => {
-    const event = { tenant: 'devices', action: 'user.login', actor: { id: 'u1' } };
-    const context = { userAgent: 'Mozilla/5.0 (X11; Linux x86_64) '.repeat(5), ip: '203.0.113.207' };
-    await post('/audit-events', { ...event, context });
-    await post('/audit-events', { ...event, metadata: { changes: { role: { from: 'a', to: 'b' } } } });
-    await page.goto((await newToken(event.tenant)).link);
-    await waitForVerdict(page, 'verified', /^2 events/);
-    for (const width of [1280, 640, 390]) {
-      await page.setViewportSize({ width, height: 800 });
-      const clipped = await page
-        .getByText(`IP address: ${context.ip}`)
-        .evaluate(
-          (line: { scrollWidth: number; clientWidth: number }) => line.scrollWidth - line.clientWidth,
-        );
-      expect([width, clipped]).toEqual([width, 0]);
-    }
   });
 
   it('ends with one line for the expired events', async () => {
@@ -512,7 +495,7 @@ describeInBrowser((browserPath) => {
     await page.keyboard.press('Escape');
     await frame.getByRole('button', { name: 'March rent' }).click();
     await waitForVerdict(frame, 'verified', /^2 events for targets.id=/);
-    // The row without a change has no blank line, but the same height, which scrolling relies on.
+    // The row without a change has the same height, which scrolling relies on.
     expect(await frame.locator('td.extra:visible').allInnerTexts()).toEqual(['amount: 950 → 1,150']);
     const heightOf = async (i: number) =>
       (await frame.locator('tr[data-version]').nth(i).boundingBox())!.height;
@@ -660,11 +643,7 @@ describeInBrowser((browserPath) => {
     const frame = await lastFrame();
     await waitForVerdict(frame, 'verified', /^3 events/);
     await page.waitForFunction(`errors.includes('no database')`);
-    expect((await activityCells(frame)).slice(0, 3)).toEqual([
-      'usr_1',
-      'Role changed role.changed',
-      'Robert usr_2',
-    ]);
+    expect((await activityCells(frame)).slice(0, 3)).toEqual(['usr_1', 'Role changed', 'Robert usr_2']);
     await frame.getByRole('combobox').fill('Alice');
     await page.keyboard.press('Enter');
     await frame

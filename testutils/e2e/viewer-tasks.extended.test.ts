@@ -95,9 +95,9 @@ describeInBrowser((browserPath) => {
       const person = [LONGEST.name, `…${LONGEST.id.slice(-6)}`];
       const removal = await textsOf(versions.removal);
       expect(removal.filter((text) => person.includes(text))).toEqual([...person, ...person]);
-      expect(removal).toEqual(expect.arrayContaining(['Team remove member', 'Denied', 'Finance', '1', IP]));
+      expect(removal).toEqual(expect.arrayContaining(['Team remove member', 'Denied', 'Finance', '1']));
       expect(await textsOf(versions.delegated)).toEqual(
-        expect.arrayContaining(['Agent', ASSISTANT.name, ...person]),
+        expect.arrayContaining(['Agent', ASSISTANT.name, ...person, IP]),
       );
       expect(await textsOf(versions.list)).toContain('0.0.0.0/0');
       expect(await textsOf(versions.reorder)).toContain('reordered');
@@ -179,6 +179,8 @@ describeInBrowser((browserPath) => {
   it('turns red if the proof of a linked event fails', async () => {
     const { version } = trail.events[0]!;
     await editEvents(page, (row) => [row.version === version ? { ...row, event: 'e30=' } : row]);
+    // The list does not reach back to the forged event.
+    await open();
     const frame = await trail.mount(page, `filter: { event: '${version}' }`);
     await frame.getByRole('heading', { name: 'Do not trust this result' }).waitFor();
     expect(await frame.locator('.detail, tr[data-version]').count()).toBe(0);
