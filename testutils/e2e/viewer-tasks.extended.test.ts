@@ -194,7 +194,7 @@ describeInBrowser((browserPath) => {
     );
     const row = rowOf(frame, versions.removal - 65);
     const top = await topOf(row);
-    // This is the row's padding, so no control of the row takes the focus.
+    // The click hits the row's padding, so no control of the row takes the focus.
     await row.click({ position: { x: 5, y: 5 } });
     await frame.locator('#detail-title:focus').waitFor();
     await painted(frame);

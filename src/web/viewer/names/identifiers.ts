@@ -23,7 +23,7 @@ export function shortId(id: string): string {
 /** True for an agent, a service or another program, by the type that its event states. */
 export const isProgram = ({ type = '' }: Party): boolean => PROGRAM_TYPE.test(type);
 
-/** True if a row shows the party's `shortId` beside its name. A target of no type may be a person. */
+/** True if a row shows `shortId` beside the name. A target without a type may be a person. */
 export function keepsId(party: Party): boolean {
   const { name, value, type } = party;
   if (value.length <= WHOLE_CHARS_MAX) return true;
