@@ -1,7 +1,13 @@
 # qed in production, on one machine. docs/guides/production.md has the commands, and /etc/qed the
 # keys and settings. An optional file .env, beside this one, can set:
-#   COMPOSE_PROFILES=relay,feed    the optional services to run
-#   PRIVATE_IP=10.0.0.5            where the application reaches the node; the default is 127.0.0.1
+#   COMPOSE_PROFILES=relay,feed         the optional services to run
+#   PRIVATE_IP=10.0.0.5                 where the application reaches the node; the default is 127.0.0.1
+#   PUBLIC_IP=203.0.113.7               where the proxy listens; the default is all addresses
+#   PUBLIC_PORT, NODE_PORT, FEED_PORT   instead of 443, 8800 and 18500; the first must match --domain
+#   COMPOSE_PROJECT_NAME=qed-staging    another log on this machine
+#
+# The project's name also selects its folders, its volumes and its image, so two logs share none.
+# It needs Compose 2.24 or later.
 name: qed
 
 x-service: &service
@@ -18,15 +24,18 @@ x-service: &service
 x-qed: &qed
   <<: *service
   # The services node and setup build it. In a public registry, this name is someone else's.
-  image: qed
+  image: ${COMPOSE_PROJECT_NAME}
   pull_policy: never
 
 x-build: &build { context: .., dockerfile: deploy/Dockerfile }
 
 # The whole subfolder is mounted, so that a service sees a trust file that a recovery has replaced.
-x-trust: &trust /etc/qed/trust:/etc/qed/trust:ro
+x-trust: &trust /etc/${COMPOSE_PROJECT_NAME}/trust:/etc/qed/trust:ro
 
-x-archive: &archive { path: /etc/qed/archive.env, required: false }
+# The working directory of commands, for the files that they read and save. /root keeps it private.
+x-files: &files /root/${COMPOSE_PROJECT_NAME}-files:/files
+
+x-archive: &archive { path: '/etc/${COMPOSE_PROJECT_NAME}/archive.env', required: false }
 
 # A shell passes the archive to the jobs as an argument.
 x-shell: &shell [tini, -s, --, sh, -c]
@@ -47,19 +56,19 @@ services:
     command: >-
       start --http-addr :8800 --gossip-addr off
       --private-key /etc/qed/node/log_key.pem --api-keys-file /etc/qed/node/api_keys
-    env_file: [*archive, { path: /etc/qed/node.env, required: false }]
+    env_file: [*archive, { path: '/etc/${COMPOSE_PROJECT_NAME}/node.env', required: false }]
     environment:
       # The node never begins a log, and signs only once its archive shows that no copy has written it.
       QED_SOLE_WRITER: 'true'
       QED_RECOVER_COMMAND: docker compose run --rm setup recover --deployment /etc/qed --accept-data-loss
-    ports: ['${PRIVATE_IP:-127.0.0.1}:8800:8800']
-    volumes: ['node:/var/lib/qed', '/etc/qed/node:/etc/qed/node:ro', 'node-tmp:/tmp']
+    ports: ['${PRIVATE_IP:-127.0.0.1}:${NODE_PORT:-8800}:8800']
+    volumes: ['node:/var/lib/qed', '/etc/${COMPOSE_PROJECT_NAME}/node:/etc/qed/node:ro', 'node-tmp:/tmp']
 
   proxy:
     <<: *service
     image: caddy:2.10
     cap_add: [NET_BIND_SERVICE]
-    env_file: [{ path: /etc/qed/proxy.env, required: false }]
+    env_file: [{ path: '/etc/${COMPOSE_PROJECT_NAME}/proxy.env', required: false }]
     environment:
       NODE_ADDR: node:8800
       RELAY_ADDR: relay:18400
@@ -71,7 +80,7 @@ services:
     # A flood of requests can restart the proxy, but cannot take the node's memory.
     mem_limit: 512m
     memswap_limit: 512m
-    ports: ['443:443']
+    ports: ['${PUBLIC_IP:+${PUBLIC_IP}:}${PUBLIC_PORT:-443}:${PUBLIC_PORT:-443}']
     volumes: ['./Caddyfile:/etc/caddy/Caddyfile:ro', 'proxy:/data']
     tmpfs: [/config]
 
@@ -82,7 +91,7 @@ services:
       - >-
         exec qed archive copy --from "$${QED_ARCHIVE:?run generate deployment first}"
         --every 1d --state-dir /var/lib/qed-backup/state --metrics-addr :18600
-    env_file: [*archive, { path: /etc/qed/backup.env, required: false }]
+    env_file: [*archive, { path: '/etc/${COMPOSE_PROJECT_NAME}/backup.env', required: false }]
     environment: { QED_TRUST: /etc/qed/trust/trust.txt, XDG_CONFIG_HOME: /var/lib/qed-backup }
     volumes: ['backup:/var/lib/qed-backup', *trust, 'backup-tmp:/tmp']
 
@@ -93,7 +102,7 @@ services:
       - >-
         exec qed audit "$${QED_ARCHIVE:?run generate deployment first}"
         --every 7d --state-dir /data/state --metrics-addr :18700
-    env_file: [*archive, { path: /etc/qed/audit.env, required: false }]
+    env_file: [*archive, { path: '/etc/${COMPOSE_PROJECT_NAME}/audit.env', required: false }]
     environment: { QED_TRUST: /etc/qed/trust/trust.txt, XDG_CONFIG_HOME: /data }
     volumes: ['audit:/data', *trust, 'audit-tmp:/tmp']
 
@@ -102,7 +111,7 @@ services:
     profiles: [relay]
     command: relay --no-discover --metrics-addr :18400
     healthcheck: *probe
-    env_file: [{ path: /etc/qed/relay.env, required: false }]
+    env_file: [{ path: '/etc/${COMPOSE_PROJECT_NAME}/relay.env', required: false }]
     environment: *client
     volumes: [*trust]
 
@@ -111,9 +120,9 @@ services:
     profiles: [feed]
     command: feed --no-discover --state-dir /data --metrics-addr :18500
     healthcheck: *probe
-    env_file: [{ path: /etc/qed/feed.env, required: false }]
+    env_file: [{ path: '/etc/${COMPOSE_PROJECT_NAME}/feed.env', required: false }]
     environment: *client
-    ports: ['${PRIVATE_IP:-127.0.0.1}:18500:18500']
+    ports: ['${PRIVATE_IP:-127.0.0.1}:${FEED_PORT:-18500}:18500']
     volumes: ['feed:/data', *trust]
 
   # The administrator's commands, as in: docker compose run --rm qed status
@@ -125,19 +134,23 @@ services:
     # With service:node, a command could recreate the node, such as after an edit of node.env.
     network_mode: container:${COMPOSE_PROJECT_NAME}-node-1
     dns_opt: []
-    env_file: [{ path: /etc/qed/admin.env, required: false }]
-    environment: { XDG_CONFIG_HOME: /data }
-    working_dir: /data
+    env_file: [{ path: '/etc/${COMPOSE_PROJECT_NAME}/admin.env', required: false }]
+    # The files belong to the operator, who is root. The container still has no capabilities.
+    user: root
+    # Evidence of tampering is saved there too.
+    environment: { XDG_CONFIG_HOME: /files/.config }
+    working_dir: /files
     command: status
-    volumes: ['admin:/data', *trust, /tmp]
+    volumes: [*files, *trust, /tmp]
 
   # The two commands that write /etc/qed: generate and recover. No running service sees that folder.
   setup:
-    image: qed
+    image: ${COMPOSE_PROJECT_NAME}
     pull_policy: never
     build: *build
     profiles: [commands]
     user: root
+    working_dir: /files
     command: generate deployment --help
     # These come from your shell, if they are set there.
     environment:
@@ -151,8 +164,9 @@ services:
       - READER_ACCESS_KEY_ID
       - READER_SECRET_ACCESS_KEY
       - QED_KEY_PASSPHRASE
-    volumes: ['/etc/qed:/etc/qed', 'node:/var/lib/qed', 'backup:/var/lib/qed-backup:ro']
+    volumes:
+      ['/etc/${COMPOSE_PROJECT_NAME}:/etc/qed', *files, 'node:/var/lib/qed', 'backup:/var/lib/qed-backup:ro']
 
 # A killed service leaves copies of events in /tmp, which its next run deletes. An anonymous volume
 # could be orphaned first, and no erasure would reach them.
-volumes: { node, node-tmp, proxy, backup, backup-tmp, audit, audit-tmp, feed, admin }
+volumes: { node, node-tmp, proxy, backup, backup-tmp, audit, audit-tmp, feed }

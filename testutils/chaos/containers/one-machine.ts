@@ -1,11 +1,11 @@
 // `npm run chaos one-machine`: runs the commands of docs/guides/production.md, with Docker Compose
-// against Podman. Private namespaces give deploy/compose.yaml its own ports, /etc and volumes. They
-// have no network, so the image is built beforehand, and `--build` is omitted. Needs root.
+// against Podman. Private namespaces give deploy/compose.yaml its own ports, folders and volumes.
+// They have no network, so the images come first, and nothing is built or pulled. Needs root and rsync.
 //
 //   --image NAME  an image of this checkout that Podman already has
 import assert from 'node:assert/strict';
 import { spawn, spawnSync } from 'node:child_process';
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { connect, createServer as createTcpServer } from 'node:net';
 import { join } from 'node:path';
@@ -36,17 +36,21 @@ const DOMAIN = 'audit.localhost';
 const MONITORED = ['node', 'backup', 'audit', 'relay', 'feed'];
 const CADDY = /image: (caddy:\S+)/.exec(readFileSync(join(DEPLOY, 'compose.yaml'), 'utf8'))![1]!;
 const PAGE = 'docs/guides/production.md';
+const README = 'deploy/README.md';
 const SOCKET = '/run/podman.sock';
 const SHELL_FUNCTIONS = `exec < /dev/null
-  docker() { shift; timeout 300 docker-compose "$@"; }
+  docker() { shift; [ "$1" = pull ] || timeout 300 docker-compose "$@"; }
   ssh() { shift; "$@"; }
-  rsync() { cp -rT "\${@: -2}"; }`;
+  git() { mkdir -p "$3/deploy"; cp compose.yaml Caddyfile "$3/deploy"; }
+  qed() { '${process.execPath}' '${join(ROOT, 'dist/bin/qed')}' "$@"; }`;
 /** Podman schedules health checks only under systemd, and `up --wait` needs them. */
 const RUN_HEALTH_CHECKS = `while sleep 2; do
   podman ps --quiet --filter health=starting --filter health=unhealthy | xargs -rn1 podman healthcheck run
 done`;
 /** Podman's bridge changes its MAC address as containers come and go, which stalls connections. */
-const PIN_BRIDGE = 'ip monitor address | while read; do ip link set podman1 address 02:00:00:00:00:01; done';
+const PIN_BRIDGE = `ip monitor address | while read; do
+  for n in 1 2; do ip link set podman$n address 02:00:00:00:00:0$n; done
+done`;
 
 const { values } = parseArgs({ options: { image: { type: 'string' } } });
 if (process.ppid !== 1 || process.pid !== 2) process.exit(await withTempDir(runIsolated));
@@ -70,13 +74,17 @@ try {
   application.listen(3000, OUTSIDE);
   await check('Start the log');
   await checkIsolation();
+  await checkFiles();
+  await checkStaging();
   await follow(PAGE, 'Take the keys off the machine');
 
   await follow(PAGE, 'Upgrade');
   await check('Upgrade');
 
   const advice = await destroyDisk();
-  await run(`rsync qed-keys/ /etc/qed/; ${advice}; docker compose up --detach --wait --force-recreate`);
+  await run(
+    `rsync -a --no-owner --no-group qed-keys/ /etc/qed/; ${advice}; docker compose up --detach --wait --force-recreate`,
+  );
   await check('An empty volume');
   await follow(PAGE, 'Take the keys off the machine');
 
@@ -84,8 +92,12 @@ try {
   await follow(PAGE, 'A dead disk');
   await check('A new machine');
 
-  await follow('deploy/README.md', 'Change the signing key');
+  await follow(README, 'Change the signing key');
   await check('Change the signing key');
+  await follow(PAGE, 'Take the keys off the machine');
+
+  await recoverPulledSnapshot();
+  await check('Recover from a pulled snapshot');
 } catch (error) {
   console.error(error, await run('docker compose logs --tail 15 2>&1'));
   process.exitCode = 1;
@@ -118,13 +130,16 @@ async function runIsolated(home: string): Promise<number> {
 
 async function bootMachine(home: string): Promise<void> {
   process.chdir(home);
-  await run(`mount -t tmpfs tmpfs /run; mount -t tmpfs tmpfs /dev/shm; mkdir /run/upper /run/work storage
-    mount -t overlay -o lowerdir=/etc,upperdir=/run/upper,workdir=/run/work overlay /etc
-    rm -rf /etc/qed
+  await run(`mount -t tmpfs tmpfs /run; mount -t tmpfs tmpfs /dev/shm; mkdir storage
+    for top in /etc /opt /root; do
+      mkdir -p /run/{upper,work}$top
+      mount -t overlay -o lowerdir=$top,upperdir=/run/upper$top,workdir=/run/work$top overlay $top
+    done
+    rm -rf /etc/qed{,-staging} /opt/qed-staging /root/qed{,-staging}-files
     mount --bind storage /var/lib/containers
     ip link set lo up; ip address add ${OUTSIDE} dev lo
     podman load --input images.tar
-    podman tag $qed docker.io/library/qed; podman tag $caddy docker.io/library/${CADDY}
+    podman tag $qed docker.io/library/qed{,-staging}; podman tag $caddy docker.io/library/${CADDY}
     cp '${DEPLOY}'/{compose.yaml,Caddyfile} .`);
   spawn('podman', ['system', 'service', '--time=0', `unix://${SOCKET}`], { stdio: 'ignore' });
   for (const loop of [RUN_HEALTH_CHECKS, PIN_BRIDGE]) spawn('bash', ['-c', loop], { stdio: 'ignore' });
@@ -162,6 +177,7 @@ function follow(page: string, title: string): Promise<string> {
       .replaceAll('eu-west-1', REGION)
       .replaceAll('KEY_ID=…', `KEY_ID=${KEYS.accessKey}`)
       .replaceAll('ACCESS_KEY=…', `ACCESS_KEY=${KEYS.secretKey}`)
+      .replaceAll('"$snapshot/"', 'backup/snapshot-*/')
       .replaceAll('root@audit.example.org:', '')
       .replaceAll('audit.example.org', DOMAIN)
       .replaceAll('https://app.example.org/', `http://${OUTSIDE}:3000/`),
@@ -179,17 +195,20 @@ async function check(title: string): Promise<void> {
     );
     return true;
   });
-  for (const service of MONITORED)
-    await eventually(`the health URL of ${service} succeeds`, async () => {
-      await run(
-        `. /etc/qed/proxy.env; curl -sSk --fail-with-body https://$DOMAIN/health/$HEALTH_SECRET/${service}`,
-      );
-      return true;
-    });
+  for (const service of MONITORED) await expectHealthy('/etc/qed', service);
   const node = await run('docker compose ps --quiet node');
   await run(`echo EDIT=${recorded} >> /etc/qed/node.env; docker compose run --rm qed status`);
   assert.equal(await run('docker compose ps --quiet node'), node, 'a command has recreated the node');
   console.log(`${process.uptime().toFixed(0).padStart(5)} s  ${title}: healthy, and no event is lost`);
+}
+
+async function expectHealthy(folder: string, service: string): Promise<void> {
+  await eventually(`the health URL of ${service} in ${folder} succeeds`, async () => {
+    await run(
+      `. ${folder}/proxy.env; curl -sSk --fail-with-body https://$DOMAIN/health/$HEALTH_SECRET/${service}`,
+    );
+    return true;
+  });
 }
 
 async function checkIsolation(): Promise<void> {
@@ -214,6 +233,46 @@ async function checkIsolation(): Promise<void> {
     const own = new RegExp(`^(qed_${service}(-tmp)?|/etc/qed/(trust|${service})|.*/Caddyfile|[\\da-f]{64})$`);
     for (const mount of mounts.split(' ')) assert.match(mount, own);
   }
+}
+
+/** What a command saves must belong to the operator, and what the operator puts there must be read. */
+async function checkFiles(): Promise<void> {
+  const file = '/root/qed-files/trail.ndjson';
+  await run('docker compose run --rm qed search --tenant acme --save trail.ndjson');
+  assert.equal(statSync(file).uid, 0);
+  const verdict = await run(`install -m 600 ${file} ${file}.copy
+    docker compose run --rm qed verify trail.ndjson.copy 2>&1; rm ${file}*`);
+  assert.match(verdict, /Verify: OK/);
+  assert.equal(await podman('inspect', '--format={{.HostConfig.Memory}}', 'qed-proxy-1'), String(2 ** 29));
+}
+
+/** A staging log beside production must serve its own events, and leave production as it is. */
+async function checkStaging(): Promise<void> {
+  const containers = await run('docker compose ps --quiet');
+  await store.send('example-staging');
+  await follow(README, 'Run a staging log');
+  const found = await run(`cd /opt/qed-staging/deploy; . /etc/qed-staging/application.env
+    curl -sS --fail-with-body $QED_ENDPOINT/audit-events -H "Authorization: Bearer $QED_API_KEY" \\
+      -H 'Content-Type: application/json' -d '{"tenant":"acme","action":"trial","actor":{"id":"usr_0"}}'
+    docker compose run --rm qed search --tenant acme --save trail.ndjson 2>&1
+    test -f /root/qed-staging-files/trail.ndjson`);
+  assert.match(found, /Verify: OK: 1 match /);
+  for (const service of ['node', 'backup', 'audit']) await expectHealthy('/etc/qed-staging', service);
+  await check('Run a staging log');
+  await run('cd /opt/qed-staging/deploy; docker compose down --volumes');
+  assert.equal(await run('docker compose ps --quiet'), containers, 'staging has changed production');
+}
+
+/** Pulls a backup, deletes the machine's data and the bucket, and recovers. */
+async function recoverPulledSnapshot(): Promise<void> {
+  // A stopped node has uploaded every event.
+  await run('docker compose stop; cp qed-keys/trust/trust.txt .');
+  await follow(README, 'Pull a backup from another machine');
+  await run('docker compose --profile "*" down --volumes; rm -r /etc/qed /root/qed-files');
+  await store.send('example-audit', { method: 'DELETE' });
+  await store.send('example-audit');
+  await run('rsync -a --no-owner --no-group qed-keys/ /etc/qed/');
+  await follow(README, 'Recover from a pulled snapshot');
 }
 
 /** Empties the node's volume, and returns the command that the restarted node prints. */

@@ -6,6 +6,8 @@ const read = (path: string): string => readFileSync(join(import.meta.dirname, '.
 
 export const PAGE = read('docs/guides/production.md');
 const README = read('deploy/README.md');
+/** The Compose file, for the default project. */
+export const COMPOSE_FILE = read('deploy/compose.yaml').replaceAll('${COMPOSE_PROJECT_NAME}', 'qed');
 
 export function blocksOf(text: string, language = 'bash'): string[] {
   return text
@@ -14,13 +16,15 @@ export function blocksOf(text: string, language = 'bash'): string[] {
     .map((rest) => rest.split('\n```')[0]!);
 }
 
-/** The commands between a heading of either page and the next heading. */
-export function commandsUnder(heading: string): string {
+/** The blocks of commands between a heading of either page and the next heading. */
+export function blocksUnder(heading: string): string[] {
   const section = `${PAGE}\n${README}`.split(/^#+ /m).find((text) => text.startsWith(`${heading}\n`));
   const blocks = blocksOf(section ?? '');
   if (blocks.length === 0) throw new Error(`there are no commands under the heading "${heading}"`);
-  return blocks.join('\n');
+  return blocks;
 }
+
+export const commandsUnder = (heading: string): string => blocksUnder(heading).join('\n');
 
 /** The IAM policies of the users that the pages name. */
 export function readPolicies(): Readonly<Record<'writer' | 'reader' | 'copier', string>> {

@@ -19,9 +19,9 @@ import { sleep } from '../../../src/core/base/sleep.ts';
 import { shellQuote } from '../../../src/core/crypto/shell-quote.ts';
 import { freePort } from '../../fixtures/temp.ts';
 import { until } from '../../fixtures/wait-until.ts';
-import { DEPLOY } from '../harness/deployment.ts';
 import { type Processes, type RunningProcess } from '../harness/processes.ts';
 import { startCaddy, type Caddy } from './caddy.ts';
+import { COMPOSE_FILE } from './instructions.ts';
 
 export const PORTS = { node: 8800, relay: 18400, feed: 18500, backup: 18600, audit: 18700 } as const;
 export type Service = keyof typeof PORTS;
@@ -39,6 +39,7 @@ const definition = z.object({
   // A list names the variables that come from the operator's shell.
   environment: z.union([z.array(z.string()), z.record(z.string(), z.string())]).default({}),
   volumes: z.array(z.string()),
+  working_dir: z.string().optional(),
   profiles: z.array(z.string()).optional(),
   read_only: z.boolean().default(false),
   restart: z.string().default('no'),
@@ -47,7 +48,7 @@ const definition = z.object({
 });
 const DEFINITIONS = z
   .object({ services: z.record(z.string(), definition) })
-  .parse(parse(readFileSync(join(DEPLOY, 'compose.yaml'), 'utf8'), { merge: true })).services;
+  .parse(parse(COMPOSE_FILE, { merge: true })).services;
 
 const FLAG = { type: 'boolean' } as const;
 const UP_FLAGS = { detach: { ...FLAG, short: 'd' }, wait: FLAG, build: FLAG, 'force-recreate': FLAG };
@@ -95,9 +96,15 @@ export class LocalCompose {
 
   /** Replaces the addresses and paths of the machine, and those of a service's volumes. */
   place(text: string, service = 'setup'): string {
-    const paths = new Map([['/etc/qed', join(this.#root, 'settings')], ...this.#volumesOf(service)]);
+    const files = join(this.#root, 'files');
+    const paths = new Map([
+      ['/etc/qed', join(this.#root, 'settings')],
+      ['/root/qed-files', files],
+      ['/files', files],
+      ...this.#volumesOf(service),
+    ]);
     return text
-      .replaceAll(/(?<![\w/])\/(?:etc\/|var\/lib\/)?[\w-]+/g, (path) => paths.get(path) ?? path)
+      .replaceAll(/(?<![\w/])\/(?:etc\/|root\/|var\/lib\/)?[\w-]+/g, (path) => paths.get(path) ?? path)
       .replaceAll(/\b(?:node|relay|feed|backup|audit)(?=:\d)/g, '127.0.0.1')
       .replaceAll(/(?<=:)\d+/g, (port) => String(this.#ports.get(Number(port)) ?? port));
   }
@@ -107,6 +114,7 @@ export class LocalCompose {
     this.#placeSettings();
     if (verb === 'run') return this.#oneOff(args);
     if (verb === 'logs') return `echo ${shellQuote(this.logs(args[0]!))}`;
+    if (verb === 'pull') return 'true';
     if (verb === 'up') await this.#up(args);
     else if ([verb, ...args].join(' ') === '--profile * down --volumes') await this.#removeAll();
     else if (verb === 'stop') await this.stop('SIGTERM', args);
@@ -204,11 +212,13 @@ export class LocalCompose {
 
   #oneOff(words: readonly string[]): string {
     const [name = '', ...args] = words.slice(words.findIndex((word) => !/^(--rm|--build|-T)$/.test(word)));
-    const { environment } = DEFINITIONS[name]!;
+    const { environment, working_dir: inside } = DEFINITIONS[name]!;
+    const directory = this.place(inside!, name);
+    mkdirSync(directory, { recursive: true });
     const passed = Array.isArray(environment) ? environment.map((one) => `\${${one}+"${one}=$${one}"}`) : [];
     if (args.includes('deployment')) args.push('--out', this.place('/etc/qed'));
     const command = this.#commandLine(name, this.#environmentOf(name), args).map(shellQuote);
-    return ['env -i', ...passed, ...command].join(' ');
+    return ['cd', shellQuote(directory), '&& env -i', ...passed, ...command].join(' ');
   }
 
   /** Creates the volumes of a container, and returns its arguments for `env`. */

@@ -6,6 +6,7 @@ import { text } from 'node:stream/consumers';
 import { Cleanup } from '../../../src/core/base/cleanup.ts';
 import { sleep } from '../../../src/core/base/sleep.ts';
 import { shellQuote } from '../../../src/core/crypto/shell-quote.ts';
+import { RELEASED } from '../../../src/server/runtime/safety/clock-skew.ts';
 import { describeUnless } from '../../fixtures/prerequisites.ts';
 import { runQed } from '../../fixtures/run-client.ts';
 import { freePort } from '../../fixtures/temp.ts';
@@ -43,6 +44,8 @@ export interface Machine {
 
 export type Step = (title: string, body: (machine: Machine) => Promise<void>) => void;
 
+const MINUTE_MS = 60_000;
+const YEAR_MS = 365 * 24 * 60 * MINUTE_MS;
 const STEP_MS = 900_000;
 const LOG_CHARACTERS = 2_500;
 
@@ -144,6 +147,26 @@ export async function eventually<Result>(check: () => Result | Promise<Result>):
       if (performance.now() > end) throw error;
       await sleep(500);
     }
+}
+
+/**
+ * Follows "Start the log", but lets a year pass between its start and its first event. Resolves with
+ * the output of the commands that record that event.
+ */
+export async function startYearOldLog({ compose, run }: Machine): Promise<string> {
+  const [start, record] = commandsUnder('Start the log').split(/\n(?=curl )/);
+  // A node dates no event before the year of its release.
+  const began = Math.max(Date.now() - YEAR_MS, RELEASED + MINUTE_MS);
+  compose.simulate('node', { dateShiftMs: began - Date.now() });
+  await run(start!);
+  await eventually(async () => expect((await compose.caddy.send('/snapshots/0')).status).toBe(200));
+  await run('docker compose stop node');
+  compose.simulate('node', {});
+  await run(`docker compose up --detach --wait
+    docker compose run --rm qed retention confirm-clock --date "$(date -u +%F)"`);
+  const day = new Date(began).toISOString().slice(0, 10);
+  await eventually(() => expect(compose.logs('audit')).toContain(`from ${day}`));
+  return run(record!);
 }
 
 /** Polls a health URL once, as an uptime monitor does. */

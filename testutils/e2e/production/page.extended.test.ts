@@ -1,4 +1,5 @@
 // Follows "Run qed in production" as written, from a bucket to the loss of the whole machine.
+// The log is a year old when it is recovered.
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { createS3Client } from '../../../src/server/archive/store/s3-client.ts';
@@ -15,6 +16,7 @@ import {
   expectPage,
   originOf,
   repeatJobs,
+  startYearOldLog,
   type Machine,
 } from './machine.ts';
 import { TENANT } from './surroundings.ts';
@@ -80,7 +82,7 @@ describeInBrowser((browserPath) =>
     );
 
     step('leads to a verified event in the viewer', async (machine) => {
-      await expectVerified(browserPath, machine, await machine.follow('Start the log'));
+      await expectVerified(browserPath, machine, await startYearOldLog(machine));
       await expectHealthy(machine, ['node', 'backup', 'audit']);
       await expectPlainStatus(machine);
     });
@@ -116,6 +118,12 @@ describeInBrowser((browserPath) =>
       });
       expect(originOf(machine)).toBe('localhost/audit/2');
       await expectAllDelivered(machine);
+    });
+
+    step('exports to a folder of the machine, and erases in the recovered log', async ({ compose, run }) => {
+      await run(`docker compose run --rm qed search --tenant trial --save trail.ndjson
+        docker compose run --rm qed erase --tenant trial --query '*' --reason 'case 41' --yes`);
+      expect(readdirSync(compose.place('/root/qed-files'))).toContain('trail.ndjson');
     });
 
     step('backs up and audits the recovered log', async (machine) => {

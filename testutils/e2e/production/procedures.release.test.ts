@@ -10,6 +10,7 @@ import {
   loggedInvoices,
   originOf,
   repeatJobs,
+  startYearOldLog,
   type Machine,
 } from './machine.ts';
 
@@ -36,7 +37,8 @@ async function expectAllWorks(machine: Machine): Promise<void> {
 
 describeMachine('the other procedures', (step) => {
   step('begin on a working machine', async (machine) => {
-    await machine.follow('Start the log', 'Add the relay and the feed', SAVE_KEYS);
+    await startYearOldLog(machine);
+    await machine.follow('Add the relay and the feed', SAVE_KEYS);
     await expectAllDelivered(machine);
   });
 

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { parse } from 'yaml';
 import { z } from 'zod';
 import { ROOT } from '../../project/sources.ts';
+import { COMPOSE_FILE } from './instructions.ts';
 
 const read = (path: string): string => readFileSync(join(ROOT, 'deploy', path), 'utf8');
 const service = z.object({
@@ -12,12 +13,13 @@ const service = z.object({
   environment: z.unknown(),
   volumes: z.array(z.string()),
   mem_limit: z.string().optional(),
+  working_dir: z.string().optional(),
   restart: z.string().default('no'),
   healthcheck: z.object({ test: z.array(z.string()) }).optional(),
 });
 const { services } = z
   .object({ services: z.record(z.string(), service) })
-  .parse(parse(read('compose.yaml'), { merge: true }));
+  .parse(parse(COMPOSE_FILE, { merge: true }));
 const names = Object.keys(services).filter((name) => services[name]!.restart !== 'no');
 
 /** The words of every line that has this setting. */
@@ -83,6 +85,20 @@ it.each(names)('%s gets only its own secrets and data', (name) => {
 
 it.each(names.filter((name) => name !== 'node'))('the dynamic user of %s has a home directory', (name) => {
   expect(setting(`qed-${name}.service`, 'Environment')).toContainEqual(expect.stringMatching(/^HOME=\//));
+});
+
+it.each(['qed', 'setup'])('the commands of %s work in a folder of the host', (name) => {
+  const { volumes, working_dir: directory } = services[name]!;
+  expect(volumes).toContain(`/root/qed-files:${directory}`);
+});
+
+it('another project shares no folder, image or port with the default one', () => {
+  const staging = read('compose.yaml')
+    .replaceAll(/^ *#.*/gm, '')
+    .replaceAll('${COMPOSE_PROJECT_NAME}', 'staging');
+  expect(staging).not.toMatch(
+    /path: '?\/etc\/qed|[ ']\/(etc|root)\/qed[^\s:]*:|image: qed|ports: .*[':]\d+:\d/,
+  );
 });
 
 it('limits the memory of the proxy under both supervisors', () => {
