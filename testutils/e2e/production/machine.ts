@@ -6,6 +6,7 @@ import { text } from 'node:stream/consumers';
 import { Cleanup } from '../../../src/core/base/cleanup.ts';
 import { sleep } from '../../../src/core/base/sleep.ts';
 import { shellQuote } from '../../../src/core/crypto/shell-quote.ts';
+import { type SignedSnapshotJson } from '../../../src/core/protocol/proofs/proof.ts';
 import { RELEASED } from '../../../src/server/runtime/safety/clock-skew.ts';
 import { describeUnless } from '../../fixtures/prerequisites.ts';
 import { runQed } from '../../fixtures/run-client.ts';
@@ -159,13 +160,16 @@ export async function startYearOldLog({ compose, run }: Machine): Promise<string
   const began = Math.max(Date.now() - YEAR_MS, RELEASED + MINUTE_MS);
   compose.simulate('node', { dateShiftMs: began - Date.now() });
   await run(start!);
-  await eventually(async () => expect((await compose.caddy.send('/snapshots/0')).status).toBe(200));
+  const { snapshot } = await eventually(async () => {
+    const { status, text: body } = await compose.caddy.send('/snapshots/0');
+    expect(status).toBe(200);
+    return JSON.parse(body) as SignedSnapshotJson;
+  });
+  expect(new Date(snapshot.time).getTime() - began).toBeLessThan(STEP_MS);
   await run('docker compose stop node');
   compose.simulate('node', {});
   await run(`docker compose up --detach --wait
     docker compose run --rm qed retention confirm-clock --date "$(date -u +%F)"`);
-  const day = new Date(began).toISOString().slice(0, 10);
-  await eventually(() => expect(compose.logs('audit')).toContain(`from ${day}`));
   return run(record!);
 }
 
