@@ -14,6 +14,7 @@ const NO_BUILD = [
   'fixture',
   'crash-balloon',
   'fuzz',
+  'machine',
   'maintenance',
   'model',
   'sim',

@@ -14,6 +14,8 @@ export const CHAOS_STAGES = {
     'model --runs 1 --rounds 3 --seed $SEED',
     'sim --seeds 250 --workers 1',
     'maintenance --seeds 50',
+    'machine --moves 3',
+    'machine --seeds 100 --seed $SEED',
     'fuzz --inputs 50000',
     'sim-mutants',
   ],

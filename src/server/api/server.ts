@@ -22,7 +22,7 @@ import { buildManagement, buildMetrics } from './management.ts';
 import { createMetrics, registerProcessMetrics } from '../http-toolkit/metrics.ts';
 import { type Node } from '../runtime/node.ts';
 import { initialize } from '../runtime/startup/initialize.ts';
-import { openNode, type OpenNodeOptions } from '../runtime/startup/open-node.ts';
+import { openNode, type OpenedNode, type OpenNodeOptions } from '../runtime/startup/open-node.ts';
 import { openPublishing, type Publishing, type PublishingOptions } from '../runtime/publish/publishing.ts';
 import { type StatusOptions } from './node-status.ts';
 import { reportRoute } from './status/routes.ts';
@@ -58,8 +58,15 @@ export interface ServerOptions
   readonly logsAccess?: boolean | undefined;
   /** Enables network fault injection through the management API. */
   readonly hasDrills?: boolean | undefined;
+  /** Receives each opened node instead of the HTTP applications, which a simulation cannot afford. */
+  readonly serveInProcess?: ((served: Served) => void) | undefined;
   readonly logger: FastifyBaseLogger;
   readonly software: string;
+}
+
+/** What the HTTP applications are built from. */
+export interface Served extends Pick<OpenedNode, 'node' | 'repair'> {
+  readonly status: StatusOptions;
 }
 
 export interface Server {
@@ -125,7 +132,8 @@ function withArchiveCheck(options: ServerOptions): ServerOptions {
 
 function onSamePorts(options: ServerOptions, addresses: Addresses): ServerOptions {
   function pin<Config extends ListenConfig>(config: Config, used: string | null): Config {
-    const port = Number(used?.split(':').at(-1));
+    if (used === null) return config;
+    const port = Number(used.split(':').at(-1));
     return { ...config, address: { ...config.address, port }, allowPortFallback: false };
   }
   return {
@@ -246,20 +254,25 @@ async function composeServer(options: ServerOptions, { defer, close }: Cleanup):
     addresses = { ...addresses, [name]: formatAddress(address) };
   }
 
-  const api = await buildApi(node, { ...shared, outbox, corsOrigins: options.corsOrigins });
-  recordAddress('raftAddr', ports.raft.config.address);
-  const httpAddress = await start('httpAddr', api, ports.http);
-  await start('mgmtAddr', await buildManagement(node, { ...shared, repair }), ports.management);
-  await start(
-    'metricsAddr',
-    await buildMetrics(node, { ...shared, tls: undefined, logsRequests: false }),
-    ports.metrics,
-  );
-  if (gossip) {
-    const gossipAddress = await publishing.join(gossip, httpAddress, tls ? 'https' : 'http');
-    warnPortFallback(gossip, gossipAddress, logger);
-    recordAddress('gossipAddr', gossipAddress);
+  async function serveHttp({ join }: Publishing): Promise<void> {
+    const api = await buildApi(node, { ...shared, outbox, corsOrigins: options.corsOrigins });
+    recordAddress('raftAddr', ports.raft.config.address);
+    const httpAddress = await start('httpAddr', api, ports.http);
+    await start('mgmtAddr', await buildManagement(node, { ...shared, repair }), ports.management);
+    await start(
+      'metricsAddr',
+      await buildMetrics(node, { ...shared, tls: undefined, logsRequests: false }),
+      ports.metrics,
+    );
+    if (gossip) {
+      const gossipAddress = await join(gossip, httpAddress, tls ? 'https' : 'http');
+      warnPortFallback(gossip, gossipAddress, logger);
+      recordAddress('gossipAddr', gossipAddress);
+    }
   }
+
+  if (options.serveInProcess) options.serveInProcess({ node, repair, status: shared });
+  else await serveHttp(publishing);
 
   // A second caller must wait, rather than close the node under the archive.
   const closing = new Mutex();

@@ -22,25 +22,25 @@ const MESSAGES: Readonly<Record<string, string>> = {
   'no-leader': 'the node is waiting for a leader',
 };
 
-export function nodeHealthRoute(app: App, node: Node, options: StatusOptions): void {
+export async function findProblems(node: Node, options: StatusOptions): Promise<readonly HealthProblem[]> {
   const lasting = { ...options, archiveWarning: () => options.archiveWarning?.(HEALTH_GRACE_MS) };
+  const report = reportSchema.parse(await describeMembers(node, lasting));
+  return diagnoseNode(report).map(({ code, next }) => ({
+    code,
+    message:
+      MESSAGES[code] ??
+      (code === report.status.error?.code ? 'the node cannot serve' : 'the node is degraded'),
+    remedy: `${next} For details, run qed status.`,
+  }));
+}
+
+export function nodeHealthRoute(app: App, node: Node, options: StatusOptions): void {
   let latest: Promise<readonly HealthProblem[]> | undefined;
   let staleAt = 0;
-
-  async function findProblems(): Promise<readonly HealthProblem[]> {
-    const report = reportSchema.parse(await describeMembers(node, lasting));
-    return diagnoseNode(report).map(({ code, next }) => ({
-      code,
-      message:
-        MESSAGES[code] ??
-        (code === report.status.error?.code ? 'the node cannot serve' : 'the node is degraded'),
-      remedy: `${next} For details, run qed status.`,
-    }));
-  }
 
   healthRoute(app, () => {
     if (latest && performance.now() < staleAt) return latest;
     staleAt = Infinity;
-    return (latest = findProblems().finally(() => (staleAt = performance.now() + REUSE_MS)));
+    return (latest = findProblems(node, options).finally(() => (staleAt = performance.now() + REUSE_MS)));
   });
 }

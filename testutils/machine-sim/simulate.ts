@@ -1,0 +1,167 @@
+// Runs one sequence of moves on a deployment that has archived one event. It then tries an append
+// on every machine, and follows the messages until the log is healthy.
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { seededRandom } from '../fixtures/random.ts';
+import { WRITE_FAULTS, type Machine } from './machine.ts';
+import { Operator, type Choice } from './operator.ts';
+import { installTime } from './time.ts';
+import { Violation, World, type Limit } from './world.ts';
+
+/** The moves that are enumerated. */
+export const MOVES = [
+  'append',
+  'wait',
+  'crash',
+  'snapshot',
+  'restore',
+  'clone',
+  'wipe-disk',
+  'change-prefix',
+  'wipe-bucket',
+  'refuse',
+  'accept',
+  'follow',
+] as const;
+export const ALL_MOVES = [...MOVES, 'restart', 'append-without-upload', ...WRITE_FAULTS] as const;
+export type Move = (typeof ALL_MOVES)[number];
+/** A move of the original, or of the running machine with this index, modulo their number. */
+export type Step = Move | `${Move}@${number}`;
+
+export interface SimulationOptions {
+  /** False for the rules of a plain node, which needs no manifest from the set-up. */
+  readonly isSoleWriter?: boolean;
+  readonly choice?: Choice;
+  readonly trace?: ((line: string) => void) | undefined;
+}
+
+export interface Outcome {
+  readonly violation: string | undefined;
+  /** The limits that have excused a violation. */
+  readonly limits: readonly Limit[];
+  /** The moves that would change nothing if they came next. */
+  readonly idle: readonly Move[];
+  /** True if the operator had to choose between two histories. */
+  readonly hasChosen: boolean;
+}
+
+/** The number of messages and waits within which the log must be healthy. */
+const STEPS_MAX = 12;
+
+export function randomSteps(seed: number): Step[] {
+  const random = seededRandom(seed);
+  const moves: Move[] = [...ALL_MOVES, 'append', 'wait', 'follow', 'follow', 'accept'];
+  return Array.from({ length: 5 + random.below(8) }, (): Step => `${random.pick(moves)}@${random.below(3)}`);
+}
+
+/** Runs the steps again with the other choice if two histories arise. */
+export async function simulateChoices(
+  steps: readonly Step[],
+  options: SimulationOptions = {},
+): Promise<Outcome> {
+  const first = await simulate(steps, { ...options, choice: 'archive' });
+  if (!first.hasChosen || first.violation !== undefined) return first;
+  const { violation, limits } = await simulate(steps, { ...options, choice: 'disk' });
+  return { ...first, violation, limits: [...new Set([...first.limits, ...limits])] };
+}
+
+export async function simulate(steps: readonly Step[], options: SimulationOptions = {}): Promise<Outcome> {
+  const { isSoleWriter = true, choice = 'archive', trace } = options;
+  const directory = mkdtempSync(join(existsSync('/dev/shm') ? '/dev/shm' : tmpdir(), 'qed-machine-'));
+  const time = installTime();
+  const world = new World({ directory, time, isSoleWriter, trace });
+  const operator = new Operator(world, choice);
+  const idle: Move[] = [];
+  let violation: string | undefined;
+  try {
+    await world.setUp();
+    if (!(await world.upload(await world.append(world.original))))
+      throw new Violation('a new log does not work');
+    for (const step of steps) {
+      trace?.(step);
+      const [move, index = '0'] = step.split('@') as [Move, string?];
+      const machine = world.running[Number(index) % world.running.length]!;
+      if (!(await isIdle(move, machine, world, operator))) await play(move, machine, world, operator);
+      await world.settle();
+    }
+    for (const move of MOVES) if (await isIdle(move, world.original, world, operator)) idle.push(move);
+    trace?.('a last append on every machine');
+    for (const machine of world.running) await world.append(machine);
+    await world.settle();
+    await heal(world, operator);
+    world.checkNothingLost();
+  } catch (error) {
+    violation = error instanceof Violation ? error.message : String((error as Error).stack);
+  } finally {
+    for (const machine of world.running) await machine.stop();
+    await time.restore();
+    rmSync(directory, { recursive: true, force: true });
+  }
+  return { violation, limits: [...world.limits], idle, hasChosen: operator.hasChosen };
+}
+
+async function isIdle(move: Move, machine: Machine, world: World, operator: Operator): Promise<boolean> {
+  if (move === 'append') return !machine.served;
+  if (move === 'restore') return !world.hasSnapshot;
+  if (move === 'wipe-bucket') return world.around.bucket.isEmpty;
+  if (move === 'refuse') return machine.isRefused;
+  if (move === 'accept') return !machine.isRefused;
+  return move === 'follow' && !(await operator.lastMessage());
+}
+
+async function play(move: Move, machine: Machine, world: World, operator: Operator): Promise<void> {
+  if (move === 'follow') return operator.follow((await operator.lastMessage())!);
+  if (move !== 'snapshot') operator.moveOn();
+  switch (move) {
+    case 'append':
+      return void (await world.upload(await world.append(machine)));
+    case 'append-without-upload':
+      return void (await world.append(machine));
+    case 'wait':
+      return world.wait();
+    case 'crash':
+      await machine.crash();
+      return machine.start();
+    case 'restart':
+    case 'change-prefix':
+      await machine.stop();
+      if (move === 'change-prefix') machine.location = world.around.bucket.newLocation();
+      return machine.start();
+    case 'snapshot':
+      return world.snapshot(machine);
+    case 'restore':
+      operator.hasRestored ||= machine === world.original;
+      return world.restore(machine);
+    case 'clone':
+      return world.clone(machine);
+    case 'wipe-disk':
+      return world.wipeDisk(machine);
+    case 'wipe-bucket':
+      return world.wipeBucket();
+    case 'refuse':
+    case 'accept':
+      machine.isRefused = move === 'refuse';
+      return;
+    case 'crash-before-write':
+    case 'crash-after-write':
+    case 'lose-request':
+    case 'lose-response':
+      machine.fault = move;
+  }
+}
+
+/** Follows the messages until the original runs alone, passes its health URL, and archives an event. */
+async function heal(world: World, operator: Operator): Promise<void> {
+  let last = 'none';
+  for (let step = 0; step < STEPS_MAX; step++) {
+    const message = await operator.lastMessage();
+    last = message?.text ?? last;
+    if (message) await operator.follow(message);
+    else if (world.running.length > 1 || !(await world.upload(await world.append(world.original))))
+      await world.wait();
+    else return world.settle();
+    await world.settle();
+  }
+  throw new Violation(`following the messages does not end healthy; the last one was: ${last}`);
+}

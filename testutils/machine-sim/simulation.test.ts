@@ -1,0 +1,66 @@
+// A sample of the sequences. `npm run chaos machine` runs all of up to four moves.
+import { enumerate } from './enumerate.ts';
+import { MOVES, randomSteps, simulate, simulateChoices, type Move, type Step } from './simulate.ts';
+import { seedList } from '../fixtures/seeds.ts';
+
+const CASES: [name: string, steps: Step[]][] = [
+  ['a restored snapshot whose access key is refused', ['snapshot', 'append', 'refuse', 'restore']],
+  ['a clone of a quiet machine', ['snapshot', 'wait', 'clone']],
+  ['an empty disk with another prefix', ['wipe-disk', 'change-prefix']],
+];
+
+describe.each(CASES)('%s', (_, steps) => {
+  test('makes a plain node sign two histories', async () => {
+    const { violation } = await simulate(steps, { isSoleWriter: false });
+    expect(violation).toMatch(/^one key has signed two histories/);
+  });
+
+  test('does a sole writer no harm, and needs no excuse', async () => {
+    expect(await simulateChoices(steps)).toMatchObject({ violation: undefined, limits: [] });
+  });
+});
+
+test.each<[limit: string, steps: Step[]]>([
+  ['fresh-copy', ['clone']],
+  ['original-cut-off', ['snapshot', 'refuse', 'wait', 'clone', 'accept@1']],
+  ['never-uploaded', ['snapshot', 'append-without-upload', 'restore']],
+])('reaches the limit %s, and still ends healthy', async (limit, steps) => {
+  const { violation, limits } = await simulateChoices(steps);
+  expect(violation).toBeUndefined();
+  expect(limits).toContain(limit);
+});
+
+test('ends healthy with either of two histories', async () => {
+  const outcome = await simulateChoices(['clone', 'append@1', 'append']);
+  expect(outcome).toMatchObject({ violation: undefined, hasChosen: true });
+});
+
+test.each<Step>(['crash-before-write', 'crash-after-write', 'lose-request', 'lose-response'])(
+  'needs no operator after %s',
+  async (fault) => {
+    const { violation, idle } = await simulate([fault, 'append', 'wait', fault, 'restart']);
+    expect(violation).toBeUndefined();
+    expect(idle).toContain('follow');
+  },
+);
+
+test.each(MOVES)('keeps the invariants after the move %s', async (move) => {
+  expect((await simulateChoices([move])).violation).toBeUndefined();
+});
+
+test.each(seedList(4))('keeps the invariants with seed %i', async (seed) => {
+  expect((await simulateChoices(randomSteps(seed))).violation).toBeUndefined();
+});
+
+test('the shards together run every sequence that does not equal a shorter one', async () => {
+  const visited = new Set<string>();
+  function run(moves: readonly Move[]) {
+    visited.add(moves.join());
+    return Promise.resolve({ idle: moves.includes('snapshot') ? [] : (['restore'] as const) });
+  }
+  for (const index of [0, 1])
+    expect(await enumerate({ length: 2, shard: { index, count: 2 }, run })).toBe(157);
+  // Ten moves need no snapshot, and two use one.
+  expect(visited.size).toBe(1 + 10 + 10 * 10 + 2);
+  expect(visited).toContain('snapshot,restore');
+});
