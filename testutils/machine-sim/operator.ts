@@ -19,6 +19,7 @@ export class Operator {
   hasChosen = false;
   /** True while the original runs on a disk that the operator has restored from a snapshot. */
   hasRestored = false;
+  hasWipedBucket = false;
   readonly #world: World;
   readonly #choice: Choice;
   /** The output of the last command, if it has failed. */
@@ -84,12 +85,17 @@ export class Operator {
       };
     if (says('two histories exist')) return () => this.#choose();
     if (says('Otherwise stop its node, keep it off, and repeat this command')) return recoverAlone;
+    if (this.hasWipedBucket && says('Only if that archive is damaged, give up its later events'))
+      return async () => {
+        await this.#stopCopies();
+        await this.#recoverElsewhere();
+      };
     if (namesRecovery)
       return says('Stop the machine that is a copy', 'Stop the other machine')
         ? recoverAlone
         : () => this.#recover();
     if (says('run qed archive skip-check, and then qed archive repair'))
-      return () => (this.hasRestored ? this.#recoverElsewhere() : this.#skipAndRepair());
+      return () => (this.hasRestored ? this.#recover() : this.#skipAndRepair());
     if (says('qed archive repair --accept-data-loss', 'To delete these events, pass --accept-data-loss'))
       return async () => {
         await this.#stopCopies();

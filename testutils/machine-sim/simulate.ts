@@ -3,6 +3,7 @@
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Cleanup } from '../../src/core/base/cleanup.ts';
 import { seededRandom } from '../fixtures/random.ts';
 import { WRITE_FAULTS, type Machine } from './machine.ts';
 import { Operator, type Choice } from './operator.ts';
@@ -69,8 +70,14 @@ export async function simulateChoices(
 export async function simulate(steps: readonly Step[], options: SimulationOptions = {}): Promise<Outcome> {
   const { isSoleWriter = true, choice = 'archive', trace } = options;
   const directory = mkdtempSync(join(existsSync('/dev/shm') ? '/dev/shm' : tmpdir(), 'qed-machine-'));
+  const { defer, close } = new Cleanup();
+  defer(() => rmSync(directory, { recursive: true, force: true }));
   const time = installTime();
+  defer(time.restore);
   const world = new World({ directory, time, isSoleWriter, trace });
+  defer(async () => {
+    for (const machine of world.running) await machine.stop();
+  });
   const operator = new Operator(world, choice);
   const idle: Move[] = [];
   let violation: string | undefined;
@@ -94,9 +101,7 @@ export async function simulate(steps: readonly Step[], options: SimulationOption
   } catch (error) {
     violation = error instanceof Violation ? error.message : String((error as Error).stack);
   } finally {
-    for (const machine of world.running) await machine.stop();
-    await time.restore();
-    rmSync(directory, { recursive: true, force: true });
+    await close();
   }
   return { violation, limits: [...world.limits], idle, hasChosen: operator.hasChosen };
 }
@@ -138,6 +143,7 @@ async function play(move: Move, machine: Machine, world: World, operator: Operat
     case 'wipe-disk':
       return world.wipeDisk(machine);
     case 'wipe-bucket':
+      operator.hasWipedBucket = true;
       return world.wipeBucket();
     case 'refuse':
     case 'accept':

@@ -2,6 +2,7 @@
 // is in progress, so that a slow machine causes no timeouts.
 import { createRequire } from 'node:module';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { isPromise } from 'node:util/types';
 import { Cleanup } from '../../src/core/base/cleanup.ts';
 import { sleep } from '../../src/core/base/sleep.ts';
 import { replaceMethod } from '../fakes/replace-method.ts';
@@ -28,6 +29,8 @@ export function installTime(): Time {
   const { defer, close } = new Cleanup();
   const { skip, restore } = installSkippingClock();
   defer(restore);
+  // A closed listener leaves timers behind, which must fire to end.
+  defer(() => skip(WORK_MS_MAX));
   // Node does not list the requests of an addon.
   const level = createRequire(`${process.cwd()}/`)('classic-level/binding.js') as Binding;
   let databaseCalls = 0;
@@ -36,9 +39,9 @@ export function installTime(): Time {
     defer(
       replaceMethod(level, name, (call, ...args) => {
         const result = call(...args);
-        if (result instanceof Object && 'then' in result) {
+        if (isPromise(result)) {
           databaseCalls += 1;
-          void Promise.resolve(result).then(onEnd, onEnd);
+          void result.then(onEnd, onEnd);
         }
         return result;
       }),
