@@ -148,7 +148,8 @@ export class Machine {
     const isSettled = (): boolean =>
       this.isReady || (process.check?.problem ?? process.exit ?? process.remains) !== undefined;
     await this.#around.time.until(isSettled, START_MS_MAX);
-    if (!process.remains) return this.#readCheckpoint();
+    this.#readCheckpoint();
+    if (!process.remains) return;
     await this.stop();
     await this.start();
   }

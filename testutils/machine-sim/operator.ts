@@ -181,7 +181,7 @@ export class Operator {
 
   async #repair(flags: { readonly acceptDataLoss?: boolean } = {}): Promise<void> {
     const { original, around } = this.#world;
-    const repair = original.served!.repair!;
+    const { repair } = original.served!;
     repair.request(flags);
     for (;;) {
       const job = await around.time.finish(repair.poll());

@@ -120,9 +120,11 @@ async function play(move: Move, machine: Machine, world: World, operator: Operat
   if (move !== 'snapshot') operator.moveOn();
   switch (move) {
     case 'append':
-      return void (await world.upload(await world.append(machine)));
+      await world.upload(await world.append(machine));
+      return;
     case 'append-without-upload':
-      return void (await world.append(machine));
+      await world.append(machine);
+      return;
     case 'wait':
       return world.wait();
     case 'crash':
@@ -144,7 +146,8 @@ async function play(move: Move, machine: Machine, world: World, operator: Operat
       return world.wipeDisk(machine);
     case 'wipe-bucket':
       operator.hasWipedBucket = true;
-      return world.wipeBucket();
+      world.wipeBucket();
+      return;
     case 'refuse':
     case 'accept':
       machine.isRefused = move === 'refuse';

@@ -30,6 +30,13 @@ test.each<[limit: string, steps: Step[]]>([
   expect(limits).toContain(limit);
 });
 
+test.each<[name: string, steps: Step[]]>([
+  ['an empty disk meets the objects of an upload to a wiped bucket', ['wipe-bucket', 'append', 'wipe-disk']],
+  ['a copy uploads to a wiped bucket', ['clone', 'wait', 'wipe-bucket']],
+])('has a way out if %s', async (_, steps) => {
+  expect((await simulateChoices(steps)).violation).toBeUndefined();
+});
+
 test('ends healthy with either of two histories', async () => {
   const outcome = await simulateChoices(['clone', 'append@1', 'append']);
   expect(outcome).toMatchObject({ violation: undefined, hasChosen: true });

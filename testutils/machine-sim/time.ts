@@ -71,7 +71,9 @@ export function installTime(): Time {
   return {
     settle,
     until,
-    pass: async (ms) => void (await advance(() => false, ms, STEP_MS_MAX)),
+    async pass(ms) {
+      await advance(() => false, ms, STEP_MS_MAX);
+    },
     async finish(work) {
       let hasEnded = false;
       const onEnded = (): void => void (hasEnded = true);
