@@ -33,7 +33,7 @@ export const LIMITS = {
   unaskedBytes: 1_400_000,
   /**
    * The bytes that a search may download in all, without being asked to, if its verdict would
-   * otherwise stay partial. The viewer raises this limit. It never applies to a view without filters.
+   * otherwise stay partial. The viewer raises this limit. A view without filters never uses it.
    */
   checkBytes: 0,
   /** A search that downloads at most this much in all does not stop at its first page. */

@@ -7,7 +7,7 @@
 // A scan that finds too few matches within its bytes continues with `rows`. The second path joins
 // `scan` if the node has no answer, or once the rows that it has sent are proven.
 //
-// A search pauses when its budget is spent. unasked-check.ts decides whether it then gets a larger one.
+// A search pauses when its budget is spent. unasked-check.ts decides whether it gets a larger one.
 import { type QedError } from '../../core/base/errors.ts';
 import { type Snapshot } from '../../core/protocol/proofs/proof.ts';
 import { parseQuery } from '../../core/search/parse.ts';

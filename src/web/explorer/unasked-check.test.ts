@@ -30,7 +30,7 @@ beforeAll(async () => {
 });
 afterAll(() => api.close());
 
-/** Changes the response to a step. Only the steps of an unasked check are as long as `SMALL.step`. */
+/** Changes the response to a step. Only an unasked check has steps as long as `SMALL.step`. */
 type Edit = (page: Page) => Page;
 
 async function open(view: string, limits: Limits, edit: Edit = (page) => page) {

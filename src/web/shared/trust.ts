@@ -142,8 +142,8 @@ export function createTemporaryHeadStore(): HeadStore {
 }
 
 /**
- * The key of a viewer link in its one spelling, or '' if the text is not one key. A viewer remembers
- * its visits by this text, so that whitespace around a key cannot make a known key look new.
+ * The key of a viewer link in its one spelling, or '' if the text is not one key. A viewer
+ * remembers its visits by this text, so that whitespace around a key cannot hide a change of key.
  */
 export function parseLinkKey(text: string): string {
   try {

@@ -1,5 +1,5 @@
-// The link beside the badge that checks the rest of a search, or stops a long check. Its reader need
-// not know that there are two searches.
+// The link beside the badge that checks the rest of a search, or stops a long check. Its reader
+// need not know that there are two searches.
 import { type Exploration } from '../../explorer/exploration.tsx';
 import { LIMITS } from '../../explorer/results.ts';
 import { describeEstimate, formatShare } from '../../explorer/summary.ts';
