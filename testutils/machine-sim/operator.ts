@@ -30,7 +30,7 @@ export class Operator {
     this.#choice = choice;
   }
 
-  /** A failed command comes first, then the health URL of the original, and then those of copies. */
+  /** A failed command comes first, then the original's health URL, then those of copies. */
   async lastMessage(): Promise<Message | undefined> {
     if (this.#failure) return this.#failure;
     for (const machine of this.#world.running) {
@@ -135,7 +135,7 @@ export class Operator {
     return this.#recover({ location: this.#world.around.bucket.newLocation() });
   }
 
-  /** Copies the keys back, recovers beside the waiting node, and takes the steps that are printed. */
+  /** Copies the keys back, recovers beside the waiting node, and takes the printed steps. */
   async #recover({
     from,
     location,

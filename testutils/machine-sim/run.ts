@@ -1,9 +1,9 @@
-// npm run chaos machine -- [--moves N] [--shard I/N] [--progress FILE]  every sequence of up to N moves
+// npm run chaos machine -- [--moves N] [--shard I/N] [--progress FILE]  all sequences of up to N
 // npm run chaos machine -- --seeds N [--seed FIRST]                     longer, random sequences
 // npm run chaos machine -- --steps snapshot,wait,clone [--trace]        one sequence
 //
-// --plain applies the rules of a node without --sole-writer. A run with the same --progress resumes,
-// and repeats the sequences that have failed.
+// --plain applies the rules of a node without --sole-writer. A run with the same --progress
+// resumes, and repeats the sequences that have failed.
 import { appendFileSync, existsSync, readFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { z } from 'zod';

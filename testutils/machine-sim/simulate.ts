@@ -160,7 +160,7 @@ async function play(move: Move, machine: Machine, world: World, operator: Operat
   }
 }
 
-/** Follows the messages until the original runs alone, passes its health URL, and archives an event. */
+/** Follows the messages until the original runs alone, is healthy, and archives an event. */
 async function heal(world: World, operator: Operator): Promise<void> {
   let last = 'none';
   for (let step = 0; step < STEPS_MAX; step++) {

@@ -16,7 +16,7 @@ import { ARCHIVE_EVERY_MS, copyTree, Machine, type Image, type Surroundings } fr
 export type Limit =
   /** Two machines sign, after one has started from an image that was less than a minute old. */
   | 'fresh-copy'
-  /** Two machines sign, after the original could not reach its archive since the image was taken. */
+  /** Two machines sign, after the original was cut off from its archive since the image. */
   | 'original-cut-off'
   /** A key signs again the version of an entry that was destroyed before any upload. */
   | 'never-uploaded'

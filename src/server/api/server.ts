@@ -58,7 +58,7 @@ export interface ServerOptions
   readonly logsAccess?: boolean | undefined;
   /** Enables network fault injection through the management API. */
   readonly hasDrills?: boolean | undefined;
-  /** Receives each opened node instead of the HTTP applications, which a simulation cannot afford. */
+  /** Replaces the HTTP applications, which take too long to build for a simulation. */
   readonly serveInProcess?: ((served: Served) => void) | undefined;
   readonly logger: FastifyBaseLogger;
   readonly software: string;
