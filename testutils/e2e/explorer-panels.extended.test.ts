@@ -141,7 +141,7 @@ describeInBrowser((browserPath) => {
         await waitForText(page, 'This export is incomplete');
         expect(await findA11yViolations(page)).toEqual([]);
         expect((await download('Save it, marked as incomplete'))[0]).toMatch(
-          /^INCOMPLETE-events-[\d-]{10}\.csv$/,
+          /^INCOMPLETE-events-to-2026-03-01T0100-UTC-[\d-]{10}\.csv$/,
         );
         await editEvents(page, (row) => (row.version === 1 ? [] : [row]));
         await press('CSV');
