@@ -76,7 +76,7 @@ services:
       BACKUP_ADDR: backup:18600
       AUDIT_ADDR: audit:18700
       # Go collects garbage more often near this amount.
-      GOMEMLIMIT: 400MiB
+      GOMEMLIMIT: 250MiB
     # A flood of requests can restart the proxy, but cannot take the node's memory.
     mem_limit: 512m
     memswap_limit: 512m

@@ -15,7 +15,7 @@ import {
   withTestCluster,
   type TestCluster,
 } from '../../testutils/fixtures/servers.ts';
-import { launchSoleWriter } from '../../testutils/fixtures/sole-writer.ts';
+import { launchSoleWriter, type SoleWriter } from '../../testutils/fixtures/sole-writer.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { ARCHIVE, filesIn, generate, withBucket, type TestBucket } from '../generate/deployment.suite.ts';
 
@@ -72,6 +72,17 @@ async function deploy(cluster: TestCluster, bucket: TestBucket) {
 const withDeployment = (work: (deployment: Awaited<ReturnType<typeof deploy>>) => Promise<void>) =>
   withBucket((bucket) => withTestCluster(async (cluster) => work(await deploy(cluster, bucket))));
 
+/** Resolves with the errors of the repair, once the node has stopped. */
+async function moveByRepair(node: SoleWriter): Promise<string> {
+  const admin = (line: string) =>
+    runQed([...line.split(' '), '--mgmt-endpoint', node.mgmtAddr, '-k', OPERATOR_KEY]);
+  await admin('archive skip-check');
+  await node.started;
+  const { err } = await admin('archive repair --accept-data-loss');
+  await node.stop();
+  return err;
+}
+
 it('recovers a restored snapshot with one command, beside the node that refuses it', () =>
   withDeployment(async ({ data, launch, serve, copy, kept, recover }) => {
     await serve((server) => add(server, 'after'));
@@ -123,9 +134,7 @@ it('recovers a snapshot from before an earlier recovery, once the keys are copie
     copy('snapshot', 'a');
     copy('qed.snapshot', 'qed');
     const outdated = await launch();
-    expect(await outdated.problem('archive-foreign')).toMatch(
-      'a snapshot from before a recovery, copy the keys back',
-    );
+    expect(await outdated.problem('archive-foreign')).toMatch('a snapshot from before a recovery');
     await outdated.stop();
     copy('qed.saved', 'qed');
     const refusing = await launch();
@@ -232,6 +241,68 @@ it.each([0, 1, 3])('resumes after it had set aside %i files, while no node start
     expect(await kept('before', 'after')).toEqual(['before', 'after']);
   }),
 );
+
+it('does not recover a snapshot into another location, while its own has later events', () =>
+  withDeployment(async ({ serve, copy, kept, recover, moveArchive, trust }) => {
+    await serve((server) => add(server, 'after'));
+    copy('snapshot', 'a');
+    moveArchive('s3://audit/mistyped');
+    expect((await recover([LOSSY])).err).toMatch(`its archive, ${ARCHIVE}, has later events`);
+    expect(trust().past).toEqual([]);
+    moveArchive(ARCHIVE);
+    await recover([LOSSY]);
+    expect(await kept('after')).toEqual(['after']);
+  }));
+
+it.each([[[]], [['--from', ARCHIVE]]])(
+  'does not spend the standby key on a clone of a running machine, with %j',
+  (flags) =>
+    withDeployment(async ({ data, launch, copy, recover, moveArchive }) => {
+      copy('a', 'original');
+      const original = await (await launch('original')).started;
+      if (flags.length > 0) rmSync(data, { recursive: true });
+      moveArchive('s3://audit/staging');
+      let err = '';
+      const recovering = recover([LOSSY, ...flags], { err: (line) => (err += line) });
+      await until('it waits or ends', () => /whether it still runs|The log continues/.test(err));
+      await add(original, 'after');
+      await recovering;
+      expect(err).toMatch(`another machine writes ${ARCHIVE}`);
+    }),
+);
+
+it.each(['a repair', 'a recovery'])(
+  'closes the old location to snapshots, after %s has moved the archive',
+  (way) =>
+    withDeployment(async ({ launch, copy, recover, moveArchive }) => {
+      moveArchive('s3://audit/new');
+      if (way === 'a recovery') {
+        expect((await recover([])).err).toMatch(/--accept-data-loss is required: the archive is empty/);
+        await recover([LOSSY]);
+      } else await moveByRepair(await launch());
+      copy('snapshot', 'a');
+      copy('qed.snapshot', 'qed');
+      moveArchive(ARCHIVE);
+      const restored = await launch();
+      expect(await restored.problem('archive-foreign')).toMatch('the log has moved');
+      expect((await recover([LOSSY])).err).toMatch(`moved from ${ARCHIVE} to "s3://audit/new"`);
+    }),
+);
+
+it('does not let an outdated copy move the archive', () =>
+  withDeployment(async ({ launch, serve, kept, moveArchive }) => {
+    await serve((server) => add(server, 'after'));
+    moveArchive('s3://audit/staging');
+    expect(await moveByRepair(await launch('snapshot'))).toMatch(`another machine has written ${ARCHIVE}`);
+    moveArchive(ARCHIVE);
+    expect(await kept('after')).toEqual(['after']);
+  }));
+
+it("names the file of a snapshot's access key that the bucket refuses", () =>
+  withDeployment(async ({ recover, bucket }) => {
+    bucket.denied.add('GET');
+    expect((await recover([LOSSY])).err).toMatch(/put a new one into .*node\.env/);
+  }));
 
 it('continues in an empty bucket, from the disk and from a backup', () =>
   withDeployment(async ({ data, serve, kept, recover, moveArchive }) => {

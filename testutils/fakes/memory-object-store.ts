@@ -5,7 +5,7 @@ import { encodeHex } from '../../src/core/crypto/encoding.ts';
 import { nativeDigest } from '../../src/core/crypto/hash-node.ts';
 
 export interface StoreCall {
-  readonly method: Exclude<keyof ObjectStore, 'name' | 'locksCheckpoints' | 'close'>;
+  readonly method: Exclude<keyof ObjectStore, 'name' | 'locksCheckpoints' | 'openOther' | 'close'>;
   /** The object or the prefix. */
   readonly name: string;
 }

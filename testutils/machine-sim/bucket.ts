@@ -59,6 +59,7 @@ export class Bucket {
     return {
       ...store,
       name: location,
+      openOther: (name) => this.connect(name, { isRefused }),
       time: () => Promise.resolve(isRefused() ? undefined : Date.now()),
       async get(name, version) {
         const stored = await store.get(name, version);

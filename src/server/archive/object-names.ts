@@ -3,7 +3,10 @@ import { encodeHex } from '../../core/crypto/encoding.ts';
 import { idBytes, type Verifier } from '../../core/crypto/vkey.ts';
 
 export const MANIFEST = 'manifest';
-/** Exists only in the destination of `qed archive copy`. Nodes never publish there. */
+/**
+ * Marks the destination of `qed archive copy`, or a location that the log has left. Nodes never
+ * publish there.
+ */
 export const COPY_MARK = 'copy';
 export const CHECKPOINTS = 'checkpoints/';
 

@@ -133,7 +133,7 @@ export function checkCut(subject: string, { size, wasArchived }: Extent, request
         `cannot recover without reading ${archive.name}: ${archive.error.message}`,
         {
           cause: archive.error,
-          hint: 'Check --archive and its credentials, and repeat the command once it responds. Only if it is lost or corrupt, pass a new location as --archive.',
+          hint: `${archive.error.hint ?? ''} Check --archive and its credentials, and repeat the command once it responds. Only if it is lost or corrupt, pass a new location as --archive.`.trimStart(),
         },
       );
     case 'foreign':

@@ -2,25 +2,25 @@
 // events that the recovered log lacks. Such a writer replaces its manifest every minute, and marks
 // the last one before it stops. So only after a recent crash does a recovery have to wait.
 import { parseManifest } from '../archive/manifest.ts';
-import { MANIFEST } from '../archive/object-names.ts';
+import { COPY_MARK, MANIFEST } from '../archive/object-names.ts';
 import { SILENCE_MS } from '../archive/publish/sole-writer.ts';
 import { type ObjectStore } from '../archive/store/object-store.ts';
-import { QedError } from '../../core/base/errors.ts';
+import { ifValid, QedError } from '../../core/base/errors.ts';
 import { sleep } from '../../core/base/sleep.ts';
 import { checkStopped, type NodeData } from '../runtime/startup/rebuild.ts';
 
 const POLL_MS = 2_000;
 
-/**
- * The caller has authenticated the manifest. `onWait` receives the longest time that this may take.
- */
+/** `onWait` receives the longest time that this may take. */
 export async function checkNoOtherWriter(
   archive: ObjectStore,
   data: NodeData,
   onWait: ((ms: number) => void) | undefined,
 ): Promise<void> {
   const first = await archive.get(MANIFEST);
-  if (!first || !parseManifest(first.bytes).writer?.isRunning) return;
+  if (!first || !ifValid(() => parseManifest(first.bytes))?.writer?.isRunning) return;
+  // A backup has the manifest of a running writer, but no writer of its own.
+  if (await archive.get(COPY_MARK)) return;
   // The writer may be this machine's own node.
   await checkStopped(data);
   const remainingMs = SILENCE_MS - (first.ageMs ?? 0);

@@ -9,9 +9,15 @@
 import { randomBytes } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import { MANIFEST } from '../archive/object-names.ts';
+import { COPY_MARK, MANIFEST } from '../archive/object-names.ts';
 import { archiveFiles, isArchiveFiles } from '../archive/open-archive.ts';
 import { checkEvicted, handOverArchive } from '../archive/publish/hand-over.ts';
+import {
+  markMoved,
+  movedError,
+  movedTo,
+  openPreviousLocation,
+} from '../archive/publish/previous-location.ts';
 import { readNote } from '../archive/signed-notes.ts';
 import { discoverArchive } from '../archive/repair/discover.ts';
 import { type ObjectStore } from '../archive/store/object-store.ts';
@@ -45,7 +51,7 @@ import {
 import { changeLogKey, checkStoresPayloads, hasIdentity, readIdentity } from '../runtime/startup/identity.ts';
 import { findUnfinishedMove, moveToOldData } from '../runtime/startup/old-data.ts';
 import { setAside } from '../runtime/startup/rebuild.ts';
-import { ownWritesFile } from '../runtime/archive/own-writes-file.ts';
+import { ownWritesFile, readOwnWrites } from '../runtime/archive/own-writes-file.ts';
 import { standingOf, type Standing } from '../runtime/archive/standing.ts';
 import { credentialEvent, suspensionOf } from '../../core/protocol/system-events/credential.ts';
 import { recoveryEvent } from '../../core/protocol/system-events/recovery.ts';
@@ -154,9 +160,15 @@ interface Context extends RecoverOptions {
   readonly source?: DamagedSource;
   /** True if the restore must first set aside the data in `path`. */
   readonly replacesData?: boolean;
+  /** The archive that a sole writer's data has written last, if that is not `archive`. */
+  readonly previous?: ObjectStore | undefined;
 }
 
 const FROM_ARCHIVE = 'the data is from an archive, which may lag behind its log';
+
+const NO_ARCHIVE = "the archive is empty, and so cannot show that the data has the log's last events";
+
+const isEmpty = (archive: ArchiveState): boolean => archive.kind === 'readable' && archive.size === 0;
 
 export async function recover(options: RecoverOptions): Promise<RecoveryReport> {
   const { path, raftPath = join(path, 'raft') } = options;
@@ -171,22 +183,27 @@ export async function recover(options: RecoverOptions): Promise<RecoveryReport> 
   };
   if (options.from && options.to !== undefined)
     throw usage('--to cannot be combined with --from', { hint: 'Pass the new directory as --path.' });
-  let context: Context = { ...given, archiveState: await inspectArchives(given) };
+  const context = { ...given, archiveState: await inspectArchives(given) };
+  const { archive, isForSoleWriter } = options;
+  const previous =
+    isForSoleWriter && archive ? openPreviousLocation(archive, await readOwnWrites(path)) : undefined;
+  return recoverInspected(context, previous).finally(() => previous?.close());
+}
+
+async function recoverInspected(given: Context, previous: ObjectStore | undefined): Promise<RecoveryReport> {
+  const { path, from, isDryRun, isForSoleWriter } = given;
   // A thief with the signing key could write for ever, which must not prevent the recovery.
-  const mayBeThief = options.isRevoked === true || options.head !== undefined;
-  if (options.archive && context.archiveState.kind === 'readable' && !mayBeThief)
-    await checkNoOtherWriter(options.archive, context, options.onWait);
+  const mayBeThief = given.isRevoked === true || given.head !== undefined;
+  let context = mayBeThief ? given : await checkLocations(given, previous);
   if (!savedPlan(context)) {
-    if (options.isForSoleWriter && hasIdentity(path)) context = await chooseData(context);
-    else if (!options.from) {
+    if (isForSoleWriter && hasIdentity(path)) context = await chooseData(context);
+    else if (!from) {
       const copied = await recoverIfDamaged(context);
       if (copied) return copied;
     }
   }
   try {
-    return await (options.isDryRun
-      ? withScratchCopy(context, (copy) => run({ ...context, ...copy }))
-      : run(context));
+    return await (isDryRun ? withScratchCopy(context, (copy) => run({ ...context, ...copy })) : run(context));
   } catch (cause) {
     if (context.from || !(cause instanceof QedError) || !isDamage(cause)) throw cause;
     throw new QedError(cause.code, cause.message, {
@@ -194,6 +211,25 @@ export async function recover(options: RecoverOptions): Promise<RecoveryReport> 
       cause,
     });
   }
+}
+
+/**
+ * Throws if the log has moved from a location that the recovery uses, or is being written there.
+ */
+async function checkLocations(context: Context, previous: ObjectStore | undefined): Promise<Context> {
+  const { from, archive, archiveState, onWait } = context;
+  const attempt = savedPlan(context) ? 'resumed' : 'first';
+  const found = previous && (await inspectArchive(previous, context, attempt));
+  const left = found?.kind === 'readable' && found.size > 0 ? previous : undefined;
+  const used = [archiveState.kind === 'readable' ? archive : undefined, left].flatMap((store) => store ?? []);
+  for (const store of used) {
+    const to = movedTo(await store.get(COPY_MARK));
+    // An interrupted recovery finds its own mark.
+    if (to !== undefined && to !== archive?.name) throw movedError(store.name, to);
+  }
+  if (from && isArchiveFiles(from) && from.name !== archive?.name) used.push(from.store);
+  for (const store of used) await checkNoOtherWriter(store, context, onWait);
+  return { ...context, previous: left };
 }
 
 /** Returns the state of `archive`. Throws if the new key is spent, which `from` can show too. */
@@ -241,17 +277,28 @@ function measure(scratch: ScratchCopy, context: Context): Promise<Extent> {
 
 /** Decides whether a sole writer continues from its data, or from `from` or its archive. */
 async function chooseData(context: Context): Promise<Context> {
-  const { path, from, archive, archiveState, head, isRevoked } = context;
+  const { path, from, archive, archiveState, previous, head, isRevoked } = context;
   // A thief could have written the archive, so only the operator can choose it then.
   const isUsable = archiveState.kind === 'readable' && archiveState.size > 0 && !isRevoked;
   const source = from ?? (archive && isUsable ? archiveFiles(archive) : undefined);
   async function compare(scratch: ScratchCopy): Promise<Standing | 'damaged'> {
     if ((await findDamage(scratch, context)) !== undefined) return 'damaged';
-    // A source without a manifest is compared when the recovery is planned.
-    const note = source && (head ?? (await readNote(source)));
-    if (!source || note === undefined) return 'ahead';
+    if (previous && !source && (await compareWith(archiveFiles(previous), scratch)) === 'behind')
+      throw new QedError(
+        'archive-foreign',
+        `cannot recover ${path}: its archive, ${previous.name}, has later events`,
+        {
+          hint: `Set --archive back to that location. Only to give up those events, first delete ${previous.name}.`,
+        },
+      );
+    return source ? compareWith(source, scratch) : 'ahead';
+  }
+  async function compareWith(files: Files, scratch: ScratchCopy): Promise<Standing> {
+    // An archive without a manifest is compared when the recovery is planned.
+    const note = head ?? (await readNote(files));
+    if (note === undefined) return 'ahead';
     openHead(context.trustRoot, note, 'stored');
-    return readDrained(scratch, context, (state) => standingOf(treeOf(state), source, note));
+    return readDrained(scratch, context, (state) => standingOf(treeOf(state), files, note));
   }
   const standing = (await findUnfinishedMove(path)) ? 'damaged' : await withScratchCopy(context, compare);
   // With `from`, the restore refuses to replace events that only the data has.
@@ -356,6 +403,7 @@ async function continueLog(given: Context, copied?: Copied): Promise<RecoveryRep
       const doubts = await confirmClock(context);
       // Without a retention policy, a pause has no effect.
       if (state.view.policies.size > 0) warnings.push(...doubts);
+      if (context.previous && context.archive) await markMoved(context.previous, context.archive.name);
       warnings.push(...(await carryOut(plan, state, context)));
       warnings.push(...(await takeOverArchive(state, context)));
     }
@@ -459,7 +507,7 @@ async function restoreArchive(files: Files, context: Context): Promise<void> {
 /** A start on a new disk may have left a log without entries, which a restore can replace. */
 async function checkEmptyLog(context: Context): Promise<void> {
   const { path, raftPath } = context;
-  const isEmpty = async (scratch: ScratchCopy): Promise<boolean> =>
+  const hasNoEntries = async (scratch: ScratchCopy): Promise<boolean> =>
     engineOf(path) === 'embedded' &&
     (await findDamage(scratch, context)) === undefined &&
     (await measure(scratch, context)).size === 0;
@@ -468,7 +516,7 @@ async function checkEmptyLog(context: Context): Promise<void> {
       hint: 'Keep that data, and pass an empty --path, and an empty --raftpath if you use one. If the node may have later events than the archive, first try --dry-run without --from.',
       cause,
     });
-  const mayReplace = await withScratchCopy(context, isEmpty).catch((cause: unknown) => {
+  const mayReplace = await withScratchCopy(context, hasNoEntries).catch((cause: unknown) => {
     throw hasCode(cause, 'store-locked') ? cause : refusal(cause);
   });
   if (!mayReplace) throw refusal();
@@ -514,6 +562,7 @@ async function planRecovery(state: StateMachine, vkey: string, context: Context,
     context,
   );
   if (context.from || stateOf(source?.path ?? path) === 'read-only') risks.push(FROM_ARCHIVE);
+  else if (context.isForSoleWriter && wasArchived && isEmpty(context.archiveState)) risks.push(NO_ARCHIVE);
   const warnings = [...new Set([...risks, ...(await checkTree())])].map(
     source?.scratch.withOriginalPaths ?? String,
   );

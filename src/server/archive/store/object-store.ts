@@ -67,8 +67,13 @@ export interface ObjectStore {
    * Infinite under a legal hold, and undefined without a lock. Absent if the store never locks.
    */
   readonly lockedUntil?: (name: string) => Promise<number | undefined>;
-  /** Unix time in milliseconds by the store's clock, if it tells. Absent if it has no clock of its own. */
+  /**
+   * Unix time in milliseconds by the store's clock, if it tells. Absent if it has no clock of its
+   * own.
+   */
   readonly time?: () => Promise<number | undefined>;
+  /** Opens the location with that `name` at the same service, with the same credentials. */
+  readonly openOther?: (name: string) => ObjectStore | undefined;
   /** Throws unless the store is safe to write an archive to. Leaves no object behind. */
   readonly checkWritable: () => Promise<void>;
   /** Releases the store's resources. Requests in flight may fail. */

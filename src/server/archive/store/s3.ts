@@ -53,6 +53,11 @@ export function openBucket(bucket: Bucket): ObjectStore {
     return Date.parse(String(headers['date'])) || undefined;
   }
 
+  function openOther(name: string): ObjectStore | undefined {
+    const [, other, prefix = ''] = /^s3:\/\/([^/]+)(?:\/(.*))?$/.exec(name) ?? [];
+    return other === undefined ? undefined : openBucket({ ...bucket, bucket: other, prefix });
+  }
+
   return {
     name: client.name,
     locksCheckpoints: bucket.lockMs.entries !== undefined,
@@ -66,6 +71,7 @@ export function openBucket(bucket: Bucket): ObjectStore {
     remove: versions.remove,
     lockedUntil: versions.lockedUntil,
     time,
+    openOther,
     checkWritable,
     close: client.close,
   };

@@ -12,7 +12,13 @@ import { archiveFiles } from '../../archive/open-archive.ts';
 import { type ArchiveWriter } from '../../archive/publish/archive-writer.ts';
 import { type OwnWritesEffects } from '../../archive/publish/effects.ts';
 import { copyError, openOwnManifest } from '../../archive/publish/ownership.ts';
-import { CLUSTER_HINT, SILENCE_MS } from '../../archive/publish/sole-writer.ts';
+import {
+  markMoved,
+  movedError,
+  movedTo,
+  openPreviousLocation,
+} from '../../archive/publish/previous-location.ts';
+import { authorOf, CLUSTER_HINT, otherWriterError, SILENCE_MS } from '../../archive/publish/sole-writer.ts';
 import { readManifest } from '../../archive/read/layout.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { waitAtMost } from '../../../core/base/clock.ts';
@@ -89,7 +95,10 @@ export class ArchiveCheck {
     const { path } = this.#options;
     return {
       readOwnWrites: () => readOwnWrites(path),
-      saveOwnWrites: (writes) => saveOwnWrites(path, writes),
+      saveOwnWrites: async (writes) => {
+        await this.#leavePreviousLocation();
+        await saveOwnWrites(path, writes);
+      },
     };
   }
 
@@ -133,6 +142,26 @@ export class ArchiveCheck {
         hint: 'Only the archive can tell whether the log has begun. Restore the access to it.',
       });
     this.#isSkipRequested = true;
+  }
+
+  /** A location that is lost or out of reach cannot keep the log from moving. */
+  async #leavePreviousLocation(): Promise<void> {
+    const { store, path, logger } = this.#options;
+    const own = await readOwnWrites(path);
+    const previous = openPreviousLocation(store, own);
+    if (!previous) return;
+    try {
+      const found = await findManifest(previous, this.#key);
+      if (found.kind === 'manifest' && authorOf(found.manifest, own) === 'other')
+        throw otherWriterError(previous.name);
+      if (found.kind === 'manifest') await markMoved(previous, store.name);
+      if (found.kind === 'unreachable')
+        logger.warn(
+          `cannot mark ${previous.name} as moved, so delete it: a snapshot of this machine would continue there`,
+        );
+    } finally {
+      await previous.close();
+    }
   }
 
   #mayServe(): boolean {
@@ -249,6 +278,8 @@ export function notWaiting(): QedError {
 async function findManifest(store: ObjectStore, key: Verifier): Promise<Found> {
   try {
     const [stored, mark] = await Promise.all([store.get(MANIFEST), store.get(COPY_MARK)]);
+    const to = movedTo(mark);
+    if (to !== undefined) return { kind: 'moved', reason: movedError(store.name, to).message };
     if (mark) throw copyError(store.name);
     if (stored)
       return {

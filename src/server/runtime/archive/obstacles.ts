@@ -10,7 +10,7 @@ export type Found =
   | { readonly kind: 'manifest'; readonly manifest: Manifest; readonly tag: string }
   | { readonly kind: 'nothing' }
   /** A `damaged` archive has objects, but no intact manifest. */
-  | { readonly kind: 'unreachable' | 'damaged' | 'foreign'; readonly reason: string };
+  | { readonly kind: 'unreachable' | 'damaged' | 'foreign' | 'moved'; readonly reason: string };
 
 /** What the data directory holds. `other-key` is data from before a recovery. */
 export type Disk =
@@ -35,6 +35,7 @@ export function obstacleOf(situation: Situation): Obstacle | undefined {
   switch (found.kind) {
     case 'unreachable':
     case 'foreign':
+    case 'moved':
       return found.kind;
     case 'damaged':
       return disk.kind === 'empty' ? 'empty-disk' : 'damaged';
@@ -80,7 +81,7 @@ const OBSTACLES = {
     code: 'archive-unchecked',
     message: 'the node signs nothing until it has checked its archive, which it cannot read or write',
     remedy: () =>
-      "Restore its access to the bucket: the node's log has the error. It then continues by itself, or after a restart if you edit its settings. If you cannot wait, see deploy/README.md#start-without-the-bucket.",
+      "Restore its access to the bucket: the node's log has the error. It then continues by itself, or after a restart if you edit its settings. Only if you cannot wait, and this disk is neither a snapshot nor a copy, see deploy/README.md#start-without-the-bucket.",
   },
   damaged: {
     code: 'archive-unchecked',
@@ -92,7 +93,12 @@ const OBSTACLES = {
     code: 'archive-foreign',
     message: `${NOT_THE_ARCHIVE}: another signing key has written it, or it is a backup`,
     remedy: (recover) =>
-      `Check QED_ARCHIVE in archive.env. If the log was recovered on another machine that still runs, stop this one. If this machine is a snapshot from before a recovery, ${recover}`,
+      `Check QED_ARCHIVE in archive.env. If the log was recovered on another machine that still runs, stop this one. If this machine is a snapshot from before a recovery, or you have filled the bucket from a backup, ${recover}`,
+  },
+  moved: {
+    code: 'archive-foreign',
+    message: `${NOT_THE_ARCHIVE}: the log has moved to another location`,
+    remedy: () => "Set QED_ARCHIVE in archive.env to the new location in the node's log, and restart.",
   },
   'other-location': {
     code: 'archive-foreign',
