@@ -77,9 +77,9 @@ services:
       AUDIT_ADDR: audit:18700
       # Go collects garbage more often near this amount.
       GOMEMLIMIT: 250MiB
-    # A flood of requests can restart the proxy, but cannot take the node's memory.
-    mem_limit: 512m
-    memswap_limit: 512m
+    # A flood of requests can restart the proxy, but not the node. Socket buffers count too.
+    mem_limit: 768m
+    memswap_limit: 768m
     ports: ['${PUBLIC_IP:+${PUBLIC_IP}:}${PUBLIC_PORT:-443}:${PUBLIC_PORT:-443}']
     volumes: ['./Caddyfile:/etc/caddy/Caddyfile:ro', 'proxy:/data']
     tmpfs: [/config]

@@ -135,7 +135,7 @@ function keysOfNewLog(log: SigningKey, passphrase: string | undefined): readonly
   ];
 }
 
-/** The node gets no signing key, and so cannot start, until a recovery has installed the new one. */
+/** The node gets no signing key, and cannot start, until a recovery installs the new one. */
 function keysToContinue(trust: string, passphrase: string | undefined): readonly FolderFile[] {
   // The lost standby key may have signed, if the trust file is from before the last recovery.
   const { log, next = log } = parseTrust(trust);

@@ -97,7 +97,7 @@ export async function recoverDeployment(options: DeploymentRecovery): Promise<Re
   return { origin: key.verifier.name, oldData: await findOldData(flags.path) };
 }
 
-/** The hints of a recovery name flags and variables that the folder supplies, so this says what to do instead. */
+/** Hints name flags and variables that the folder supplies, so this says what to do instead. */
 function withFolderHint(error: unknown, folder: string, path: string): unknown {
   if (!(error instanceof QedError) || error.hint === undefined) return error;
   const { code, message, hint } = error;

@@ -35,7 +35,7 @@ import { parseQuery, QUERY_CHARS_MAX } from '../../src/core/search/parse.ts';
 import { compilePattern, fits, readingsOf } from '../../src/core/search/pattern.ts';
 import { parseTime } from '../../src/core/search/time.ts';
 import { readPeriod, timeOfText } from '../../src/core/search/timestamp.ts';
-import { acceptsGzip } from '../../src/server/http-toolkit/compression.ts';
+import { acceptsGzip } from '../../src/server/http-toolkit/connections/compression.ts';
 import { parseTilePath } from '../../src/core/trees/history/tlog-tiles.ts';
 import { readFeedLine } from '../../src/core/verify/saved/feed-output.ts';
 import { parseTlogProof } from '../../src/core/verify/saved/tlog-proof.ts';

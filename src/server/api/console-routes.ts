@@ -6,7 +6,7 @@ import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import { sendShared, type App } from '../http-toolkit/create-server.ts';
-import { acceptsGzip } from '../http-toolkit/compression.ts';
+import { acceptsGzip } from '../http-toolkit/connections/compression.ts';
 
 interface PageFile {
   readonly type: string;

@@ -15,7 +15,7 @@ import { versionsFrom } from '../state/payloads.ts';
 import { parseTilePath } from '../../core/trees/history/tlog-tiles.ts';
 import { readAll } from '../ingest/http/append-bodies.ts';
 import { ANONYMOUS, isPermitted, type Access } from '../http-toolkit/auth.ts';
-import { acceptsGzip } from '../http-toolkit/compression.ts';
+import { acceptsGzip } from '../http-toolkit/connections/compression.ts';
 import { OCTETS, type App } from '../http-toolkit/create-server.ts';
 import { type Node } from '../runtime/node.ts';
 import { type Outbox } from '../runtime/publish/outbox.ts';

@@ -41,7 +41,7 @@ import {
   type Permission,
 } from './auth.ts';
 import { AuthFailures } from './auth-failures.ts';
-import { compressPublicResponses } from './compression.ts';
+import { compressPublicResponses } from './connections/compression.ts';
 import { ownerOf } from './owner.ts';
 import { checkPublicAccess, proxiedStrangerOf } from './connections/public-address.ts';
 import { logRequests } from './request-log.ts';

@@ -1,6 +1,6 @@
-// Confirms the clock of a recovery with that of a bucket. A restored node has no saved time, and its
-// entries cannot tell: they may be old, or dated by the same wrong clock. Without a second clock, it
-// takes the age of its log for a clock jump, and pauses expiry.
+// Confirms the clock of a recovery with that of a bucket. A restored node has no saved time, and
+// its entries cannot tell: they may be old, or dated by the same wrong clock. Without a second
+// clock, it takes the age of its log for a clock jump, and pauses expiry.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { isArchiveFiles } from '../archive/open-archive.ts';

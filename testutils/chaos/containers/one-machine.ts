@@ -1,6 +1,6 @@
 // `npm run chaos one-machine`: runs the commands of docs/guides/production.md, with Docker Compose
 // against Podman. Private namespaces give deploy/compose.yaml its own ports, folders and volumes.
-// They have no network, so the images come first, and nothing is built or pulled. Needs root and rsync.
+// They have no network, so nothing is built or pulled in them. Needs root and rsync.
 //
 //   --image NAME  an image of this checkout that Podman already has
 import assert from 'node:assert/strict';
@@ -235,7 +235,7 @@ async function checkIsolation(): Promise<void> {
   }
 }
 
-/** What a command saves must belong to the operator, and what the operator puts there must be read. */
+/** A command must save files for the operator, and read those of the operator. */
 async function checkFiles(): Promise<void> {
   const file = '/root/qed-files/trail.ndjson';
   await run('docker compose run --rm qed search --tenant acme --save trail.ndjson');
@@ -243,7 +243,10 @@ async function checkFiles(): Promise<void> {
   const verdict = await run(`install -m 600 ${file} ${file}.copy
     docker compose run --rm qed verify trail.ndjson.copy 2>&1; rm ${file}*`);
   assert.match(verdict, /Verify: OK/);
-  assert.equal(await podman('inspect', '--format={{.HostConfig.Memory}}', 'qed-proxy-1'), String(2 ** 29));
+  assert.equal(
+    await podman('inspect', '--format={{.HostConfig.Memory}}', 'qed-proxy-1'),
+    String(768 * 2 ** 20),
+  );
 }
 
 /** A staging log beside production must serve its own events, and leave production as it is. */

@@ -151,7 +151,7 @@ export async function eventually<Result>(check: () => Result | Promise<Result>):
 }
 
 /**
- * Follows "Start the log", but lets a year pass between its start and its first event. Resolves with
+ * Follows "Start the log", but lets a year pass before the first event. Resolves with
  * the output of the commands that record that event.
  */
 export async function startYearOldLog({ compose, run }: Machine): Promise<string> {

@@ -1,4 +1,4 @@
-// Follows deploy/README.md after losses that "A dead disk" does not cover, on a log that is a year old.
+// Follows deploy/README.md after losses that "A dead disk" does not cover, on a year-old log.
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { blocksUnder, commandsUnder } from './instructions.ts';

@@ -103,7 +103,7 @@ it('another project shares no folder, image or port with the default one', () =>
 
 it('limits the memory of the proxy under both supervisors', () => {
   const { mem_limit: limit, environment } = services['proxy']!;
-  expect([limit, ...setting('qed-proxy.service', 'MemoryMax')]).toEqual(['512m', '512M']);
+  expect([limit, ...setting('qed-proxy.service', 'MemoryMax')]).toEqual(['768m', '768M']);
   expect(environment).toHaveProperty('GOMEMLIMIT', '250MiB');
   expect(setting('qed-proxy.service', 'Environment')).toContain('GOMEMLIMIT=250MiB');
 });

@@ -17,7 +17,7 @@ function peakMegabytes({ process }: Caddy): number {
   return Number(/VmHWM:\s+(\d+)/.exec(status)![1]) / 1024;
 }
 
-/** Runs `work` while every request has its response headers, and can receive no byte of its body. */
+/** Runs `work` while every request has its response headers, but cannot receive its body. */
 async function whileUnread(
   caddy: Caddy,
   headers: OutgoingHttpHeaders,

@@ -67,10 +67,7 @@ export interface ObjectStore {
    * Infinite under a legal hold, and undefined without a lock. Absent if the store never locks.
    */
   readonly lockedUntil?: (name: string) => Promise<number | undefined>;
-  /**
-   * Unix time in milliseconds by the store's clock, if it tells. Absent if it has no clock of its
-   * own.
-   */
+  /** Unix time in milliseconds by the store's clock, if it tells. Absent for a directory. */
   readonly time?: () => Promise<number | undefined>;
   /** Opens the location with that `name` at the same service, with the same credentials. */
   readonly openOther?: (name: string) => ObjectStore | undefined;

@@ -5,9 +5,9 @@
 import { type FastifyInstance } from 'fastify';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
-import { createSemaphore } from '../../core/base/concurrency-limit.ts';
-import { hasValidKey } from './auth.ts';
-import { isFromPublicAddress } from './connections/public-address.ts';
+import { createSemaphore } from '../../../core/base/concurrency-limit.ts';
+import { hasValidKey } from '../auth.ts';
+import { isFromPublicAddress } from './public-address.ts';
 
 /** A smaller response fits one packet anyway. */
 const BYTES_MIN = 1024;
@@ -24,7 +24,7 @@ export function acceptsGzip(accepted: string | string[] | undefined): boolean {
   return codings.some(([name, quality]) => name === 'gzip' && !/^q=0(\.0*)?$/.test(quality ?? ''));
 }
 
-/** Call after the hook that reserves memory, which then also bounds the responses that wait here. */
+/** Call after the hook that reserves memory, which then bounds the responses that wait here. */
 export function compressPublicResponses(app: FastifyInstance): void {
   const compressors = createSemaphore(() => COMPRESSORS_MAX);
   app.addHook('onSend', (request, reply, payload, done) => {
