@@ -76,7 +76,7 @@ services:
       BACKUP_ADDR: backup:18600
       AUDIT_ADDR: audit:18700
       # Go collects garbage more often near this amount.
-      GOMEMLIMIT: 250MiB
+      GOMEMLIMIT: 400MiB
     # A flood of requests can restart the proxy, but not the node. Socket buffers count too.
     mem_limit: 768m
     memswap_limit: 768m

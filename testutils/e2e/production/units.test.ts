@@ -104,8 +104,8 @@ it('another project shares no folder, image or port with the default one', () =>
 it('limits the memory of the proxy under both supervisors', () => {
   const { mem_limit: limit, environment } = services['proxy']!;
   expect([limit, ...setting('qed-proxy.service', 'MemoryMax')]).toEqual(['768m', '768M']);
-  expect(environment).toHaveProperty('GOMEMLIMIT', '250MiB');
-  expect(setting('qed-proxy.service', 'Environment')).toContain('GOMEMLIMIT=250MiB');
+  expect(environment).toHaveProperty('GOMEMLIMIT', '400MiB');
+  expect(setting('qed-proxy.service', 'Environment')).toContain('GOMEMLIMIT=400MiB');
 });
 
 it.each(['relay', 'feed'])('up --wait needs %s to respond, but not to reach the application', (name) => {
