@@ -58,6 +58,7 @@ const lab = await build({
   metafile: true,
 });
 
+await writeCatalogs();
 copyFileSync(join(WEB, 'lab/index.html'), join(OUT, 'lab/index.html'));
 for (const name of COPIED) copyFileSync(join(WEB, 'console', name), join(OUT, name));
 // The administration pages are the console's document with their own script and styles.
@@ -81,6 +82,29 @@ await writeStandalone('verifier/verifier.html', {
   entryPoints: ['src/web/verifier/main.tsx', 'src/web/verifier/verifier.css'],
   rules: "require-trusted-types-for 'script'; trusted-types 'none'",
 });
+
+/**
+ * Writes the viewer's translations, one file each. Throws if one does not fit the English texts.
+ */
+async function writeCatalogs() {
+  const folder = join(WEB, 'shared/texts');
+  const { outputFiles } = await build({
+    ...shared,
+    entryPoints: [join(folder, 'check-catalog.ts')],
+    write: false,
+  });
+  const { problemsOf, TRANSLATED } = await import(
+    `data:text/javascript,${encodeURIComponent(outputFiles[0].text)}`
+  );
+  for (const language of TRANSLATED) {
+    const path = join(folder, `${language}.json`);
+    const catalog = JSON.parse(readFileSync(path, 'utf8'));
+    const problems = problemsOf(language, catalog);
+    if (problems.length > 0)
+      throw new Error([`${path} does not fit the English texts`, ...problems].join('\n  '));
+    writeFileSync(join(OUT, `texts-${language}.json`), JSON.stringify(catalog));
+  }
+}
 
 /** Inlines code, styles and data, with a Content Security Policy that allows only those. */
 async function writeStandalone(template, { entryPoints, rules, data = [] }) {

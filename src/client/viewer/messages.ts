@@ -6,9 +6,10 @@ export type Question =
   | { readonly about: 'names'; readonly ids: readonly string[] }
   | { readonly about: 'people'; readonly text: string }
   | { readonly about: 'actors' }
+  | { readonly about: 'labels' }
   | { readonly about: 'actions' };
 
-/** An identifier with its name, or an action with its title. A listed actor has no text. */
+/** An identifier, action or label with the host's text for it. A listed actor has no text. */
 export type Caption = readonly [id: string, text: string];
 
 /**

@@ -32,6 +32,11 @@ export const FILES: readonly FileName[] = [
   ['/ml-dsa.js', 'ml-dsa.js', 'text/javascript; charset=utf-8'],
   ['/console.css', 'console.css', 'text/css; charset=utf-8'],
   ['/console.svg', 'console.svg', 'image/svg+xml'],
+  ...['de', 'fr', 'es', 'ja'].map((language): FileName => [
+    `/texts-${language}.json`,
+    `texts-${language}.json`,
+    'application/json; charset=utf-8',
+  ]),
   [ADMIN, 'admin.html', 'text/html; charset=utf-8'],
   ['/admin.js', 'admin.js', 'text/javascript; charset=utf-8'],
   ['/admin.css', 'admin.css', 'text/css; charset=utf-8'],

@@ -6,6 +6,7 @@ import { useQuery } from '../shared/hooks.tsx';
 import { type Scope } from './query.ts';
 import { describeRange, formatTimestamp, parseRangeEnd, parseTimestamp, zoneName } from '../shared/time.ts';
 import { useExplorer } from './context.tsx';
+import { tParts } from '../shared/texts/texts.ts';
 
 const ARROW_STEPS: Partial<Record<string, number>> = { ArrowDown: 1, ArrowUp: -1 };
 
@@ -57,12 +58,9 @@ export function Menu({ title, value, news, children }: MenuProps) {
     <div class="dropdown" {...root}>
       <button {...button} class={value === undefined ? undefined : 'chosen'}>
         <span class="ellipsis">
-          {title}
-          {value !== undefined && (
-            <>
-              : <bdi>{value}</bdi>
-            </>
-          )}
+          {value === undefined
+            ? title
+            : tParts('{name}: {value}', { name: <>{title}</>, value: <bdi>{value}</bdi> })}
         </span>
       </button>
       {isOpen && <div class="panel popover">{children(close)}</div>}

@@ -4,6 +4,7 @@ import { type SearchOptions } from '../../client/search/api.ts';
 import { tenantOrAll } from '../../client/read-scope.ts';
 import { readFilter, type ViewerFilter } from '../../client/viewer/messages.ts';
 import { decodeDecimal } from '../../core/crypto/encoding.ts';
+import { type PlainText } from '../shared/texts/texts.ts';
 
 export const COLUMNS_MAX = 12;
 
@@ -15,13 +16,13 @@ export interface ExplorerQuery {
   readonly text: string;
   readonly tenant: Scope;
   /** What to call the scope, for a reader who does not know the names of the tenant and label. */
-  readonly scopeName?: string | undefined;
+  readonly scopeName?: 'this audit trail' | 'this part of the audit trail' | undefined;
   /** True if the page draws no chart, and so needs no statistics beside a proven total. */
   readonly omitsChart?: boolean;
   /** What the reader typed, if the viewer has derived `text` from it. */
   readonly typedText?: string;
   /** Why the lookup of names is known to have left some out. */
-  readonly nameGap?: string | undefined;
+  readonly nameGap?: PlainText | undefined;
   /** True if `text` finds actions on behalf of the chosen person only where they are indexed. */
   readonly omitsUnindexedRole?: boolean;
   /** Inclusive bounds, in Unix milliseconds. */

@@ -11,6 +11,7 @@ import { Facts } from '../shared/components.tsx';
 import { sleep } from '../../core/base/sleep.ts';
 import { useExplorer } from './context.tsx';
 import { useQuery } from '../shared/hooks.tsx';
+import { t, tCode } from '../shared/texts/texts.ts';
 
 const DEBOUNCE_MS = 120;
 const SYNTAX = {
@@ -20,7 +21,11 @@ const SYNTAX = {
   'action:*delete*  error:*': 'A pattern, or any value',
   'status>=400  ip:10.0.0.0/8': 'A number, or an address range',
   '(a OR b) -c': 'Either term, and not another',
-};
+} as const;
+
+const Syntax = () => (
+  <Facts facts={Object.entries(SYNTAX).map(([example, use]) => [example, t(use)] as const)} />
+);
 
 interface SearchBarProps {
   readonly text: string;
@@ -120,13 +125,13 @@ export function SearchBar({ text, fields, useChoices = useCompletions, problem, 
       <input
         ref={input}
         role="combobox"
-        aria-label="Search events"
+        aria-label={t('Search events')}
         aria-autocomplete="list"
         aria-expanded={choices.length > 0}
         aria-controls="suggestions"
         aria-activedescendant={index < 0 ? undefined : `suggestion-${index}`}
         aria-invalid={problem !== undefined && typed === text}
-        placeholder={fields ? 'Search any text, or field=value' : 'Search events'}
+        placeholder={fields ? 'Search any text, or field=value' : t('Search events')}
         autoComplete="off"
         autoCapitalize="off"
         spellcheck={false}
@@ -137,11 +142,11 @@ export function SearchBar({ text, fields, useChoices = useCompletions, problem, 
         onKeyDown={onKeyDown}
       />
       <button type="button" class="primary" onClick={() => submit()}>
-        Search
+        {t('Search')}
       </button>
       {fields && isOpen && typed === '' && (
         <div class="panel popover">
-          <Facts facts={SYNTAX} />
+          <Syntax />
         </div>
       )}
       {/* Preventing the default keeps the focus in the input until the click arrives. */}
@@ -150,7 +155,7 @@ export function SearchBar({ text, fields, useChoices = useCompletions, problem, 
         hidden={choices.length === 0}
         onMouseDown={(press) => press.preventDefault()}
       >
-        <ul id="suggestions" role="listbox" aria-label="Suggestions">
+        <ul id="suggestions" role="listbox" aria-label={t('Suggestions')}>
           {choices.map((choice, i) => (
             <li
               key={choice.query}
@@ -178,20 +183,20 @@ export function InvalidQuery({ text, problem, onSubmit }: SearchBarProps & { rea
   return (
     <div class="note invalid-query">
       <div role="alert">
-        <strong>{sentence(message)}</strong>
+        <strong>{tCode('error:query') ?? sentence(message)}</strong>
         <pre>
           {revealControls(text.slice(0, position))}
           <mark>{revealControls(char)}</mark>
           {revealControls(text.slice(position + char.length))}
         </pre>
-        <p>{revealControls(problem.hintFor('explorer'))}</p>
+        <p lang="en">{revealControls(problem.hintFor('explorer'))}</p>
         {corrected !== undefined && (
           <button type="button" onClick={() => onSubmit(corrected)}>
-            Run the corrected query
+            {t('Run the corrected query')}
           </button>
         )}
       </div>
-      <Facts facts={SYNTAX} />
+      <Syntax />
     </div>
   );
 }

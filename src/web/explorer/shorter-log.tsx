@@ -6,6 +6,7 @@ import { type LogClients } from './open-clients.tsx';
 import { useQuery } from '../shared/hooks.tsx';
 import { type Exploration } from './exploration.tsx';
 import { ComparisonExport } from './export/comparison-export.tsx';
+import { t, tParts } from '../shared/texts/texts.ts';
 
 /** The deadline ends the wait for cosignatures. The log's own signature is enough here. */
 const TIMEOUT_MS = 3_000;
@@ -26,19 +27,22 @@ export function ShorterLog({ log }: Pick<Exploration, 'log'>) {
   const { value: states = [] } = useQuery(() => readStates(log), [log]);
   return (
     <div class="panel rows nothing">
-      <h2>The log is shorter than it was before</h2>
+      <h2>{t('The log is shorter than it was before')}</h2>
       <p>
-        The server may be lagging, or restored from a backup, or events may have been removed. This alone does
-        not prove tampering. No events are shown.
+        {t(
+          'The server may be lagging, or restored from a backup, or events may have been removed. This alone does not prove tampering. No events are shown.',
+        )}
       </p>
       <ComparisonExport log={log} />
       <p>
-        If you have no earlier export, save what the log has signed, and ask its operator. Once the log has
-        grown again, <code>qed verify --compare</code> shows from that file whether its history was changed.
+        {tParts(
+          'If you have no earlier export, save what the log has signed, and ask its operator. Once the log has grown again, {command} shows from that file whether its history was changed.',
+          { command: <code>qed verify --compare</code> },
+        )}
       </p>
       {states.length > 0 && (
         <button type="button" onClick={() => saveAs('signed-states.ndjson', states, log.client.tenant)}>
-          {states.length > 1 ? 'Save both signed states' : 'Save the signed state'}
+          {states.length > 1 ? t('Save both signed states') : t('Save the signed state')}
         </button>
       )}
     </div>

@@ -9,6 +9,7 @@ import { sentence } from './format.ts';
 import { type Findings } from './this-node.tsx';
 import { revealControls } from '../../client/display/reveal-controls.ts';
 import { describeVerdict } from '../../client/display/describe-verdict.ts';
+import { t } from './texts/texts.ts';
 
 /** Receives the verification failures displayed below it, so that no success stays beside them. */
 export const FailureListener = createContext<(error: QedError) => void>(() => undefined);
@@ -33,9 +34,11 @@ export function ErrorNotice({ error }: { readonly error: QedError }) {
   const remedy = error.hint ?? (isRejected ? errorDescriptions[error.code] : undefined);
   return (
     <div class={`note ${isRejected ? 'bad' : 'warn'}`} role="alert">
-      <strong>{isRejected ? 'Verification failed: do not trust this response' : 'Operation failed'}</strong>
-      <p>{sentence(error.message)}</p>
-      {remedy !== undefined && <p>{remedy}</p>}
+      <strong>
+        {isRejected ? t('Verification failed: do not trust this response') : t('Operation failed')}
+      </strong>
+      <p lang="en">{sentence(error.message)}</p>
+      {remedy !== undefined && <p lang="en">{remedy}</p>}
     </div>
   );
 }
@@ -62,7 +65,7 @@ export function Note({ tone, title, children }: NoteProps) {
 /** Shows a verdict's checks, in the same lines that the command line prints. */
 export function Checks({ verdict }: { readonly verdict: ClientVerdict }) {
   return (
-    <ul class="checks">
+    <ul class="checks" lang="en">
       {describeVerdict(verdict).map(({ isVerified, text }) => (
         <li key={text} class={isVerified ? 'good' : 'plain'}>
           {text}
@@ -76,16 +79,23 @@ export function Checks({ verdict }: { readonly verdict: ClientVerdict }) {
 export function KeepEvidenceLink() {
   return (
     <a href="keep-evidence.html" target="_blank" rel="noreferrer">
-      How to keep evidence
+      {t('How to keep evidence')}
     </a>
   );
 }
 
+type Fact = readonly [name: string, value: ComponentChildren];
+
 /** Omits the facts without a value. */
-export function Facts({ facts }: { readonly facts: Readonly<Record<string, ComponentChildren>> }) {
+export function Facts({
+  facts,
+}: {
+  readonly facts: Readonly<Record<string, ComponentChildren>> | readonly Fact[];
+}) {
+  const list: readonly Fact[] = Array.isArray(facts) ? facts : Object.entries(facts);
   return (
     <dl>
-      {Object.entries(facts).map(
+      {list.map(
         ([name, value]) =>
           Boolean(value) && [
             <dt>{name}</dt>,
@@ -193,13 +203,13 @@ export function FindingNotes({
   return Object.entries(findings).map(([name, json]) => {
     const [title, advice] = FINDINGS[name as keyof Findings];
     return (
-      <Note key={name} tone="bad" title={title}>
-        <p>{advice}</p>
+      <Note key={name} tone="bad" title={t(title)}>
+        <p>{t(advice)}</p>
         <button
           type="button"
           onClick={() => saveAs(`${name}.json`, `${JSON.stringify(json, null, 2)}\n`, tenant)}
         >
-          Save the evidence
+          {t('Save the evidence')}
         </button>
       </Note>
     );

@@ -4,8 +4,9 @@ import { encodeHex } from '../../core/crypto/encoding.ts';
 import { KIND, kindName } from '../../core/protocol/entry-kinds.ts';
 import { revealControls } from '../../client/display/reveal-controls.ts';
 import { formatNumber } from './format.ts';
+import { type PlainText } from './texts/texts.ts';
 
-export const MISSING: Partial<Record<LoggedEvent['payloadStatus'], string>> = {
+export const MISSING: Partial<Record<LoggedEvent['payloadStatus'], PlainText>> = {
   erased: 'Erased',
   expired: 'Expired',
   withheld: 'Withheld',

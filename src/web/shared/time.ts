@@ -1,5 +1,6 @@
 // Absolute times, in UTC or in the browser's time zone.
 import { formatNumber } from './format.ts';
+import { dateLocale } from './texts/texts.ts';
 
 export const DAY_MS = 86_400_000;
 
@@ -59,14 +60,14 @@ const STYLES = {
 /** Creating a format takes far longer than using it. */
 const formats = new Map<string, Intl.DateTimeFormat>();
 
-/** Formats a time as the reader's locale writes it. */
+/** Formats a time in the page's locale, or else the browser's. */
 export function formatLocal(time: number, style: keyof typeof STYLES, utc: boolean): string {
   if (Number.isNaN(new Date(time).getTime())) return formatInstant(time);
-  const key = `${style} ${utc}`;
+  const key = `${style} ${utc} ${dateLocale() ?? ''}`;
   if (!formats.has(key))
     formats.set(
       key,
-      new Intl.DateTimeFormat(undefined, { ...STYLES[style], ...(utc && { timeZone: 'UTC' }) }),
+      new Intl.DateTimeFormat(dateLocale(), { ...STYLES[style], ...(utc && { timeZone: 'UTC' }) }),
     );
   return formats.get(key)!.format(time);
 }

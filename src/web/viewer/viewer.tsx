@@ -16,19 +16,23 @@ import { FindingNotes } from '../shared/components.tsx';
 import { parseRoute, useCounter, useQuery } from '../shared/hooks.tsx';
 import { openHostChannel, type HostChannel } from './host-channel.tsx';
 import { KeyChange, useContinuity } from './key-change/key-change.tsx';
+import { parseLocale, useLanguage } from './language.tsx';
 import { searchLimitsOf, type DataPreference } from './search-limits.ts';
 import { renewalDelay, renewedToken, withToken } from './token-renewal.ts';
 import { checkViewerKey, enteredKey, parseLinkKey, viewerHeadName } from '../shared/trust.ts';
 import { BASE, storage, type Findings } from '../shared/this-node.tsx';
 import { openClients } from '../explorer/open-clients.tsx';
 import { NamesContext } from './names/named.tsx';
+import { t } from '../shared/texts/texts.ts';
 
 /** How long a rejected request waits for a token from the parent page. */
 const RENEWAL_TIMEOUT_MS = 3_000;
 
-const DEFAULT_TITLE = 'Audit trail';
-
-type StyledLink = ViewerLink & { readonly appearance: AppearanceFields; readonly filter: ViewerFilter };
+type StyledLink = ViewerLink & {
+  readonly appearance: AppearanceFields;
+  readonly filter: ViewerFilter;
+  readonly locale: string | undefined;
+};
 
 /** Moves a link from the address bar to the state of its history entry, which survives a reload. */
 export function takeViewerLink(): StyledLink | undefined {
@@ -44,6 +48,7 @@ export function takeViewerLink(): StyledLink | undefined {
     vkey: parseLinkKey(link.vkey),
     appearance: readAppearance(valueOf),
     filter: readFilter(valueOf),
+    locale: parseLocale(valueOf('language')),
   };
 }
 
@@ -86,7 +91,6 @@ function useAppearance(inLink: AppearanceFields, host: HostChannel | undefined):
   const [changes, setChanges] = useState<AppearanceFields>({});
   const { title, style } = useMemo(() => parseAppearance({ ...inLink, ...changes }), [changes]);
   useLayoutEffect(() => {
-    document.title = title ?? DEFAULT_TITLE;
     const root = document.documentElement;
     for (const [name, value] of Object.entries(style)) root.style.setProperty(name, value);
     return () => root.removeAttribute('style');
@@ -103,6 +107,11 @@ function useAppearance(inLink: AppearanceFields, host: HostChannel | undefined):
 }
 
 export function Viewer({ link }: { readonly link: StyledLink }) {
+  const host = useMemo(openHostChannel, []);
+  return useLanguage(link.locale, host) ? <Page link={link} host={host} /> : null;
+}
+
+function Page({ link, host }: { readonly link: StyledLink; readonly host: HostChannel | undefined }) {
   const [findings, setFindings] = useState<Findings>({});
   const [attempt, restart] = useCounter();
   const [tokens, onToken] = useCounter();
@@ -110,7 +119,7 @@ export function Viewer({ link }: { readonly link: StyledLink }) {
     location.hash ? parseView(parseRoute(location.hash).query) : viewOf(link.filter),
   );
   const [, redraw] = useCounter();
-  const host = useMemo(openHostChannel, []);
+
   const { transport, listen } = useMemo(() => createRenewal(link.token, host), []);
   const entered = useMemo(() => enteredKey(storage), []);
   const log = useMemo(() => {
@@ -133,6 +142,10 @@ export function Viewer({ link }: { readonly link: StyledLink }) {
     return new Names({ ask: host.ask, tenant, onChange: redraw, sleep });
   }, []);
   const title = useAppearance(link.appearance, host);
+  const heading = title ?? t('Audit trail');
+  useLayoutEffect(() => {
+    document.title = heading;
+  }, [heading]);
   useEffect(() => {
     const stop = new AbortController();
     if (log) void listen(stop.signal, onToken);
@@ -153,7 +166,7 @@ export function Viewer({ link }: { readonly link: StyledLink }) {
     <NamesContext.Provider value={names}>
       {/* The page around a frame has a heading of its own. */}
       <header class={host && title === undefined ? 'offscreen' : undefined}>
-        <h1 class="name">{title ?? DEFAULT_TITLE}</h1>
+        <h1 class="name">{heading}</h1>
       </header>
       <main id="content" class="full">
         <KeyChange vkey={link.vkey} visits={visits} continuity={continuity} />
@@ -199,12 +212,20 @@ function Expired({ tokens, onRenewed }: { readonly tokens: number; readonly onRe
   return <UnusableLink reason="has expired or was revoked" />;
 }
 
-export function UnusableLink({ reason }: { readonly reason: string }) {
+type Reason =
+  | 'is incomplete or malformed'
+  | 'does not allow this query'
+  | 'has expired or was revoked'
+  | 'is not a viewer link';
+
+export function UnusableLink({ reason }: { readonly reason: Reason }) {
   return (
     <div class="card narrow" role="alert">
-      <h2>This link {reason}</h2>
+      <h2>{t(`This link ${reason}`)}</h2>
       <p>
-        Open the audit trail again from your application. For your security, a link works for an hour at most.
+        {t(
+          'Open the audit trail again from your application. For your security, a link works for an hour at most.',
+        )}
       </p>
     </div>
   );

@@ -19,6 +19,7 @@ import { Value } from '../fields/value.tsx';
 import { isGap } from '../results.ts';
 import { type Match } from '../../../core/search/verify/match.ts';
 import { useExplorer } from '../context.tsx';
+import { t } from '../../shared/texts/texts.ts';
 
 export const FIELDS_MAX = 300;
 
@@ -82,7 +83,7 @@ export function Panel({ title, badge, error, children }: FrameProps) {
           {title}
         </h2>
         {badge}
-        <button type="button" aria-label="Close the details" onClick={onClose}>
+        <button type="button" aria-label={t('Close the details')} onClick={onClose}>
           ✕
         </button>
       </div>
@@ -97,18 +98,22 @@ interface ProofProps {
 }
 
 export function ProofBadge({ proof }: ProofProps) {
-  return proof?.verdict.status === 'verified' ? <span class="badge detail-badge">Verified</span> : null;
+  return proof?.verdict.status === 'verified' ? (
+    <span class="badge detail-badge">{t('Verified')}</span>
+  ) : null;
 }
 
 export function Proof({ proof, error }: ProofProps & Pick<FrameProps, 'error'>) {
-  if (!proof) return <p class="quiet">{error ? 'No proof is available.' : 'Verifying…'}</p>;
+  if (!proof) return <p class="quiet">{error ? t('No proof is available.') : t('Verifying…')}</p>;
   const { event, snapshot, verdict } = proof;
   return (
     <>
-      <Facts facts={{ Digest: <code>{encodeHex(event.eventDigest)}</code> }} />
-      <RootPath version={event.version} size={snapshot.version + 1} />
+      <Facts facts={{ [t('Digest')]: <code>{encodeHex(event.eventDigest)}</code> }} />
+      <div lang="en">
+        <RootPath version={event.version} size={snapshot.version + 1} />
+      </div>
       <details>
-        <summary>What was checked</summary>
+        <summary>{t('What was checked')}</summary>
         <Checks verdict={verdict} />
       </details>
     </>
@@ -124,7 +129,7 @@ export function DownloadProof({ proof }: ProofProps) {
   }
   return (
     <button type="button" disabled={!proof} onClick={save}>
-      {proof && isGap(proof.verdict) ? 'Download incomplete proof' : 'Download proof'}
+      {proof && isGap(proof.verdict) ? t('Download incomplete proof') : t('Download proof')}
     </button>
   );
 }

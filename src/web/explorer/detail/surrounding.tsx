@@ -10,6 +10,7 @@ import { describeScope } from '../query.ts';
 import { formatTimestamp } from '../../shared/time.ts';
 import { Marked } from '../fields/value.tsx';
 import { useExplorer } from '../context.tsx';
+import { t } from '../../shared/texts/texts.ts';
 
 const EACH_SIDE = 5;
 const VALUE_CHARS = 40;
@@ -34,11 +35,15 @@ export function Surrounding({
     ]);
   }, []);
   if (error) return <ErrorNotice error={error} />;
-  if (!pages) return <p class="quiet">Verifying…</p>;
+  if (!pages) return <p class="quiet">{t('Verifying…')}</p>;
   const [newer = [], older = []] = pages.map(({ events }) => events.filter((one) => one.version !== version));
   return (
     <>
-      <p class="quiet">Recorded just before and after it in {describeScope({ ...query, tenant })}:</p>
+      <p class="quiet">
+        {query.scopeName
+          ? t(`Recorded just before and after it in ${query.scopeName}:`)
+          : `Recorded just before and after it in ${describeScope({ ...query, tenant })}:`}
+      </p>
       <ol class="surrounding">
         {[...newer.toReversed(), event, ...older].map((one) => (
           <li key={one.version}>

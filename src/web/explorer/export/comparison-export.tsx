@@ -4,7 +4,6 @@
 // therefore starts without that memory, and leaves it unchanged, so the alarm stays.
 import { createReadClient } from '../../../client/client.ts';
 import { ErrorNotice, KeepEvidenceLink, saveAs } from '../../shared/components.tsx';
-import { formatCount } from '../../shared/format.ts';
 import { useCounter, useQuery } from '../../shared/hooks.tsx';
 import { createTemporaryHeadStore } from '../../shared/trust.ts';
 import { useExplorer } from '../context.tsx';
@@ -12,6 +11,7 @@ import { type Exploration } from '../exploration.tsx';
 import { type ExplorerQuery } from '../query.ts';
 import { isGap } from '../results.ts';
 import { createJobRunner } from '../worker/worker.tsx';
+import { t } from '../../shared/texts/texts.ts';
 
 type Props = Pick<Exploration, 'log'>;
 
@@ -39,16 +39,19 @@ export function ComparisonExport({ log }: Props) {
   return (
     <>
       <p>
-        To see which events differ, save a new export. Then drop it into the offline verifier, together with
-        an export that you kept earlier. <KeepEvidenceLink />
+        {t(
+          'To see which events differ, save a new export. Then drop it into the offline verifier, together with an export that you kept earlier.',
+        )}{' '}
+        <KeepEvidenceLink />
       </p>
       <button type="button" aria-disabled={isBusy} onClick={isBusy ? undefined : click}>
-        {isBusy ? 'Exporting…' : 'Export for comparison'}
+        {isBusy ? t('Exporting…') : t('Export for comparison')}
       </button>
       {saved && (
         <p role="status">
-          Saved {formatCount(saved.matches, 'event')}, as the server shows them now.{' '}
-          {isGap(saved.verdict) && 'The export is incomplete. '}Keep your earlier exports too.
+          {t('Saved {count} events, as the server shows them now.', { count: saved.matches })}{' '}
+          {isGap(saved.verdict) && `${t('The export is incomplete.')} `}
+          {t('Keep your earlier exports too.')}
         </p>
       )}
       {error && <ErrorNotice error={error} />}
@@ -68,7 +71,7 @@ export function ExportIfAnswering({ log }: Props) {
   if (!snapshot) return null;
   return (
     <>
-      <p>The server answers, but has not shown that it still has all earlier events.</p>
+      <p>{t('The server answers, but has not shown that it still has all earlier events.')}</p>
       <ComparisonExport log={log} />
     </>
   );

@@ -4,15 +4,15 @@ import { useState } from 'preact/hooks';
 import { formatVkey } from '../../../core/crypto/vkey.ts';
 import { ErrorNotice, KeepEvidenceLink, Note, saveAs } from '../../shared/components.tsx';
 import { downloadName, nameWithPeriod } from '../../shared/download-name.ts';
-import { sentence, formatCount } from '../../shared/format.ts';
+import { sentence } from '../../shared/format.ts';
 import { useQuery } from '../../shared/hooks.tsx';
 import { gapsOf, widenedPeriod, type ExportFile } from './exports.ts';
 import { type JobControl, type Progress } from '../worker/jobs.ts';
 import { filterOf, type ExplorerQuery } from '../query.ts';
 import { isGap } from '../results.ts';
-import { limitsOf } from '../summary.ts';
 import { Menu } from '../menus.tsx';
 import { useExplorer } from '../context.tsx';
+import { t, textLocale } from '../../shared/texts/texts.ts';
 
 const FORMATS = [
   ['exportCsv', 'CSV', 'All matching events, for a spreadsheet'],
@@ -63,29 +63,32 @@ export function ExportMenu({ buildCsv, mayWiden = false, isTechnical = false, ch
   }
   const isRunning = request && !file && !error;
   return (
-    <Menu title={isRunning ? 'Exporting…' : 'Export'} news={file ?? error}>
+    <Menu title={isRunning ? t('Exporting…') : t('Export')} news={file ?? error}>
       {() => (
         <>
           {FORMATS.map(([job, title, description]) => (
             <button key={job} type="button" class="item" onClick={() => setRequest({ job })}>
-              <strong>{title}</strong> <small class="quiet">{description}</small>
+              <strong>{title === 'CSV' ? title : t(title)}</strong>{' '}
+              <small class="quiet">{t(description)}</small>
             </button>
           ))}
           <p class="quiet">
-            Keep the verifiable file: it has the log's signature, so it can prove a later rewrite. A CSV file
-            cannot. <KeepEvidenceLink />
+            {t(
+              "Keep the verifiable file: it has the log's signature, so it can prove a later rewrite. A CSV file cannot.",
+            )}{' '}
+            <KeepEvidenceLink />
           </p>
           {children}
           {isRunning && (
             <p>
-              Verifying: {formatCount(count, 'event')} so far.{' '}
+              {t('Verifying: {count} events so far.', { count })}{' '}
               <button type="button" class="link" onClick={() => setRequest(undefined)}>
-                Cancel
+                {t('Cancel')}
               </button>
             </p>
           )}
           {error && <ErrorNotice error={error} />}
-          {error && <p>Nothing was exported.</p>}
+          {error && <p>{t('Nothing was exported.')}</p>}
           {file && (
             <Result
               file={file}
@@ -115,25 +118,27 @@ function Result({ file, isVerifiable, mayWiden, isTechnical, onSave }: ResultPro
   const { matches, summary, verdict, saved, hints, unknown } = file.status;
   if (isIncomplete(query, file)) {
     return (
-      <Note tone="warn" title="This export is incomplete">
-        <p>{gapsOf(query, verdict)}</p>
+      <Note tone="warn" title={t('This export is incomplete')}>
+        <p lang="en">{gapsOf(query, verdict)}</p>
         <button type="button" onClick={onSave}>
-          Save it, marked as incomplete
+          {t('Save it, marked as incomplete')}
         </button>
       </Note>
     );
   }
   const isPartial = saved === 'inclusion' || verdict.status === 'partial';
   return (
-    <Note tone={isPartial ? 'partial' : 'good'} title={`Exported ${formatCount(matches, 'event')}`}>
-      {isPartial && <p>The file cannot prove that no event is missing.</p>}
+    <Note tone={isPartial ? 'partial' : 'good'} title={t('Exported {count} events', { count: matches })}>
+      {isPartial && <p>{t('The file cannot prove that no event is missing.')}</p>}
       {isVerifiable && mayWiden && widenedPeriod(query) && !file.isWidened && (
-        <p>A wider period did not help, so it has only the one that you chose.</p>
+        <p>{t('A wider period did not help, so it has only the one that you chose.')}</p>
       )}
-      {file.lacksNames && <p>Some names could not be loaded. Export again to include them.</p>}
-      {unknown > 0 && <p>{sentence(limitsOf(unknown).join())}</p>}
-      <details open={isTechnical}>
-        <summary>Technical details</summary>
+      {file.lacksNames && <p>{t('Some names could not be loaded. Export again to include them.')}</p>}
+      {unknown > 0 && (
+        <p>{t('{count} events with missing data could not be searched.', { count: unknown })}</p>
+      )}
+      <details open={isTechnical} lang="en">
+        <summary lang={textLocale()}>{t('Technical details')}</summary>
         <p>{sentence(summary)}</p>
         {isPartial && <p>{hints.at(-1)}</p>}
         <p>{downloadName(file.name, query.tenant, Date.now())}</p>

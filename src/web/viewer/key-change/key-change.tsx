@@ -7,6 +7,7 @@ import { BASE, storage, type Findings } from '../../shared/this-node.tsx';
 import { continuesVisits } from './continuity.ts';
 import { useQuery } from '../../shared/hooks.tsx';
 import { acceptViewerKey, type EarlierVisit } from '../../shared/trust.ts';
+import { t } from '../../shared/texts/texts.ts';
 
 /** How long a node can put off the warning by not answering. The check is then repeated. */
 const PROOF_TIMEOUT_MS = 5_000;
@@ -45,37 +46,41 @@ export function KeyChange({ vkey, visits, continuity }: KeyChangeProps) {
   const earlier = visits.map((visit) => <div key={visit.vkey}>{visit.vkey}</div>);
   const keys = (
     <>
-      <Facts facts={{ 'Earlier public key': earlier, 'New public key': vkey }} />
+      <Facts facts={{ [t('Earlier public key')]: earlier, [t('New public key')]: vkey }} />
       <button type="button" onClick={confirm}>
-        My provider has confirmed the new public key
+        {t('My provider has confirmed the new public key')}
       </button>
     </>
   );
   if (continuity === 'unproven')
     return (
-      <Note tone="warn" title="The log's public key has changed">
+      <Note tone="warn" title={t("The log's public key has changed")}>
         <p>
-          This page cannot tell whether the events that you saw under the earlier key are still here. Ask your
-          provider to confirm the new key in writing. Then choose Export, save the verifiable file, and
-          compare it with an earlier export. <KeepEvidenceLink />
+          {t(
+            'This page cannot tell whether the events that you saw under the earlier key are still here. Ask your provider to confirm the new key in writing. Then choose Export, save the verifiable file, and compare it with an earlier export.',
+          )}{' '}
+          <KeepEvidenceLink />
         </p>
         <details>
-          <summary>Show both keys</summary>
+          <summary>{t('Show both keys')}</summary>
           {keys}
         </details>
       </Note>
     );
-  const when = last.seenAt === undefined ? 'earlier' : `on ${formatLocal(last.seenAt, 'date', false)}`;
+  const continues =
+    last.seenAt === undefined
+      ? t('The log continues the history that this browser saw earlier.')
+      : t('The log continues the history that this browser saw on {day}.', {
+          day: formatLocal(last.seenAt, 'date', false),
+        });
   return (
     <details class="key-change">
       <summary>
-        The log's public key has changed.{' '}
-        {continuity === 'proven'
-          ? `The log continues the history that this browser saw ${when}.`
-          : 'Comparing the log with your last visit…'}
+        {t("The log's public key has changed.")}{' '}
+        {continuity === 'proven' ? continues : t('Comparing the log with your last visit…')}
       </summary>
       <p>
-        Ask your provider to confirm the new key in writing, and keep both keys with your exports.{' '}
+        {t('Ask your provider to confirm the new key in writing, and keep both keys with your exports.')}{' '}
         <KeepEvidenceLink />
       </p>
       {keys}

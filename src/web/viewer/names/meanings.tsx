@@ -2,10 +2,10 @@
 // covers the query with exactly these, and never that no one else has such a name.
 import { useState } from 'preact/hooks';
 import { revealControls } from '../../../client/display/reveal-controls.ts';
-import { formatNumber } from '../../shared/format.ts';
 import { shortId } from './identifiers.ts';
 import { type Meaning } from './name-search.ts';
 import { Named, useNames } from './named.tsx';
+import { t, tParts } from '../../shared/texts/texts.ts';
 
 /** Maximum number of meanings to show for the same words, until the reader asks for all. */
 const SHOWN_MAX = 3;
@@ -14,7 +14,7 @@ const SHOWN_MAX = 3;
 export function NoMeanings() {
   // Without the host's names, rows show only the names in the events, which the words find.
   if (!useNames()?.hasHost()) return null;
-  return <p class="meanings">Searched only the recorded text, not for a person or target by name.</p>;
+  return <p class="meanings">{t('Searched only the recorded text, not for a person or target by name.')}</p>;
 }
 
 export function Meanings({ meanings }: { readonly meanings: readonly Meaning[] }) {
@@ -22,7 +22,7 @@ export function Meanings({ meanings }: { readonly meanings: readonly Meaning[] }
   return (
     <div class="meanings">
       {/* The list is focusable, so that the keyboard can scroll a long one. */}
-      <ul aria-label="What the search includes" tabIndex={0}>
+      <ul aria-label={t('What the search includes')} tabIndex={0}>
         {[...new Set(meanings.map(({ words }) => words))].map((typed) => (
           <MeaningsOfWords
             key={typed}
@@ -31,7 +31,7 @@ export function Meanings({ meanings }: { readonly meanings: readonly Meaning[] }
           />
         ))}
       </ul>{' '}
-      {meanings.some(({ isParty }) => isParty) && <span>Others may have the same name.</span>}
+      {meanings.some(({ isParty }) => isParty) && <span>{t('Others may have the same name.')}</span>}
     </div>
   );
 }
@@ -48,9 +48,7 @@ function MeaningsOfWords({
   const hidden = meanings.length - shown.length;
   return (
     <li>
-      <span>
-        Took “<bdi>{revealControls(typed)}</bdi>” to include
-      </span>
+      <span>{tParts('Took “{words}” to include', { words: <bdi>{revealControls(typed)}</bdi> })}</span>
       {shown.map(({ value, caption, isParty }) => (
         <>
           {' '}
@@ -61,7 +59,7 @@ function MeaningsOfWords({
       ))}{' '}
       {hidden > 0 && (
         <button type="button" class="link" onClick={() => setShowsAll(true)}>
-          and {formatNumber(hidden)} more
+          {t('and {count} more', { count: hidden })}
         </button>
       )}
     </li>

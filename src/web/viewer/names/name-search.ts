@@ -29,7 +29,7 @@ export const GAPS = {
   unlisted:
     'There are too many names to look them all up. Choose a shorter period, or click a name in a row.',
   ambiguous: 'Too many names have these words to search for them all. Put the whole name in quotes.',
-};
+} as const;
 
 /** Values of `NAMED_FIELDS`, by field. */
 type ValueLists = Readonly<Record<string, { readonly values: readonly { readonly value: string }[] }>>;
@@ -51,7 +51,7 @@ export interface NameSearch {
   /** Every value that was added to the query, best match first. */
   readonly meanings: readonly Meaning[];
   /** One of `GAPS`. The absence of a gap does not prove that every name was found. */
-  readonly gap: string | undefined;
+  readonly gap: (typeof GAPS)[keyof typeof GAPS] | undefined;
 }
 
 /** A value of a field, and what a row shows for it. */

@@ -9,6 +9,7 @@ import { shortId } from './identifiers.ts';
 import { hasWords } from './name-search.ts';
 import { type Names } from './names.ts';
 import { type Choice } from '../../explorer/search-bar.tsx';
+import { t } from '../../shared/texts/texts.ts';
 
 const DEBOUNCE_MS = 200;
 
@@ -34,7 +35,7 @@ export function Named({ caption, fallback, children, brief = children }: NamedPr
     <span class="named">
       <bdi
         class={`caption ellipsis ${name ? '' : 'unnamed'}`}
-        title={caption && `${caption} (from the application, not verified)`}
+        title={caption && t('{name} (from the application, not verified)', { name: caption })}
       >
         {name || children}
       </bdi>
@@ -56,9 +57,9 @@ export function NamesNote() {
   if (!isByName && !names?.hasCaptions) return null;
   return (
     <p class="quiet">
-      Current names and titles come from the application, and are not verified.
+      {t('Current names and titles come from the application, and are not verified.')}
       {isByName &&
-        ' The check covers your words, and the people and targets that are listed under the count. It does not show that no one else has such a name.'}
+        ` ${t('The check covers your words, and the people and targets that are listed under the count. It does not show that no one else has such a name.')}`}
     </p>
   );
 }
@@ -93,7 +94,7 @@ export function SearchByName({
   if (suggestions.length === 0) return null;
   return (
     <p class="by-name">
-      Did you mean
+      {t('Did you mean')}
       {suggestions.map(({ id, caption, query }) => (
         <button key={query} type="button" onClick={() => onSubmit(query)}>
           <Named caption={caption}>{shortId(id)}</Named>

@@ -3,7 +3,7 @@ import { type ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { type Match } from '../../../core/search/verify/match.ts';
 import { Facts, Note } from '../../shared/components.tsx';
-import { formatNumber, INCOMPLETE } from '../../shared/format.ts';
+import { INCOMPLETE } from '../../shared/format.ts';
 import { payloadFields } from '../../../client/display/columns.ts';
 import { useExplorer } from '../../explorer/context.tsx';
 import {
@@ -23,11 +23,12 @@ import { hasRange } from '../../explorer/query.ts';
 import { isProgram } from '../names/identifiers.ts';
 import { NamesNote, useNames } from '../names/named.tsx';
 import { isGap } from '../../explorer/results.ts';
-import { ActionName, ActivityLine, Failure, PartyLink, useActivity } from './activity-row.tsx';
-import { labelOf, type Party } from '../../shared/activity/activity.ts';
+import { ActionName, ActivityLine, Failure, fieldLabel, PartyLink, useActivity } from './activity-row.tsx';
+import { type Party } from '../../shared/activity/activity.ts';
 import { formatLocal } from '../../shared/time.ts';
 import { ChangeTable } from './change-views.tsx';
 import { ValueLink } from './pivot.tsx';
+import { localNumber, t } from '../../shared/texts/texts.ts';
 
 /** Minimum delay between an event's own time and its recording that the panel points out. */
 const LATE_MS = 60_000;
@@ -40,39 +41,41 @@ export function ActivityPanel(props: PanelProps) {
   const isListed = props.rows.some(({ version }) => version === props.version);
   return (
     <Panel
-      title="Event"
+      title={t('Event')}
       badge={<EventBadge proof={proof} error={error} />}
       error={isUnknown ? undefined : error}
     >
       {isUnknown && (
-        <Note tone="warn" title="This event was not found">
-          <p>The link may belong to another audit trail.</p>
+        <Note tone="warn" title={t('This event was not found')}>
+          <p>{t('The link may belong to another audit trail.')}</p>
         </Note>
       )}
       {event && isFiltered && !isListed && (
-        <p class="note outside">This event may be outside the current filter.</p>
+        <p class="note outside">{t('This event may be outside the current filter.')}</p>
       )}
-      {proof && isGap(proof.verdict) && <p class="note warn">{INCOMPLETE}</p>}
+      {proof && isGap(proof.verdict) && <p class="note warn">{t(INCOMPLETE)}</p>}
       {event && (
         <>
           <Description event={event} />
-          <Section title="Surrounding events">
+          <Section title={t('Surrounding events')}>
             <Surrounding event={event} Line={ActivityLine} />
           </Section>
-          <Section title="Proof">
+          <Section title={t('Proof')}>
             <div class="detail-actions">
               <DownloadProof proof={proof} />
             </div>
             <Facts
-              facts={{
-                Version: formatNumber(event.version),
-                Recorded: formatLocal(event.time, 'full', utc),
-                'Recorded by': event.writer,
-              }}
+              facts={[
+                [t('Version'), localNumber(event.version)],
+                [t('Recorded'), formatLocal(event.time, 'full', utc)],
+                [t('Recorded by'), event.writer],
+              ]}
             />
             <Proof proof={proof} error={error} />
             <NamesNote />
-            <Payload event={event} />
+            <div lang="en">
+              <Payload event={event} />
+            </div>
           </Section>
         </>
       )}
@@ -83,8 +86,8 @@ export function ActivityPanel(props: PanelProps) {
 /** The verdict on this event alone. The list's badge does not cover a linked event. */
 function EventBadge({ proof, error }: Omit<ReturnType<typeof useProof>, 'event'>) {
   if (proof?.verdict.status === 'verified') return <ProofBadge proof={proof} />;
-  if (proof?.verdict.status === 'partial') return <span class="badge">Partly verified</span>;
-  return <span class="badge">{(proof ?? error) ? 'Not verified' : 'Verifying…'}</span>;
+  if (proof?.verdict.status === 'partial') return <span class="badge">{t('Partly verified')}</span>;
+  return <span class="badge">{(proof ?? error) ? t('Not verified') : t('Verifying…')}</span>;
 }
 
 function Description({ event }: { readonly event: Match }) {
@@ -99,38 +102,47 @@ function Description({ event }: { readonly event: Match }) {
     return (
       <div>
         <PartyLink party={party} isWhole />
-        {isRenamed && <small class="quiet">Recorded as {revealControls(displayName)}</small>}
+        {isRenamed && (
+          <small class="quiet">{t('Recorded as {name}', { name: revealControls(displayName) })}</small>
+        )}
       </div>
     );
   }
-  const facts = {
-    [actor && isProgram(actor) ? 'Actor' : 'Person']: actor && describe(actor),
-    'On behalf of': onBehalfOf && describe(onBehalfOf),
-    Action: action && (
-      <ValueLink field={action}>
-        <ActionName action={action} isWhole />
-      </ValueLink>
-    ),
-    Target: targets.length > 0 && targets.slice(0, FIELDS_MAX).map(describe),
-    Outcome: isOutcomeUnknown ? 'Unknown' : failure && <Failure failure={failure} isOutcomeUnknown={false} />,
-    Time: event.payload && formatLocal(eventTime, 'full', utc),
-    Recorded: (!event.payload || time - eventTime > LATE_MS) && formatLocal(time, 'full', utc),
-  };
+  // The facts are a list, because a host can give two of them the same label.
+  const facts = [
+    [actor && isProgram(actor) ? t('Actor') : t('Person'), actor && describe(actor)],
+    [t('On behalf of'), onBehalfOf && describe(onBehalfOf)],
+    [
+      t('Action'),
+      action && (
+        <ValueLink field={action}>
+          <ActionName action={action} isWhole />
+        </ValueLink>
+      ),
+    ],
+    [t('Target'), targets.length > 0 && targets.slice(0, FIELDS_MAX).map(describe)],
+    [
+      t('Outcome'),
+      isOutcomeUnknown ? t('Unknown') : failure && <Failure failure={failure} isOutcomeUnknown={false} />,
+    ],
+    [t('Time'), event.payload && formatLocal(eventTime, 'full', utc)],
+    [t('Recorded'), (!event.payload || time - eventTime > LATE_MS) && formatLocal(time, 'full', utc)],
+  ] as const;
   return (
     <>
       <Facts facts={facts} />
       {event.payload ? (
         payloadFields(event).length === 0 && <Payload event={event} />
       ) : (
-        <Note tone="plain" title="Details are not available">
+        <Note tone="plain" title={t('Details are not available')}>
           <p>{whyMissing(event, utc)}</p>
         </Note>
       )}
       <ChangeTable changes={changes} />
-      <Fields title="Origin" fields={origin} />
-      <Fields title="Details" fields={details} />
+      <Fields title={t('Origin')} fields={origin} />
+      <Fields title={t('Details')} fields={details} />
       {[targets, origin, changes, details].some(({ length }) => length > FIELDS_MAX) && (
-        <p class="quiet">The whole event is under Proof.</p>
+        <p class="quiet">{t('The whole event is under Proof.')}</p>
       )}
     </>
   );
@@ -138,14 +150,14 @@ function Description({ event }: { readonly event: Match }) {
 
 function whyMissing({ payloadStatus, erasure, expiresAt = 0 }: Match, utc: boolean): string {
   if (erasure) {
-    const reason = erasure.reason && ` Reason: ${revealControls(erasure.reason)}`;
-    return `They were erased on ${formatLocal(erasure.time, 'date', utc)}.${reason}`;
+    const reason = erasure.reason && ` ${t('Reason: {reason}', { reason: revealControls(erasure.reason) })}`;
+    return t('They were erased on {day}.', { day: formatLocal(erasure.time, 'date', utc) }) + reason;
   }
   if (payloadStatus === 'expired')
-    return `Their retention period ended on ${formatLocal(expiresAt, 'date', utc)}.`;
+    return t('Their retention period ended on {day}.', { day: formatLocal(expiresAt, 'date', utc) });
   return payloadStatus === 'withheld'
-    ? 'The server should have them, but did not send them. Report this to your provider.'
-    : 'They were never stored.';
+    ? t('The server should have them, but did not send them. Report this to your provider.')
+    : t('They were never stored.');
 }
 
 function Fields({ title, fields }: { readonly title: string; readonly fields: readonly Field[] }) {
@@ -155,7 +167,7 @@ function Fields({ title, fields }: { readonly title: string; readonly fields: re
       <h3>{title}</h3>
       <dl>
         {fields.slice(0, FIELDS_MAX).map((field) => [
-          <dt title={revealControls(field.name)}>{labelOf(field.name)}</dt>,
+          <dt title={revealControls(field.name)}>{fieldLabel(field.name)}</dt>,
           <dd class="event">
             <ValueLink field={field} />
           </dd>,

@@ -16,12 +16,12 @@ import {
   type Activity,
   type Party,
 } from '../../shared/activity/activity.ts';
-import { formatNumber } from '../../shared/format.ts';
 import { isProgram, keepsId, shortId } from '../names/identifiers.ts';
 import { ChangeText } from './change-views.tsx';
 import { PivotLink } from './pivot.tsx';
 import { historyOf } from './filters.ts';
 import { formatLocal } from '../../shared/time.ts';
+import { localNumber, t, tCode, tParts } from '../../shared/texts/texts.ts';
 
 const VALUE_CHARS = 200;
 const DETAILS_MAX = 2;
@@ -65,7 +65,7 @@ function PartyName({ party, isWhole = false }: PartyProps) {
 /** Leads to the whole history of an actor or target. */
 export function PartyLink({ tabIndex, ...props }: PartyProps & { readonly tabIndex?: number }) {
   return (
-    <PivotLink class="party" title="Show history" query={historyOf(props.party)} tabIndex={tabIndex}>
+    <PivotLink class="party" title={t('Show history')} query={historyOf(props.party)} tabIndex={tabIndex}>
       <PartyName {...props} />
     </PivotLink>
   );
@@ -73,10 +73,7 @@ export function PartyLink({ tabIndex, ...props }: PartyProps & { readonly tabInd
 
 function OnBehalfOf({ party }: { readonly party: Party }) {
   return (
-    <span class="on-behalf">
-      {' on behalf of '}
-      <PartyName party={party} />
-    </span>
+    <span class="on-behalf"> {tParts('on behalf of {person}', { person: <PartyName party={party} /> })}</span>
   );
 }
 
@@ -106,23 +103,35 @@ export function ActionName({
 }
 
 export function Failure({ failure, isOutcomeUnknown }: Pick<Activity, 'failure' | 'isOutcomeUnknown'>) {
-  if (isOutcomeUnknown) return <span class="unknown-outcome">Outcome unknown</span>;
+  if (isOutcomeUnknown) return <span class="unknown-outcome">{t('Outcome unknown')}</span>;
   return failure === undefined ? null : (
-    <bdi class="failure ellipsis">{inWords(failure.slice(0, VALUE_CHARS))}</bdi>
+    <bdi class="failure ellipsis">
+      {tCode(`outcome:${failure}`) ?? inWords(failure.slice(0, VALUE_CHARS))}
+    </bdi>
   );
 }
 
 /** Describes an event that names no action, in place of the action. */
 function Description({ event }: { readonly event: Match }) {
-  return event.payload ? <MessageLine event={event} /> : <span class="quiet">Details are not available</span>;
+  return event.payload ? (
+    <MessageLine event={event} />
+  ) : (
+    <span class="quiet">{t('Details are not available')}</span>
+  );
 }
 
-export const ACTIVITY_HEAD = (
+/** What the reader's language calls a field. Other names than ours stay as they were logged. */
+export function fieldLabel(name: string): string {
+  const label = labelOf(name);
+  return label === 'IP address' || label === 'Device' || label === 'Outcome' ? t(label) : label;
+}
+
+export const ActivityHead = () => (
   <>
-    <th class="who">Person</th>
-    <th class="what">Action</th>
-    <th class="target">Target</th>
-    <th class="extra">Details</th>
+    <th class="who">{t('Person')}</th>
+    <th class="what">{t('Action')}</th>
+    <th class="target">{t('Target')}</th>
+    <th class="extra">{t('Details')}</th>
   </>
 );
 
@@ -138,9 +147,8 @@ export function ActivityCells({ event, tabIndex }: CellsProps) {
     );
     return messageOf(fields, ['targets.name'], highlight).slice(0, Math.max(0, DETAILS_MAX - changes.length));
   }, [event, highlight]);
-  const missing = payloadStatus in MISSING && (
-    <span class={`badge ${payloadStatus}`}>{MISSING[payloadStatus]}</span>
-  );
+  const absence = MISSING[payloadStatus];
+  const missing = absence && <span class={`badge ${payloadStatus}`}>{t(absence)}</span>;
   const date = formatLocal(eventTime, 'date', utc);
   const time = formatLocal(eventTime, 'time', utc);
   return (
@@ -168,9 +176,9 @@ export function ActivityCells({ event, tabIndex }: CellsProps) {
               {i > 0 && ' '}
               <PartyLink party={party} tabIndex={tabIndex} />
               {i === TARGETS_MAX - 1 && targets.length > TARGETS_MAX && (
-                <span class="further" title={`${formatNumber(targets.length)} targets in all`}>
+                <span class="further" title={t('{count} targets in all', { count: targets.length })}>
                   {' '}
-                  +{formatNumber(targets.length - TARGETS_MAX)}
+                  +{localNumber(targets.length - TARGETS_MAX)}
                 </span>
               )}
             </div>
@@ -183,13 +191,13 @@ export function ActivityCells({ event, tabIndex }: CellsProps) {
             <ChangeText change={change} chars={VALUE_CHARS} />
             {i === DETAILS_MAX - 1 &&
               changes.length > DETAILS_MAX &&
-              ` (${changes.length - DETAILS_MAX} more)`}
+              ` ${t('({count} more)', { count: changes.length - DETAILS_MAX })}`}
           </p>
         ))}
         {action &&
           extra.map((field, i) => (
             <p key={i} class="ellipsis">
-              <bdi>{labelOf(field.name)}</bdi>: <Marked {...field} chars={VALUE_CHARS} />
+              <bdi>{fieldLabel(field.name)}</bdi>: <Marked {...field} chars={VALUE_CHARS} />
             </p>
           ))}
       </td>
@@ -200,6 +208,7 @@ export function ActivityCells({ event, tabIndex }: CellsProps) {
 /** An activity as one line of a list, such as the list of surrounding events. */
 export function ActivityLine({ event }: { readonly event: Match }) {
   const { utc } = useExplorer();
+  const absence = MISSING[event.payloadStatus];
   const { actor, onBehalfOf, action, targets, failure, isOutcomeUnknown } = useActivity(event);
   return (
     <>
@@ -208,7 +217,7 @@ export function ActivityLine({ event }: { readonly event: Match }) {
         <Failure failure={failure} isOutcomeUnknown={isOutcomeUnknown} />
       </small>
       <span class="activity-line">
-        <span>{actor ? <PartyName party={actor} /> : MISSING[event.payloadStatus]}</span>
+        <span>{actor ? <PartyName party={actor} /> : absence && t(absence)}</span>
         {action ? <ActionName action={action} /> : <Description event={event} />}
         <span>
           {targets.slice(0, TARGETS_MAX).map((party, i) => (

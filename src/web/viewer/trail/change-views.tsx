@@ -3,8 +3,8 @@ import { type ComponentChildren } from 'preact';
 import { FIELDS_MAX } from '../../explorer/detail/detail-panel.tsx';
 import { Marked } from '../../explorer/fields/value.tsx';
 import { formatSide, isReordered, listEditOf, pathOf, type Change } from '../../shared/activity/changes.ts';
-import { formatNumber } from '../../shared/format.ts';
 import { ValueLink } from './pivot.tsx';
+import { t } from '../../shared/texts/texts.ts';
 
 type Side = 'from' | 'to';
 
@@ -21,20 +21,25 @@ function Edited({ side, children }: { readonly side: Side; readonly children: Co
 export function ChangeText({ change, chars }: { readonly change: Change; readonly chars: number }) {
   const edit = listEditOf(change);
   const marked = (side: Side, values: readonly string[]) => (
-    <Marked name={pathOf(change, side)} value={formatSide(values)} chars={chars} />
+    <Marked
+      name={pathOf(change, side)}
+      value={values.length === 0 ? t('(none)') : formatSide(values)}
+      chars={chars}
+    />
   );
   const items = (side: Side, positions: readonly number[]) => (
     <>
       {positions
         .slice(0, ROW_ITEMS_MAX)
         .map((i) => [' ', <Edited side={side}>{marked(side, [change[side][i]!])}</Edited>])}
-      {positions.length > ROW_ITEMS_MAX && ` (${formatNumber(positions.length - ROW_ITEMS_MAX)} more)`}
+      {positions.length > ROW_ITEMS_MAX &&
+        ` ${t('({count} more)', { count: positions.length - ROW_ITEMS_MAX })}`}
     </>
   );
   function outcome() {
     if (!edit) return [' ', marked('from', change.from), ' → ', marked('to', change.to)];
     return isReordered(edit)
-      ? [' ', <i>reordered</i>]
+      ? [' ', <i>{t('reordered')}</i>]
       : [items('to', edit.added), items('from', edit.removed)];
   }
   return (
@@ -48,13 +53,13 @@ export function ChangeTable({ changes }: { readonly changes: readonly Change[] }
   if (changes.length === 0) return null;
   return (
     <>
-      <h3 id="changes-title">Changes</h3>
+      <h3 id="changes-title">{t('Changes')}</h3>
       <table class="changes" aria-labelledby="changes-title">
         <thead>
           <tr>
-            <th scope="col">Field</th>
-            <th scope="col">Before</th>
-            <th scope="col">After</th>
+            <th scope="col">{t('Field')}</th>
+            <th scope="col">{t('Before')}</th>
+            <th scope="col">{t('After')}</th>
           </tr>
         </thead>
         <tbody>
@@ -73,7 +78,7 @@ function ChangeRow({ change }: { readonly change: Change }) {
     <tr>
       <th scope="row">
         <Marked value={change.field} />
-        {edit && isReordered(edit) && <i class="quiet"> reordered</i>}
+        {edit && isReordered(edit) && <i class="quiet"> {t('reordered')}</i>}
       </th>
       <SideCell change={change} side="from" edited={edit?.removed} />
       <SideCell change={change} side="to" edited={edit?.added} />
@@ -95,13 +100,13 @@ function SideCell({ change, side, edited = [] }: SideCellProps) {
   const shown = (isShortened ? edited : [...values.keys()]).slice(0, FIELDS_MAX);
   return (
     <td>
-      {values.length === 0 && <span class="quiet">{formatSide(values)}</span>}
+      {values.length === 0 && <span class="quiet">{t('(none)')}</span>}
       {shown.map((i) => {
         const link = <ValueLink field={{ name: pathOf(change, side), value: values[i]! }} />;
         return <div key={i}>{isEdited.has(i) ? <Edited side={side}>{link}</Edited> : link}</div>;
       })}
       {shown.length < values.length && (
-        <span class="quiet">and {formatNumber(values.length - shown.length)} more</span>
+        <span class="quiet">{t('and {count} more', { count: values.length - shown.length })}</span>
       )}
     </td>
   );

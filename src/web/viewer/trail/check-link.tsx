@@ -2,7 +2,8 @@
 // need not know that there are two searches.
 import { type Exploration } from '../../explorer/exploration.tsx';
 import { LIMITS } from '../../explorer/results.ts';
-import { describeEstimate, formatShare } from '../../explorer/summary.ts';
+import { formatEstimate, formatShare } from '../../explorer/summary.ts';
+import { t } from '../../shared/texts/texts.ts';
 
 /** Returns undefined if the reader has nothing to decide. */
 export function checkLinkOf({ unfinished, results, setPaused }: Exploration) {
@@ -13,8 +14,9 @@ export function checkLinkOf({ unfinished, results, setPaused }: Exploration) {
   // Verified rows need no further check, but one that is running can be stopped.
   const isShown = results?.listing === 'newest' ? isLong && kind === 'complete' : isLong || !isRunning;
   if (!isShown) return undefined;
-  const start = kind === 'quick' ? 'Continue' : 'Check all events';
-  const duration = kind === 'quick' ? undefined : `Takes ${describeEstimate(remainingMs)}`;
+  const start = kind === 'quick' ? t('Continue') : t('Check all events');
+  const duration =
+    kind === 'quick' ? undefined : t('Takes about {duration}', { duration: formatEstimate(remainingMs) });
   return (
     <span class="check-link" data-state={state}>
       {isRunning && <span class="quiet">{formatShare(read, total)}</span>}
@@ -24,7 +26,7 @@ export function checkLinkOf({ unfinished, results, setPaused }: Exploration) {
         title={isRunning ? undefined : duration}
         onClick={() => setPaused(isRunning)}
       >
-        {isRunning ? 'Stop' : start}
+        {isRunning ? t('Stop') : start}
       </button>
     </span>
   );

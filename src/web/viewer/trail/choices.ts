@@ -3,6 +3,7 @@ import { type LoggedEvent } from '../../../core/verify/logged-event.ts';
 import { revealControls } from '../../../client/display/reveal-controls.ts';
 import { type Names } from '../names/names.ts';
 import { activityOf, asPerson, inWords, type Party } from '../../shared/activity/activity.ts';
+import { dateLocale } from '../../shared/texts/texts.ts';
 
 export type Subject = 'person' | 'action';
 
@@ -43,5 +44,5 @@ export function listChoices(
   }
   return [...distinct.values()]
     .map((one) => ({ ...one, title: titleOf(one, subject, names) }))
-    .sort((a, b) => a.title.localeCompare(b.title));
+    .sort((a, b) => a.title.localeCompare(b.title, dateLocale()));
 }

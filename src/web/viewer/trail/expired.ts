@@ -2,9 +2,9 @@
 //
 // Lifetimes can differ, so an expired event proves nothing about older ones. The line speaks only
 // for rows that were loaded and verified, and an expired event above a kept one keeps its row.
-import { formatCount } from '../../shared/format.ts';
 import { type ExplorerQuery } from '../../explorer/query.ts';
 import { isGap, type Results } from '../../explorer/results.ts';
+import { t } from '../../shared/texts/texts.ts';
 
 /** Loading stops after this many hidden rows, which would otherwise evict the visible ones. */
 export const HIDDEN_MAX = 2_000;
@@ -36,7 +36,7 @@ export function foldExpired(results: Results, sort: ExplorerQuery['sort']): Fold
     results: { ...results, rows, count: count - hidden, rowsFrom, ...(scan.next && { isCut: true }) },
     hidden,
     line: isEnd
-      ? 'Older events have expired'
-      : `${formatCount(hidden, 'older event')} ${hidden === 1 ? 'has' : 'have'} expired. Choose a period to look further back.`,
+      ? t('Older events have expired')
+      : t('{count} older events have expired. Choose a period to look further back.', { count: hidden }),
   };
 }

@@ -15,6 +15,7 @@ import { formatFilters, operandsOf, type Filters } from './filters.ts';
 import { dayOf, describeDays, periodOfDays, presetsAt, type Period } from './periods.ts';
 import { shortId } from '../names/identifiers.ts';
 import { useNames } from '../names/named.tsx';
+import { t, tParts } from '../../shared/texts/texts.ts';
 
 const DEBOUNCE_MS = 200;
 const SAMPLE_EVENTS = 100;
@@ -23,7 +24,7 @@ const LISTED_MAX = 100;
 const WORDS = {
   person: { title: 'Person', any: 'Anyone', find: 'Find a person' },
   action: { title: 'Action', any: 'Any action', find: 'Find an action' },
-};
+} as const;
 
 interface ChoiceMenuProps {
   readonly subject: Subject;
@@ -40,7 +41,7 @@ export function ChoiceMenu({ subject, filters, rows }: ChoiceMenuProps) {
   const filter = filters[subject];
   const chosen = filter && ([picked, ...inRows].find((one) => one?.value === filter.value) ?? filter);
   return (
-    <Menu title={WORDS[subject].title} value={chosen && titleOf(chosen, subject, names)}>
+    <Menu title={t(WORDS[subject].title)} value={chosen && titleOf(chosen, subject, names)}>
       {(close) => (
         <ChoiceList
           subject={subject}
@@ -67,10 +68,10 @@ export function OutcomeMenu({ filters, rows = [] }: Omit<ChoiceMenuProps, 'subje
     }
     return (
       <>
-        <Item title="Any outcome" isChosen={!isChosen} onClick={() => choose(undefined)} />
+        <Item title={t('Any outcome')} isChosen={!isChosen} onClick={() => choose(undefined)} />
         <Item
-          title="Failures"
-          note="Failed, denied or rejected"
+          title={t('Failures')}
+          note={t('Failed, denied or rejected')}
           isChosen={isChosen}
           onClick={() => choose(filters.failuresIn ?? outcomeFieldOf(rows.slice(0, SAMPLE_EVENTS)))}
         />
@@ -78,7 +79,7 @@ export function OutcomeMenu({ filters, rows = [] }: Omit<ChoiceMenuProps, 'subje
     );
   }
   return (
-    <Menu title="Outcome" value={isChosen ? 'Failures' : undefined}>
+    <Menu title={t('Outcome')} value={isChosen ? t('Failures') : undefined}>
       {items}
     </Menu>
   );
@@ -96,12 +97,13 @@ export function UnindexedRoleNote({ filters: { person, ...others } }: Pick<Choic
     ],
   });
   return (
-    <ul class="notes" aria-label="Notes on the person">
+    <ul class="notes" aria-label={t('Notes on the person')}>
       <li>
-        The check covers what this person did, and what was done to them. Not all events were indexed for
-        actions on their behalf.{' '}
+        {t(
+          'The check covers what this person did, and what was done to them. Not all events were indexed for actions on their behalf.',
+        )}{' '}
         <button type="button" class="link" onClick={() => search({ text })}>
-          Search for those actions
+          {t('Search for those actions')}
         </button>
       </li>
     </ul>
@@ -119,11 +121,14 @@ export function TargetFilter({ filters, rows }: Omit<ChoiceMenuProps, 'subject'>
     <button
       type="button"
       class="target-filter"
-      title="Remove this filter"
+      title={t('Remove this filter')}
       onClick={() => search({ text: formatFilters(others) })}
     >
       <span class="ellipsis">
-        Target: <bdi>{titleOf(inRow ?? target, 'person', names)}</bdi>
+        {tParts('{name}: {value}', {
+          name: t('Target'),
+          value: <bdi>{titleOf(inRow ?? target, 'person', names)}</bdi>,
+        })}
       </span>
     </button>
   );
@@ -195,11 +200,11 @@ function ChoiceList({ subject, inRows, chosen, onChoose }: ChoiceListProps) {
     <form onSubmit={onSubmit(() => typed && choices[0] && onChoose(choices[0]))}>
       <input
         ref={input}
-        aria-label={find}
-        placeholder={find}
+        aria-label={t(find)}
+        placeholder={t(find)}
         onInput={({ currentTarget }) => setTyped(currentTarget.value.trim())}
       />
-      {typed === '' && <Item title={any} isChosen={!chosen} onClick={() => onChoose(undefined)} />}
+      {typed === '' && <Item title={t(any)} isChosen={!chosen} onClick={() => onChoose(undefined)} />}
       {choices.slice(0, LISTED_MAX).map((one) => (
         <Item
           key={`${one.name}=${one.value}`}
@@ -212,9 +217,9 @@ function ChoiceList({ subject, inRows, chosen, onChoose }: ChoiceListProps) {
         />
       ))}
       <p class="quiet" role="status">
-        {choices.length === 0 && (isLoading ? 'Searching… ' : 'Nothing found. ')}
-        {choices.length > LISTED_MAX && 'Type to find others. '}
-        {error && 'The full list could not be loaded.'}
+        {choices.length === 0 && `${isLoading ? t('Searching…') : t('Nothing found.')} `}
+        {choices.length > LISTED_MAX && `${t('Type to find others.')} `}
+        {error && t('The full list could not be loaded.')}
       </p>
     </form>
   );
@@ -274,18 +279,18 @@ export function PeriodMenu() {
           />
         ))}
         <div class="days">
-          {bound('since', 'From')}
-          {bound('until', 'To')}
+          {bound('since', t('From'))}
+          {bound('until', t('To'))}
         </div>
         <button type="submit" class="primary">
-          Apply
+          {t('Apply')}
         </button>
       </form>
     );
   }
-  const value = query.time === 'log' ? `${chosen} (as recorded)` : chosen;
+  const value = query.time === 'log' ? t('{period} (as recorded)', { period: chosen }) : chosen;
   return (
-    <Menu title="Period" value={hasRange(query) ? value : undefined}>
+    <Menu title={t('Period')} value={hasRange(query) ? value : undefined}>
       {form}
     </Menu>
   );

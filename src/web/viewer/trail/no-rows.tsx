@@ -2,12 +2,13 @@
 import { ComparisonExport, ExportIfAnswering } from '../../explorer/export/comparison-export.tsx';
 import { UNFILTERED } from '../../explorer/query.ts';
 import { Distrust, NoMatch, NotLoaded, type NoRowsProps } from '../../explorer/results-area.tsx';
+import { t } from '../../shared/texts/texts.ts';
 
 export function NoRows({ reason, ...exploration }: NoRowsProps) {
   const { log, state, isFirstVisit, hasVerifiedHead } = exploration;
   if (reason === 'failed') {
     return (
-      <Distrust advice="Report this to your provider and to your auditor.">
+      <Distrust advice={t('Report this to your provider and to your auditor.')}>
         <ComparisonExport log={log} />
       </Distrust>
     );
@@ -20,10 +21,10 @@ export function NoRows({ reason, ...exploration }: NoRowsProps) {
     );
   }
   return (
-    <NoMatch {...exploration} advice="Try other words, or fewer filters.">
+    <NoMatch {...exploration} advice={t('Try other words, or fewer filters.')}>
       {state.query.text !== '' && (
         <button type="button" onClick={() => state.search(UNFILTERED)}>
-          Show all events
+          {t('Show all events')}
         </button>
       )}
     </NoMatch>

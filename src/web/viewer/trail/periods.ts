@@ -1,6 +1,7 @@
 // Periods of whole days in the time zone of the viewer's reader.
 import { type ExplorerQuery } from '../../explorer/query.ts';
 import { DAY_MS, formatLocal, formatTimestamp, parseTimestamp } from '../../shared/time.ts';
+import { t } from '../../shared/texts/texts.ts';
 
 export type Period = Pick<ExplorerQuery, 'since' | 'until'>;
 
@@ -31,14 +32,14 @@ export function presetsAt(now: number, utc: boolean): readonly (readonly [title:
   const day = (ofMonth: number, months = 0) =>
     dayOf(Date.UTC(today.getUTCFullYear(), today.getUTCMonth() + months, ofMonth), true);
   return [
-    ['Any time', periodOfDays('', '', utc)],
-    ['Today', periodOfDays(day(date), day(date), utc)],
-    ['Yesterday', periodOfDays(day(date - 1), day(date - 1), utc)],
-    ['Past 7 days', periodOfDays(day(date - 6), day(date), utc)],
-    ['Past 30 days', periodOfDays(day(date - 29), day(date), utc)],
-    ['Last week', periodOfDays(day(monday - 7), day(monday - 1), utc)],
-    ['Last month', periodOfDays(day(1, -1), day(0), utc)],
-    ['Last quarter', periodOfDays(day(1, -monthsIntoQuarter - 3), day(0, -monthsIntoQuarter), utc)],
+    [t('Any time'), periodOfDays('', '', utc)],
+    [t('Today'), periodOfDays(day(date), day(date), utc)],
+    [t('Yesterday'), periodOfDays(day(date - 1), day(date - 1), utc)],
+    [t('Past 7 days'), periodOfDays(day(date - 6), day(date), utc)],
+    [t('Past 30 days'), periodOfDays(day(date - 29), day(date), utc)],
+    [t('Last week'), periodOfDays(day(monday - 7), day(monday - 1), utc)],
+    [t('Last month'), periodOfDays(day(1, -1), day(0), utc)],
+    [t('Last quarter'), periodOfDays(day(1, -monthsIntoQuarter - 3), day(0, -monthsIntoQuarter), utc)],
   ];
 }
 
@@ -48,6 +49,6 @@ export function describeDays({ since, until }: Period, utc: boolean): string {
     time === undefined ? '' : formatLocal(time, 'date', utc),
   );
   if (first === last) return first;
-  if (first === '') return `Until ${last}`;
-  return last === '' ? `Since ${first}` : `${first} – ${last}`;
+  if (first === '') return t('Until {day}', { day: last });
+  return last === '' ? t('Since {day}', { day: first }) : `${first} – ${last}`;
 }

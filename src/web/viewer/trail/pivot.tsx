@@ -6,6 +6,7 @@ import { type Field } from '../../../client/display/message.ts';
 import { Marked } from '../../explorer/fields/value.tsx';
 import { withFilter } from '../../explorer/query-text.ts';
 import { UNFILTERED, type View } from '../../explorer/query.ts';
+import { t } from '../../shared/texts/texts.ts';
 
 const PIVOTS_MAX = 20;
 /** Maximum length of a value that a click searches for. The query ends up in the host's address. */
@@ -43,8 +44,8 @@ export function BackButton({ undo, last }: ReturnType<typeof usePivots>) {
     undo?.();
   }
   return (
-    <button type="button" class="back" ref={button} title="Return to the previous view" onClick={goBack}>
-      Back
+    <button type="button" class="back" ref={button} title={t('Return to the previous view')} onClick={goBack}>
+      {t('Back')}
     </button>
   );
 }
@@ -86,7 +87,7 @@ export function ValueLink({
   return (
     <PivotLink
       class="value-link"
-      title="Show all events with this value"
+      title={t('Show all events with this value')}
       query={withFilter('', field, false)}
     >
       {text}

@@ -6,6 +6,7 @@ import { type JobControl } from '../../explorer/worker/jobs.ts';
 import { formatLocal } from '../../shared/time.ts';
 import { useNames } from '../names/named.tsx';
 import { trailCsv } from './trail-csv.ts';
+import { t } from '../../shared/texts/texts.ts';
 
 export function TrailExport() {
   const { runJob, query, utc } = useExplorer();
@@ -16,7 +17,7 @@ export function TrailExport() {
     <ExportMenu key={JSON.stringify(query)} buildCsv={buildCsv} mayWiden>
       <PeriodNote />
       {names?.hasCaptions && (
-        <p class="quiet">Only the CSV file has the current names. They are not verified.</p>
+        <p class="quiet">{t('Only the CSV file has the current names. They are not verified.')}</p>
       )}
     </ExportMenu>
   );
@@ -27,14 +28,18 @@ function PeriodNote() {
   const { query, utc } = useExplorer();
   const isOpenEnded = (query.since === undefined) !== (query.until === undefined);
   if (query.time === 'event' && isOpenEnded)
-    return <p class="quiet">To prove that no event is missing, the period needs a first and a last day.</p>;
+    return (
+      <p class="quiet">{t('To prove that no event is missing, the period needs a first and a last day.')}</p>
+    );
   const period = widenedPeriod(query);
   if (!period) return null;
   const format = (time: number) => `${formatLocal(time, 'date', utc)} ${formatLocal(time, 'time', utc)}`;
   return (
     <p class="quiet">
-      To prove that no event is missing, the verifiable file is widened to whole UTC days:{' '}
-      {format(period.since)} to {format(period.until)} in your time.
+      {t(
+        'To prove that no event is missing, the verifiable file is widened to whole UTC days: {since} to {until} in your time.',
+        { since: format(period.since), until: format(period.until) },
+      )}
     </p>
   );
 }

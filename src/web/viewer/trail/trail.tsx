@@ -2,7 +2,6 @@
 // syntax, and rows that say who did what.
 import { useMemo, useState } from 'preact/hooks';
 import { KeepEvidenceLink } from '../../shared/components.tsx';
-import { formatCount } from '../../shared/format.ts';
 import { useExplorer } from '../../explorer/context.tsx';
 import {
   Actions,
@@ -21,7 +20,7 @@ import { InvalidQuery, SearchBar } from '../../explorer/search-bar.tsx';
 import { Table, type TableProps } from '../../explorer/table.tsx';
 import { VerdictLine } from '../../explorer/verdict-line.tsx';
 import { ActivityPanel } from './activity-panel.tsx';
-import { ACTIVITY_HEAD, ActivityCells } from './activity-row.tsx';
+import { ActivityCells, ActivityHead } from './activity-row.tsx';
 import { ON_BEHALF_FIELD } from '../../shared/activity/activity.ts';
 import { checkLinkOf } from './check-link.tsx';
 import { foldExpired } from './expired.ts';
@@ -31,6 +30,7 @@ import { NoRows } from './no-rows.tsx';
 import { BackButton, PivotContext, usePivots } from './pivot.tsx';
 import { TrailExport } from './trail-export.tsx';
 import { useViewerQuery } from './use-viewer-query.tsx';
+import { t } from '../../shared/texts/texts.ts';
 
 export function Trail(props: ExplorationProps) {
   const question = useViewerQuery(props.log, props.view.query, useNames());
@@ -68,7 +68,7 @@ export function Trail(props: ExplorationProps) {
             <TargetFilter filters={filters} rows={results?.rows} />
             {(query.text !== '' || hasRange(query)) && (
               <button type="button" class="link" onClick={() => search(UNFILTERED)}>
-                Clear
+                {t('Clear')}
               </button>
             )}
           </div>
@@ -117,13 +117,14 @@ function AboutVerdict({ isFirstVisit }: { readonly isFirstVisit: boolean }) {
     <>
       {isFirstVisit && (
         <p>
-          This browser remembers no earlier visit to compare with, so it cannot tell whether the audit trail
-          was rewritten before now. Some browsers, such as Safari, can forget visits when they restart.
+          {t(
+            'This browser remembers no earlier visit to compare with, so it cannot tell whether the audit trail was rewritten before now. Some browsers, such as Safari, can forget visits when they restart.',
+          )}
         </p>
       )}
       <NamesNote />
       <p>
-        To prove a later change to others, you need a file of your own. <KeepEvidenceLink />
+        {t('To prove a later change to others, you need a file of your own.')} <KeepEvidenceLink />
       </p>
     </>
   );
@@ -141,12 +142,12 @@ function ActivityTable({ results, onEdge }: Pick<TableProps, 'results' | 'onEdge
     [results, showsExpired],
   );
   return (
-    <Table results={folded?.results ?? results} onEdge={onEdge} head={ACTIVITY_HEAD} Cells={ActivityCells}>
+    <Table results={folded?.results ?? results} onEdge={onEdge} head={<ActivityHead />} Cells={ActivityCells}>
       {folded && (
         <p class="more quiet expired-line">
           <span>{folded.line}</span>
           <button type="button" class="link" onClick={() => setShowsExpired(true)}>
-            List {formatCount(folded.hidden, 'event')}
+            {t('List {count} events', { count: folded.hidden })}
           </button>
         </p>
       )}
