@@ -56,7 +56,7 @@ async function open(view: string, tenant: string | null = 'acme') {
   const apiKey = tenant === null ? 'k' : (await client.createViewerToken({ tenant })).token;
   const query = {
     ...parseView(new URLSearchParams(view)).query,
-    ...(tenant && { tenant, scopeName: 'this trail', omitsChart: true }),
+    ...(tenant && { tenant, scopeName: 'this audit trail' as const, omitsChart: true }),
   };
   const page = await openSearch(jobRunnerOf({ ...options, apiKey, transport }), query, await head(), LIMITS);
   function line(): string {

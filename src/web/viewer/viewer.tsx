@@ -108,7 +108,7 @@ function useAppearance(inLink: AppearanceFields, host: HostChannel | undefined):
 
 export function Viewer({ link }: { readonly link: StyledLink }) {
   const host = useMemo(openHostChannel, []);
-  return useLanguage(link.locale, host) ? <Page link={link} host={host} /> : null;
+  return useLanguage(link.locale, host) ? <Page link={link} host={host} /> : <main aria-busy="true" />;
 }
 
 function Page({ link, host }: { readonly link: StyledLink; readonly host: HostChannel | undefined }) {

@@ -9,6 +9,7 @@ import { parseView } from '../query.ts';
 import { exportCsv, exportVerifiable, widenedPeriod } from './exports.ts';
 import { readTrailRows } from './trail-rows.ts';
 import { trailCsv } from '../../viewer/trail/trail-csv.ts';
+import { GAPS } from '../../viewer/names/name-search.ts';
 import { Names } from '../../viewer/names/names.ts';
 import { IDS_MAX, type Question } from '../../../client/viewer/messages.ts';
 import { readable } from '../../../../testutils/reference/compact.ts';
@@ -123,11 +124,11 @@ it("has the host's names for every row, never as formulas, or says that some are
 
 it('names a file after the typed words, and marks it if not all names were searched', async () => {
   const [client] = jobOf('');
-  const query = { ...VIEWER, text: 'Ann OR actor.id=u1', typedText: 'Ann', nameGap: 'Too many names.' };
+  const query = { ...VIEWER, text: 'Ann OR actor.id=u1', typedText: 'Ann', nameGap: GAPS.ambiguous };
   const csv = await trailCsv(await readTrailRows(client, query), { names: undefined, utc: true });
   const { name } = await exportVerifiable(client, { query, columns: [] });
   expect([csv.name, name]).toEqual(['INCOMPLETE-events-Ann.csv', 'INCOMPLETE-events-Ann.qed.ndjson']);
-  expect(csv.parts[2]).toContain('INCOMPLETE EXPORT. Too many names.');
+  expect(csv.parts[2]).toContain(`INCOMPLETE EXPORT. ${GAPS.ambiguous}`);
 });
 
 const dayAt = (offset: string) => ({

@@ -5,7 +5,7 @@ import { LABEL_CHARS_MAX, readCatalog, readLabels, TRANSLATED } from './catalog.
 import { problemsOf } from './check-catalog.ts';
 import { CODES, FIXED_TEXTS } from './english.ts';
 import { LABELS } from './labels.ts';
-import { localUnit, setLanguage, t, tCode, tParts } from './texts.ts';
+import { localUnit, setLanguage, t, tCode } from './texts.ts';
 
 const jsonOf = (language: string) =>
   JSON.parse(readFileSync(join(import.meta.dirname, `${language}.json`), 'utf8')) as object;
@@ -51,7 +51,7 @@ it('keeps English numbers in the English texts of a language without a catalog',
 });
 
 it('does not read a value as a template', () => {
-  expect(tParts('{name}: {value}', { name: '{value}', value: '$&' }).join('')).toBe('{value}: $&');
+  expect(t('{name}: {value}', { name: '{value}', value: '$&' })).toBe('{value}: $&');
 });
 
 it('lets a host reword the labels, and nothing else', () => {

@@ -34,6 +34,7 @@ async function exportWith(actors: readonly string[] | undefined) {
     actions: [['buyer.deleted', 'deleted a buyer']],
     names: [[USERS.alice.id, 'Alice Ng']],
     people: [],
+    labels: [],
   };
   const names = new Names({
     ask: ({ about }) => Promise.resolve(answers[about]),
