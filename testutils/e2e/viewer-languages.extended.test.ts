@@ -6,9 +6,12 @@ import { withPageAt } from './browser.ts';
 import { describeInBrowser, findA11yViolations } from './pages.ts';
 import { startHostedTrail, type HostedTrail } from './trail-host.ts';
 
-/** The Latin words that a reader can see or hear, outside the parts that are marked as English. */
+/**
+ * The Latin words that a reader can see or hear, but for identifiers and parts marked as English.
+ */
 const LATIN_WORDS = `[...document.body.querySelectorAll('*')]
   .filter((element) => element.checkVisibility() && element.closest('[lang]').lang !== 'en')
+  .filter((element) => !element.closest('code, .identifier, .choice > .quiet'))
   .flatMap((element) => [
     ...['title', 'aria-label', 'placeholder'].map((name) => element.getAttribute(name) ?? ''),
     ...[...element.childNodes].filter((node) => node.nodeType === Node.TEXT_NODE).map((node) => node.data),
@@ -88,7 +91,10 @@ describeInBrowser((browserPath) => {
       await search('存在');
       await read('すべてのイベントを表示');
 
-      const logged = JSON.stringify([trail.events, USERS]).toLowerCase();
+      // The trail's first event and the writer's name are Latin. The names of members are left out.
+      const logged = JSON.stringify([trail.events, USERS.dana, 'local default'])
+        .replace(/"\w+":/g, '')
+        .toLowerCase();
       const loggedWords = new Set(logged.match(/[a-z]{2,}/g));
       const isEnglish = (word: string) =>
         !PROPER_NAMES.includes(word) && !loggedWords.has(word.toLowerCase());
