@@ -91,8 +91,8 @@ describeInBrowser((browserPath) => {
       await search('存在');
       await read('すべてのイベントを表示');
 
-      // The trail's first event and the writer's name are Latin. The names of members are left out.
-      const logged = JSON.stringify([trail.events, USERS.dana, 'local default'])
+      // Logged values, the writer and two field names are Latin, and stay as they are.
+      const logged = JSON.stringify([trail.events, USERS.dana, 'local default context.ip metadata.reason'])
         .replace(/"\w+":/g, '')
         .toLowerCase();
       const loggedWords = new Set(logged.match(/[a-z]{2,}/g));
