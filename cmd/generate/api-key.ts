@@ -3,6 +3,7 @@ import { hash } from 'node:crypto';
 import { appendFileSync, existsSync, readFileSync } from 'node:fs';
 import { QedError, reasonOf } from '../../src/core/base/errors.ts';
 import { parseKeyLine, readApiKeys } from '../../src/server/http-toolkit/auth.ts';
+import { formatApiKey, KEY_RANDOM_BYTES } from '../../src/core/protocol/api-key.ts';
 import { SCOPES } from '../../src/core/protocol/system-events/log-view.ts';
 import { type Command } from '../cli/command.ts';
 import { listOption, usage } from '../cli/flags.ts';
@@ -17,11 +18,14 @@ export const apiKey: Command<typeof options> = {
   command: 'api-key <name>',
   describe: 'Generate an API key for --api-keys-file, and print it once',
   options,
-  examples: [['$0 generate api-key shop --scope append,read', 'then: qed start --api-keys-file api_keys']],
+  examples: [['$0 generate api-key shop --scope application', 'then: qed start --api-keys-file api_keys']],
   epilogue: 'In a running log, qed key create makes an API key that all nodes accept at once.',
   hasVerdict: false,
   run({ name, scope, out }, context) {
-    const secret = Buffer.from(context.random(32)).toString('hex');
+    const random = context.random(KEY_RANDOM_BYTES);
+    const secret = scope.join().includes('application')
+      ? formatApiKey({ scopes: ['application'] }, random)
+      : Buffer.from(random).toString('hex');
     const fields = [name, scope.join(), hash('sha256', secret)];
     const added = parseKeyLine(fields, 'cannot generate the API key');
     const exists = existsSync(out);

@@ -55,7 +55,7 @@ const create: Command<typeof createOptions> = {
   describe: 'Create a key, and print it once',
   options: createOptions,
   examples: [
-    ['$0 key create backend --scope append', 'write for any tenant'],
+    ['$0 key create backend --scope application', 'write and read for one tenant at a time'],
     ['$0 key create acme-app --tenant acme --scope append,read', 'write and read for one tenant'],
     ['$0 key create contractor --scope read --ttl 90d', 'read for 90 days'],
   ],

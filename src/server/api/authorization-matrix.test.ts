@@ -26,7 +26,8 @@ const UNUSABLE: Readonly<Record<string, number>> = {
 const ADMINS = ['local', 'admin'];
 const AUDITORS = [...ADMINS, 'read', 'person'];
 const TOKENS = ['acme-token', 'label-token', 'default-token'];
-const READERS = [...AUDITORS, 'acme', 'globex', ...TOKENS];
+const READERS = [...AUDITORS, 'application', 'acme', 'globex', ...TOKENS];
+const WRITERS = [...ADMINS, 'append', 'application'];
 const VALID = [...READERS, 'append', 'erase'];
 const EVERYONE = [...VALID, ...Object.keys(UNUSABLE)];
 
@@ -43,7 +44,7 @@ const POLICIES: readonly { allowed: readonly string[]; group?: Group; get?: stri
   },
   { allowed: AUDITORS, group: 'proofs', get: '/events /tile/*' },
   {
-    allowed: [...AUDITORS, 'acme', 'globex'],
+    allowed: [...AUDITORS, 'application', 'acme', 'globex'],
     group: 'proofs',
     post: '/proofs/membership /proofs/membership/bulk',
   },
@@ -57,7 +58,7 @@ const POLICIES: readonly { allowed: readonly string[]; group?: Group; get?: stri
     post: '/suggestions/tenants /proofs/blocks /proofs/events',
   },
   {
-    allowed: [...ADMINS, 'append', 'acme', 'globex'],
+    allowed: [...WRITERS, 'acme', 'globex'],
     post: `/events /events/bulk /events/bulk/digests /events/multi /add /ingest /v1/logs
       /audit-events /gateways/:range/claim /gateways/:range/receipt`,
   },
@@ -268,7 +269,7 @@ describe.each<[string, Partial<Access>, Group[]]>([
   it('authorizes every selector of a chain query', async () => {
     const expectQuery = (allowed: readonly string[], body: object) =>
       expectPost(allowed, '/proofs/label', body, isDefault ? EVERYONE : sample());
-    const acme = [...AUDITORS, 'acme', 'acme-token'];
+    const acme = [...AUDITORS, 'application', 'acme', 'acme-token'];
     for (const kind of [undefined, KIND.erasure, KIND.retention, KIND.rules]) {
       const readers = kind === KIND.rules ? [...acme, 'label-token'] : acme;
       await expectQuery(readers, { tenant: 'acme', kind });
@@ -280,7 +281,7 @@ describe.each<[string, Partial<Access>, Group[]]>([
     await postAs(api, 'root', '/events', { event: '{"id":"a"}', tenant: 'acme' });
     for (const label of ['qed:unindexed:id', 'qed:unparsed', 'qed:unindexed:other'])
       await expectQuery(acme, { tenant: 'acme', label });
-    await expectQuery([...AUDITORS, 'append', 'erase'], { kind: KIND['tenant-secret'] });
+    await expectQuery([...AUDITORS, 'application', 'append', 'erase'], { kind: KIND['tenant-secret'] });
     for (const kind of Object.values(KIND).filter((one) => one >= KIND['tenant-secret']))
       await expectQuery(AUDITORS, { chains: [{ label: 'id:a' }, { kind }] });
   });
@@ -288,8 +289,8 @@ describe.each<[string, Partial<Access>, Group[]]>([
   it.each(['/search', '/search/stats'])('authorizes the tenant of %s', async (path) => {
     const expectSearch = (allowed: readonly string[], tenant: string) =>
       expectPost(allowed, path, { tenant }, isDefault ? EVERYONE : sample());
-    await expectSearch([...AUDITORS, 'acme', 'acme-token', 'label-token'], 'acme');
-    await expectSearch([...AUDITORS, 'default-token'], '');
+    await expectSearch([...AUDITORS, 'application', 'acme', 'acme-token', 'label-token'], 'acme');
+    await expectSearch([...AUDITORS, 'application', 'default-token'], '');
   });
 
   it('lists headers and payloads only for unbound readers', async () => {
@@ -300,15 +301,15 @@ describe.each<[string, Partial<Access>, Group[]]>([
 
 it('rejects actions for another tenant', async () => {
   const event = { event: 'a', tenant: 'acme' };
-  await expectPost([...ADMINS, 'append', 'acme'], '/events', event);
-  await expectPost([...ADMINS, 'append', 'acme'], '/events/bulk', { events: ['b', event] });
+  await expectPost([...WRITERS, 'acme'], '/events', event);
+  await expectPost([...WRITERS, 'acme'], '/events/bulk', { events: ['b', event] });
   await expectPost([...ADMINS, 'erase', 'acme'], '/erasures', {
     ranges: [[0, 0]],
     reason: 'r',
     tenant: 'acme',
   });
-  await expectPost([...ADMINS, 'read', 'acme'], '/tokens', { tenant: 'acme', ttlSeconds: 60 });
-  await expectPost([...AUDITORS, 'acme', 'acme-token', 'label-token'], '/suggestions/labels', {
+  await expectPost([...ADMINS, 'read', 'application', 'acme'], '/tokens', { tenant: 'acme', ttlSeconds: 60 });
+  await expectPost([...AUDITORS, 'application', 'acme', 'acme-token', 'label-token'], '/suggestions/labels', {
     tenant: 'acme',
   });
   await expectPost(['local'], '/keys/confirm', { name: 'read' });
@@ -339,5 +340,5 @@ it('defaults every write of a bound key to its tenant', async () => {
     });
     expect([url, proof.heads[0]?.version]).toEqual([url, version]);
   }
-  await expectPost([...ADMINS, 'append', 'acme'], '/gateways/32768/receipt', { secret, offset: 0, limit: 1 });
+  await expectPost([...WRITERS, 'acme'], '/gateways/32768/receipt', { secret, offset: 0, limit: 1 });
 });

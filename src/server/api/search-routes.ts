@@ -2,7 +2,7 @@
 // A query can be confidential, so nothing here logs or stores one.
 import { type FastifyReply, type FastifyRequest } from 'fastify';
 import { QedError } from '../../core/base/errors.ts';
-import { checkAccess, isBound, type Access } from '../http-toolkit/auth.ts';
+import { checkAccess, isApplication, isBound, type Access } from '../http-toolkit/auth.ts';
 import { sendJson, type App } from '../http-toolkit/create-server.ts';
 import { checkExpectedBinding, tenantFor } from '../http-toolkit/tenant-access.ts';
 import { type Reader } from '../runtime/read/reader.ts';
@@ -221,7 +221,18 @@ function authorizeOwner(
   { credential, headers }: FastifyRequest,
   requested: string | undefined,
 ): SearchRequest['owner'] {
-  if (requested === undefined && !isBound(credential)) {
+  if (requested === undefined && isApplication(credential)) {
+    // The default tenant would pass for all tenants, which other unbound keys get.
+    if (access.hasTenants) {
+      throw new QedError(
+        'tenant-required',
+        'a key with the scope application must name the tenant to search',
+        {
+          hint: 'Pass tenant=NAME, or an empty value for the default tenant.',
+        },
+      );
+    }
+  } else if (requested === undefined && !isBound(credential)) {
     checkAccess(access, 'read-private', credential);
     return undefined;
   }

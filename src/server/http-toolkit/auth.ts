@@ -15,6 +15,7 @@ import { decodeHex } from '../../core/crypto/encoding.ts';
 import { DIGEST_BYTES } from '../../core/crypto/hash.ts';
 import { nativeDigest } from '../../core/crypto/hash-node.ts';
 import { QedError, reasonOf, usage } from '../../core/base/errors.ts';
+import { APPLICATION_KEY_PREFIX, mixesApplicationScope } from '../../core/protocol/api-key.ts';
 import { isName, isOidcName, LOCAL_PREFIX } from '../../core/protocol/writer-identity.ts';
 import { SCOPES, type Scope } from '../../core/protocol/system-events/log-view.ts';
 
@@ -24,13 +25,14 @@ export type { Scope };
  * What a route requires. `verify` covers signed snapshots and consistency proofs. `read` covers
  * entries and tiles. A guessed payload can be tested against them, or with a `membership` proof.
  * `offsets` covers the progress of gateways and of the archive. `read-private` covers headers,
- * payloads and index proofs of all tenants.
+ * payloads and index proofs of all tenants. `retention` covers policies, and its handler must
+ * restrict an application's key.
  *
  * `append`, `erase` and `read-tenant` admit bound credentials, so their handlers must restrict the
  * request with tenant-access.ts.
  */
 export type Permission =
-  | Scope
+  | Exclude<Scope, 'application'>
   | 'anyone'
   | 'any-key'
   | 'verify'
@@ -38,6 +40,7 @@ export type Permission =
   | 'membership'
   | 'read-tenant'
   | 'read-private'
+  | 'retention'
   | 'tenant-secret';
 
 /** The identity of a request. */
@@ -120,9 +123,21 @@ export function rejected(rejection: () => QedError): Credential {
 export const ANONYMOUS: Credential = { name: '', scopes: [] };
 export const INVALID = rejected(() => new QedError('unauthorized', 'invalid API key', { hint: KEY_HINT }));
 
-const UNBOUND_ONLY: readonly Permission[] = ['admin', 'read-private', 'tenant-secret'];
+const UNBOUND_ONLY: readonly Permission[] = ['admin', 'retention', 'read-private', 'tenant-secret'];
 
-/** The scopes that grant each permission. Any one of them suffices. */
+/** All that the scope `application` grants. None of it lists tenants, or reads several at once. */
+const FOR_APPLICATIONS: readonly Permission[] = [
+  'any-key',
+  'append',
+  'membership',
+  'offsets',
+  'read-tenant',
+  'retention',
+  'tenant-secret',
+  'verify',
+];
+
+/** The other scopes that grant each permission. Any one of them suffices. */
 const SCOPES_FOR: Readonly<Record<Permission, readonly Scope[]>> = {
   anyone: [],
   append: ['append'],
@@ -135,6 +150,7 @@ const SCOPES_FOR: Readonly<Record<Permission, readonly Scope[]>> = {
   membership: ['read'],
   'read-tenant': ['read'],
   'read-private': ['read'],
+  retention: ['admin'],
   'tenant-secret': SCOPES,
 };
 
@@ -226,6 +242,8 @@ export function parseKeyLine([name, scopeList, hex, ...rest]: readonly string[],
     if (scope === undefined) throw badLine(where, `a scope is not one of ${SCOPES.join(', ')}`);
     return scope;
   });
+  if (mixesApplicationScope({ scopes }))
+    throw badLine(where, 'the scope application cannot be combined with another');
   return { name: LOCAL_PREFIX + name, digest, scopes };
 }
 
@@ -255,16 +273,22 @@ export function isBound({ tenant, isToken = false }: Credential): boolean {
   return isToken || tenant !== undefined;
 }
 
+/** True for an API key with the scope `application`, but not for its viewer tokens. */
+export function isApplication({ scopes }: Credential): boolean {
+  return scopes.includes('application');
+}
+
 export function isAdministrative(permission: Permission): boolean {
-  return permission === 'erase' || permission === 'admin';
+  return permission === 'erase' || permission === 'retention' || permission === 'admin';
 }
 
 export function isWritePermission(permission: Permission): boolean {
   return permission === 'append' || isAdministrative(permission);
 }
 
-export function hasScopeFor({ scopes }: Credential, permission: Permission): boolean {
-  return scopes.some((scope) => scope === 'admin' || SCOPES_FOR[permission].includes(scope));
+export function hasScopeFor(credential: Credential, permission: Permission): boolean {
+  if (isApplication(credential)) return FOR_APPLICATIONS.includes(permission);
+  return credential.scopes.some((scope) => scope === 'admin' || SCOPES_FOR[permission].includes(scope));
 }
 
 export function hasValidKey({ name }: Credential): boolean {
@@ -343,6 +367,7 @@ export function checkAccess(access: Access, permission: Permission, credential: 
       hint: 'Read the events of one tenant with qed search, or POST /proofs/label.',
     });
   }
+  if (isApplication(credential)) throw beyondApplication(permission);
   if (isOidcName(credential.name)) {
     throw new QedError('forbidden', 'single sign-on grants only the scope read', {
       hint: `Use an API key with the scope ${SCOPES_FOR[permission].join(' or ')}.`,
@@ -353,6 +378,20 @@ export function checkAccess(access: Access, permission: Permission, credential: 
     `the API key does not have the scope ${SCOPES_FOR[permission].join(' or ')}`,
     { hint: 'Use another key, or create one with qed key create --scope.' },
   );
+}
+
+function beyondApplication(permission: Permission): QedError {
+  const other = `a key with the scope ${SCOPES_FOR[permission].join(' or ')}, on the node's private address`;
+  if (isAdministrative(permission)) {
+    return new QedError('forbidden', 'a key with the scope application cannot erase or administer', {
+      hint: `Use ${other}.`,
+    });
+  }
+  return new QedError('forbidden', 'a key with the scope application reads only one tenant at a time', {
+    hint:
+      `Search one tenant, or use ${other}. If you did name a tenant, and the key does not begin with ` +
+      `${APPLICATION_KEY_PREFIX}, clients cannot recognise it: replace it with qed generate api-key.`,
+  });
 }
 
 function missingKeyMessage(access: Access, permission: Permission): string {

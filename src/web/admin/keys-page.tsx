@@ -11,6 +11,7 @@ import {
 import { applyChange, type ChangeResult } from '../../client/admin/submit.ts';
 import { get } from '../../core/verify/live/caller.ts';
 import { type CredentialChange } from '../../core/protocol/system-events/credential.ts';
+import { mixesApplicationScope } from '../../core/protocol/api-key.ts';
 import { SCOPES, type LoggedCredential, type Scope } from '../../core/protocol/system-events/log-view.ts';
 import { fieldOf, Note } from '../shared/components.tsx';
 import { Copyable } from '../console/copyable.tsx';
@@ -28,6 +29,7 @@ const SCOPE_TEXTS: Readonly<Record<Scope, string>> = {
   read: 'Search events, and create viewer links',
   erase: 'Erase events; choose read too',
   admin: 'Everything, in all tenants',
+  application: 'Record, search, create viewer links and set lifetimes, for tenants that it names',
 };
 const STATUS_TEXTS = {
   active: 'Active',
@@ -148,8 +150,10 @@ function CreateDialog({ onClose }: Pick<DialogProps, 'onClose'>) {
   const admin = useAdmin();
   const isFirst = admin.caller.name === '';
   const [scopes, setScopes] = useState<readonly Scope[]>([isFirst ? 'admin' : 'append']);
-  const toggle = (scope: Scope) =>
-    setScopes(SCOPES.filter((one) => scopes.includes(one) !== (one === scope)));
+  function toggle(scope: Scope): void {
+    const chosen = SCOPES.filter((one) => scopes.includes(one) !== (one === scope));
+    setScopes(mixesApplicationScope({ scopes: chosen }) ? [scope] : chosen);
+  }
   function create(form: HTMLFormElement) {
     const tenant = fieldOf(form, 'tenant').trim() || undefined;
     return applyChange(
@@ -189,7 +193,7 @@ function CreateDialog({ onClose }: Pick<DialogProps, 'onClose'>) {
           </label>
         ))}
       </fieldset>
-      {!scopes.includes('admin') && <TenantField />}
+      {!scopes.includes('admin') && !scopes.includes('application') && <TenantField />}
       <ExpiryField without="Never" />
     </ActionDialog>
   );

@@ -2,6 +2,7 @@
 import { type Fields } from '../../base/json.ts';
 import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
+import { mixesApplicationScope } from '../api-key.ts';
 import { KIND } from '../entry-kinds.ts';
 import { isName } from '../writer-identity.ts';
 import {
@@ -111,6 +112,8 @@ function readChange({ action, name, keyHash, scopes, tenant, expiresAt }: Fields
   };
   if (tenant !== null && listed.includes('admin'))
     throw invalid('a key bound to a tenant', 'cannot have the admin scope');
+  if (mixesApplicationScope(change))
+    throw invalid('a key with the scope application', 'cannot have another scope or a tenant');
   if (!fitsAction(change)) throw invalid(`the action ${change.action}`, 'has missing or unexpected fields');
   return change;
 }

@@ -130,7 +130,7 @@ function createResolver(
   async function findToken(token: string): Promise<Credential> {
     const claims = await verifyToken(node, token, keyNamed);
     const parent = claims && keyNamed(claims.name);
-    if (!parent || !hasScopeFor(parent, 'read')) return INVALID_TOKEN;
+    if (!parent || !hasScopeFor(parent, 'read-tenant')) return INVALID_TOKEN;
     const { name, tenant, label } = claims;
     if (parent.tenant !== undefined && parent.tenant !== tenant) return INVALID_TOKEN;
     return ifActive({ name, scopes: ['read'], tenant, label, isToken: true });

@@ -4,13 +4,10 @@ import { nativeDigest } from '../../../core/crypto/hash-node.ts';
 import { type Node } from '../../runtime/node.ts';
 import { type Salted } from '../../../core/protocol/system-events/codec.ts';
 import { credentialEvent, type CredentialChange } from '../../../core/protocol/system-events/credential.ts';
-import { BOUND_KEY_PREFIX } from '../../../core/protocol/tenant.ts';
+import { formatApiKey, KEY_RANDOM_BYTES } from '../../../core/protocol/api-key.ts';
 import { randomSeed } from '../../state/request.ts';
 import { checkExpiry } from './expiry.ts';
 
-const KEY_BYTES = 32;
-/** Leaves 222 random bits after the longer prefix. */
-const KEY_CHARS = 47;
 export const KEY_PATTERN = /^qed_[\w-]{43}$/;
 
 type Change = Pick<CredentialChange, 'action' | 'name'> & Partial<Salted<CredentialChange>>;
@@ -34,9 +31,7 @@ export async function logChange(node: Node, change: Change, writer: string, read
 
 /** Logs a `create` or `rotate` with a new key. */
 export async function issueKey(node: Node, change: Change, writer: string) {
-  const tenant =
-    (change.action === 'rotate' ? node.reader.view.credentials.get(change.name!) : change)?.tenant ?? null;
-  const prefix = tenant === null ? 'qed_' : BOUND_KEY_PREFIX;
-  const key = `${prefix}${randomBytes(KEY_BYTES).toString('base64url')}`.slice(0, KEY_CHARS);
+  const grant = change.action === 'rotate' ? node.reader.view.credentials.get(change.name!) : change;
+  const key = formatApiKey({ scopes: [], ...grant }, randomBytes(KEY_RANDOM_BYTES));
   return { ...(await logChange(node, { ...change, keyHash: nativeDigest(key) }, writer)), key };
 }

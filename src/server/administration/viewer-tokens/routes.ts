@@ -72,7 +72,7 @@ export function tokenRoute(app: App, node: Node): void {
         operationId: 'createViewerToken',
         summary: 'Create a viewer token, and a link that opens the viewer',
         description:
-          'Needs a key with the scope `read`. The token reads one tenant until it expires ' +
+          'Needs a key with the scope `application` or `read`. The token reads one tenant until it expires ' +
           'or that key is rotated or revoked. It expires no later than that key.',
         body: tokenBody,
         response: { 201: tokenResponse },
@@ -107,7 +107,7 @@ export function tokenRoute(app: App, node: Node): void {
 /** The route's permission is not enough: it admits tokens, and any caller if the log has no key. */
 function parentHash(credential: Credential): Uint8Array {
   if (credential.isToken) throw new QedError('forbidden', 'a token cannot create tokens');
-  if (credential.digest && hasScopeFor(credential, 'read')) return credential.digest;
+  if (credential.digest && hasScopeFor(credential, 'read-tenant')) return credential.digest;
   throw new QedError(
     hasValidKey(credential) ? 'forbidden' : 'unauthorized',
     'creating a token needs an API key with the scope read',
