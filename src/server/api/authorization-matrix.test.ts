@@ -8,7 +8,7 @@ import { openTestApi, type TestApi } from '../../../testutils/fixtures/test-node
 import { logChange } from '../administration/credentials/service.ts';
 import { type Access } from '../http-toolkit/auth.ts';
 import { type App } from '../http-toolkit/create-server.ts';
-import { KIND } from '../../core/protocol/entry-kinds.ts';
+import { isTenantKind, KIND } from '../../core/protocol/entry-kinds.ts';
 import { SCOPES } from '../../core/protocol/system-events/log-view.ts';
 import { buildManagement, buildMetrics } from './management.ts';
 
@@ -282,8 +282,11 @@ describe.each<[string, Partial<Access>, Group[]]>([
     for (const label of ['qed:unindexed:id', 'qed:unparsed', 'qed:unindexed:other'])
       await expectQuery(acme, { tenant: 'acme', label });
     await expectQuery([...AUDITORS, 'application', 'append', 'erase'], { kind: KIND['tenant-secret'] });
-    for (const kind of Object.values(KIND).filter((one) => one >= KIND['tenant-secret']))
-      await expectQuery(AUDITORS, { chains: [{ label: 'id:a' }, { kind }] });
+    for (const kind of Object.values(KIND).filter((one) => !isTenantKind(one))) {
+      const readers = kind === KIND['tenant-secret'] ? [...AUDITORS, 'application'] : AUDITORS;
+      await expectQuery(readers, { chains: [{ label: 'id:a' }, { kind }] });
+    }
+    await expectQuery(AUDITORS, { chains: [{ kind: KIND.retention, tenantId: '01'.repeat(16) }] });
   });
 
   it.each(['/search', '/search/stats'])('authorizes the tenant of %s', async (path) => {
