@@ -48,7 +48,12 @@ describeUnless(noCaddy || (process.platform !== 'linux' && 'this is not Linux'))
   () => {
     it.each([
       ['a stranger, for a compressed page', '/console.js', BROWSER, false],
-      ['a stranger, for a plain page', '/console.js', {}, false],
+      [
+        'a stranger, for a page that the node leaves plain',
+        '/console.js',
+        { 'accept-encoding': 'zstd' },
+        false,
+      ],
       ['a viewer, for a search', SEARCH, BROWSER, true],
     ])(
       'of %s, leave the proxy small, and others are served',
