@@ -1,7 +1,9 @@
 // The viewer in other languages, and what its host can and cannot reword.
-import { type Frame, type Page } from 'playwright-core';
+import { type Frame, type Locator, type Page } from 'playwright-core';
 import { USERS } from '../../cmd/demo/directory.ts';
+import { LABEL_CHARS_MAX } from '../../src/web/shared/texts/catalog.ts';
 import { FIXED_TEXTS } from '../../src/web/shared/texts/english.ts';
+import { LABELS } from '../../src/web/shared/texts/labels.ts';
 import { withPageAt } from './browser.ts';
 import { describeInBrowser, findA11yViolations } from './pages.ts';
 import { startHostedTrail, type HostedTrail } from './trail-host.ts';
@@ -118,6 +120,26 @@ describeInBrowser((browserPath) => {
       expect(await languageOf(frame)).toBe(language);
     }),
   );
+
+  it('keeps the badges in view beside the longest labels, on a phone', () =>
+    withPage(async (page) => {
+      await page.setViewportSize({ width: 360, height: 700 });
+      const long = 'W'.repeat(LABEL_CHARS_MAX);
+      const labels = JSON.stringify(Object.fromEntries(LABELS.map((label) => [label, long])));
+      // The host names the erased row's actor, but not its action.
+      const frame = await trail.mount(page, `labels: ${labels}, actors: () => ['102']`);
+      const row = frame.locator('[data-payload=erased]');
+      await row.getByText('102').waitFor();
+      await frame.getByPlaceholder(long).waitFor();
+      const edgeOf = async (element: Locator) => {
+        const { x, width } = (await element.boundingBox())!;
+        return x + width;
+      };
+      expect(await row.innerText()).toContain('Erased');
+      expect(await edgeOf(badge(frame))).toBeLessThan(360);
+      await row.locator('.open').click();
+      expect(await edgeOf(frame.locator('.detail-badge'))).toBeLessThan(360);
+    }));
 
   it("takes a link's language, loads only that one, and is English if it cannot", () =>
     withPage(async (page) => {

@@ -20,14 +20,13 @@ const WITHOUT_FOOTER = { y: 0, height: 768 };
 const [cloudTrailPath] = process.argv.slice(2);
 const browserPath = findBrowser();
 const pages = readConsole();
+if (cloudTrailPath === undefined) throw new Error('pass a file of CloudTrail records');
 if (browserPath === undefined || !pages) throw new Error('this needs Chromium, and npm run build');
 
 const browser = await startBrowser(browserPath);
 try {
   const options = { origin: 'example.org/audit', console: pages, now: Date.now };
-  if (cloudTrailPath === undefined)
-    console.log('no file of CloudTrail records: console.webp and proof.webp stay');
-  else await withTestServer(cloudTrailPictures, options);
+  await withTestServer(cloudTrailPictures, options);
   await withProcesses(demoPictures);
   await watchPicture();
 } finally {

@@ -79,7 +79,7 @@ export function Panel({ title, badge, error, children }: FrameProps) {
       onKeyDown={({ key }) => key === 'Escape' && onClose()}
     >
       <div class="detail-head">
-        <h2 id="detail-title" ref={heading} tabIndex={-1}>
+        <h2 id="detail-title" class="ellipsis" ref={heading} tabIndex={-1}>
           {title}
         </h2>
         {badge}

@@ -166,6 +166,7 @@ export function ActivityCells({ event, tabIndex }: CellsProps) {
         <div>
           {action ? <ActionName action={action} /> : <Description event={event} />}
           <Failure failure={failure} isOutcomeUnknown={isOutcomeUnknown} />
+          {actor && !action && missing}
         </div>
       </td>
       {action && (
