@@ -130,7 +130,7 @@ describeInBrowser((browserPath) => {
       const frame = await trail.mount(page, `labels: ${labels}, actors: () => ['102']`);
       const row = frame.locator('[data-payload=erased]');
       await row.getByText('102').waitFor();
-      await frame.getByPlaceholder(long).waitFor();
+      await frame.getByText(long).first().waitFor();
       const edgeOf = async (element: Locator) => {
         const { x, width } = (await element.boundingBox())!;
         return x + width;
