@@ -12,10 +12,11 @@ export function eventLine(event: LoggedEvent): string {
 
 /** Printed before the payload, and quoted, so that a writer cannot imitate them. */
 function attributesOf(event: LoggedEvent): string {
-  const { kind, labels = [], tenant, writer } = event;
+  const { kind, labels = [], tenant, tenantId, writer } = event;
   const parts = kind === KIND.client ? labels.map(quoted) : [`qed:${kindName(kind) ?? kind}`];
   if (lacksLabels(event)) parts.push('(label names missing)');
   if (tenant !== undefined) parts.push(`tenant=${quoted(tenant)}`);
+  else if (tenantId !== undefined) parts.push(`tenantId=${tenantId}`);
   if (writer !== undefined && writer !== '') parts.push(`writer=${writer}`);
   if (parts.length > 0) return `[${parts.join(' ')}]  `;
   // The dash keeps a payload in brackets out of their place.

@@ -1,5 +1,7 @@
 // What the erasure of a whole tenant says about the permanent events that name it.
 import { KIND } from '../../src/core/protocol/entry-kinds.ts';
+import { retentionEvent } from '../../src/core/protocol/system-events/retention.ts';
+import { randomSeed } from '../../src/server/state/request.ts';
 import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
 import { administrators, clientOf, postAs, withApi } from '../../testutils/fixtures/api-client.ts';
 import { createBoundKey } from '../../testutils/fixtures/bound-key.ts';
@@ -36,7 +38,6 @@ describe('the report of permanent events', () => {
       const report = [
         'Permanent events name this tenant, so its indexed values stay searchable:',
         '  version 9: API key key2 (revoked)',
-        '  version 10: retention policy',
         '  version 11: label rules',
         `  version 13: API key ${tenant}-feed (not revoked)`,
         '  version 14: reason of an erasure\n',
@@ -51,6 +52,20 @@ describe('the report of permanent events', () => {
       expect(JSON.parse((await erase('--query * --reason r --json')).out)).toMatchObject({
         tenantMentions: { events, unread: [] },
       });
+    }));
+
+  it('lists a policy that an earlier build has logged with the name', () =>
+    withTenant(async (api, erase) => {
+      const named = { hold: false, lifetimeMs: 0, minimumAgeMs: 0, tenant, salt: randomSeed() };
+      await api.node.writer.addSystemEvent(retentionEvent, named, 'admin', tenant);
+      await postAs(api, 'admin', '/retention', { lifetimeMs: HOUR, tenant });
+      const { out } = await erase('--query * --reason r --dry-run');
+      expect(out).toMatch(/stay searchable:\n {2}version 3: retention policy\n$/);
+      const { history } = await clientOf(api, { apiKey: 'admin' }).getRetention({ tenant });
+      expect(history).toMatchObject([
+        { tenant, lifetimeMs: 0 },
+        { tenant, lifetimeMs: HOUR },
+      ]);
     }));
 
   it('says that a bound API key cannot check the API keys', () =>

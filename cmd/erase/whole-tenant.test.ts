@@ -50,9 +50,11 @@ it('leaves neither name nor tenant key on a node, in the archive or in a process
       });
 
     await qed('rules set --preset audit');
+    await client.setRetention({ tenant, lifetimeMs: 365 * 86_400_000 });
     const tenants = Array.from({ length: 300 }, (_, i) => (i % 2 === 0 ? tenant : staying));
     const events = tenants.map((org, i) => JSON.stringify({ action: 'paid', actor: { id: `u${i}` }, org }));
     await client.addBulk(events, { tenants });
+    for (const hold of [true, false]) await client.setRetention({ tenant, hold });
     const retried = { tenant, idempotencyKey: `${tenant}-1` };
     await client.add('retried', retried);
     const { token } = await client.createViewerToken({ tenant });
@@ -87,6 +89,21 @@ it('leaves neither name nor tenant key on a node, in the archive or in a process
     const served = [await client.suggestTenants('t_'), await qed('search --system --format ndjson')];
     expect(JSON.stringify(served)).toContain(staying);
     expect(JSON.stringify(served)).not.toContain(tenant);
+
+    // Without the name, no output may let the tenant's hold look log-wide.
+    for (const format of ['ndjson', 'csv', 'text'])
+      expect((await qed(`search label:qed:retention --format ${format}`)).out).toMatch(
+        /(tenantId":"|,ID |tenantId=)[0-9a-f]{32}/,
+      );
+    const copy = await runQed([
+      'archive',
+      'copy',
+      join(path, 'archive'),
+      join(path, 'backup'),
+      '--trust',
+      trust,
+    ]);
+    expect(copy).toMatchObject({ exitCode: 0 });
 
     // A graceful stop logs the access counts.
     await stopGracefully(leader);

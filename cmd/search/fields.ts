@@ -2,6 +2,7 @@
 import { type Match } from '../../src/core/search/verify/match.ts';
 import { lacksLabels } from '../../src/core/protocol/proofs/payloads.ts';
 import { CSV_TIMES } from '../../src/core/search/csv.ts';
+import { shownTenant } from '../../src/core/verify/logged-event.ts';
 import { SearchedEvent } from '../../src/core/search/event.ts';
 
 /** What the log states. A payload's member of the same name is written with a leading dot. */
@@ -9,7 +10,7 @@ const ATTRIBUTES = new Map<string, (match: Match) => string | number | undefined
   ['version', ({ version }) => version],
   [CSV_TIMES.event, ({ eventTime }) => new Date(eventTime).toJSON()],
   [CSV_TIMES.log, ({ time }) => new Date(time).toJSON()],
-  ['tenant', ({ tenant }) => tenant],
+  ['tenant', shownTenant],
   ['writer', ({ writer }) => writer],
 ]);
 

@@ -1,6 +1,7 @@
 // Formats matches, counts and the verdict of a search.
 import { CSV_TIMES, formatCsvRow } from '../../src/core/search/csv.ts';
 import { type FieldCounts, type SearchStatus } from '../../src/client/search/api.ts';
+import { shownTenant } from '../../src/core/verify/logged-event.ts';
 import { type Match } from '../../src/core/search/verify/match.ts';
 import { hasControls } from '../cli/escape-controls.ts';
 import { splitList, usage } from '../cli/flags.ts';
@@ -108,14 +109,14 @@ export async function collect(search: AsyncIterable<Match>): Promise<object[]> {
 }
 
 function csvCells(match: Match): readonly (string | number | undefined)[] {
-  const { version, time, kind, writer, tenant, labels, payloadStatus, erasure, payload, eventDigest } = match;
+  const { version, time, kind, writer, labels, payloadStatus, erasure, payload, eventDigest } = match;
   const content = payload && csvPayload(payload);
   return [
     version,
     new Date(time).toJSON(),
     kind,
     writer,
-    tenant,
+    shownTenant(match),
     labels && JSON.stringify(labels),
     payloadStatus,
     erasure?.version,

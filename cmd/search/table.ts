@@ -170,7 +170,11 @@ function contentColumns(sample: readonly Match[], options: TableOptions): readon
 
 function messageCell(match: Match, columns: readonly string[], { highlight, width }: TableOptions): string {
   const { kind, text } = match;
-  if (kind !== KIND.client) return `[qed:${kindName(kind) ?? kind}] ${contentOf(match)}`;
+  if (kind !== KIND.client) {
+    const id =
+      match.tenant === undefined && match.tenantId !== undefined ? ` tenantId=${match.tenantId}` : '';
+    return `[qed:${kindName(kind) ?? kind}${id}] ${contentOf(match)}`;
+  }
   if (text === undefined) return `[${contentOf(match)}]`;
   const fields = payloadFields(match);
   if (fields.length === 0) return written(shorten(text, highlight(text), 2 * width));

@@ -24,3 +24,12 @@ export function describeEarlierEvents(history: PolicyHistory, now: number): stri
   const keepUntil = history.at(-1)?.keepUntil ?? 0;
   return keepUntil > now ? describeKept(keepUntil) : undefined;
 }
+
+const IDS_SHOWN = 5;
+
+/** Names the tenants that a change of the default policy has missed. The text is not escaped. */
+export function describeUnaffected(tenantIds: readonly string[]): string {
+  const more = tenantIds.length > IDS_SHOWN ? ` and ${tenantIds.length - IDS_SHOWN} more` : '';
+  const shown = tenantIds.slice(0, IDS_SHOWN).join(', ');
+  return `The node reports that the tenants with these IDs keep their own lifetime and minimum age: ${shown}${more}`;
+}

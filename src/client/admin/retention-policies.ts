@@ -1,16 +1,28 @@
 // Derives a tenant's retention policy from the proven chains of that tenant and the default tenant.
 import { type LabelReader } from '../find.ts';
-import { type TenantOption } from '../../core/verify/live/session.ts';
+import { tenantName, type TenantOption } from '../../core/verify/live/session.ts';
 import { minimumAgeAt, retentionEvent } from '../../core/protocol/system-events/retention.ts';
 import { type LoggedPolicy } from '../../core/protocol/system-events/log-view.ts';
 import { readSettingHistory } from './setting-history.ts';
+
+/** Like `readSettingHistory`. Each policy's `tenant` is that of the chain in which it was found. */
+export async function readPolicyHistory(client: LabelReader, tenant: TenantOption | undefined) {
+  const found = await readSettingHistory(client, retentionEvent, tenant);
+  const nameOf = (one: TenantOption | undefined) => tenantName(one ?? client.tenant) ?? null;
+  const defaults = found.defaults.map((one) => ({ ...one, tenant: nameOf(undefined) }));
+  const inherited = new Map(defaults.map((one) => [one.version, one]));
+  const history = found.history.map(
+    (one) => inherited.get(one.version) ?? { ...one, tenant: nameOf(tenant) },
+  );
+  return { history, defaults, verdict: found.verdict };
+}
 
 /**
  * Reads a tenant's retention policies. `client` must have no tenant of its own. `history` lists
  * every policy ever in effect.
  */
 export async function readPolicies(client: LabelReader, tenant: TenantOption | undefined, now: number) {
-  const { history, defaults, verdict } = await readSettingHistory(client, retentionEvent, tenant);
+  const { history, defaults, verdict } = await readPolicyHistory(client, tenant);
   const effective = latestOf(history);
   return {
     policy: history.at(-1) ?? null,

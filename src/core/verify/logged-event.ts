@@ -1,5 +1,6 @@
 // Events as the SDK returns them, and the payload counts of a verdict.
 import { decodeUtf8, encodeBase64, encodeHex } from '../crypto/encoding.ts';
+import { KIND } from '../protocol/entry-kinds.ts';
 import { labelLinksOf } from '../protocol/header.ts';
 import {
   labelsOf,
@@ -10,6 +11,7 @@ import {
   type ProvenErasure,
   type VerifiedEvent,
 } from '../protocol/proofs/payloads.ts';
+import { isDefaultTenant } from '../protocol/tenant.ts';
 import { type Check } from './checks.ts';
 
 /**
@@ -44,6 +46,8 @@ export interface LoggedEvent {
    * names the tenant.
    */
   readonly tenant: string | undefined;
+  /** For a retention policy of one tenant, which does not log its name: the tenant ID, in hex. */
+  readonly tenantId?: string | undefined;
   /** The credential name, according to the log. Undefined without a header. */
   readonly writer: string | undefined;
   /** When the payload expires; 0 for never. Undefined without a header. */
@@ -78,6 +82,10 @@ export function asLogged(event: VerifiedEvent, isTrusted: boolean): LoggedEvent 
         ? labelLinksOf(header).map(({ labelDigest }) => labelDigest.slice())
         : undefined,
     tenant: event.tenant?.name,
+    tenantId:
+      header && kind === KIND.retention && !isDefaultTenant(header.tenantId)
+        ? encodeHex(header.tenantId)
+        : undefined,
     givenLabelCount: header?.given.length,
     writer: header?.writer,
     expiresAt: header?.expiresAt,
@@ -103,6 +111,7 @@ export function eventJson({
   erasure,
   labels,
   tenant,
+  tenantId,
   writer,
 }: LoggedEvent): object {
   const content =
@@ -118,8 +127,14 @@ export function eventJson({
     labels,
     ...(lacksLabels({ payloadStatus, labels }) && { labelsMissing: true }),
     tenant,
+    tenantId,
     writer,
   };
+}
+
+/** An event's tenant in tables and headings: its name, or else the ID that a policy has. */
+export function shownTenant({ tenant, tenantId }: LoggedEvent): string | undefined {
+  return tenant ?? (tenantId && `ID ${tenantId}`);
 }
 
 export function countsCheck(counts: PayloadCounts): Check {

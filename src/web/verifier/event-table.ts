@@ -2,7 +2,7 @@
 import { KIND, kindName } from '../../core/protocol/entry-kinds.ts';
 import { erasureEvent } from '../../core/protocol/system-events/erasure.ts';
 import { SearchedEvent } from '../../core/search/event.ts';
-import { type LoggedEvent } from '../../core/verify/logged-event.ts';
+import { shownTenant, type LoggedEvent } from '../../core/verify/logged-event.ts';
 import { formatNumber } from '../shared/format.ts';
 import { defaultColumns, payloadFields, textOf, titleOf } from '../../client/display/columns.ts';
 import { formatJson } from '../explorer/detail/payload-tokens.ts';
@@ -68,7 +68,8 @@ function summaryOf(event: LoggedEvent, columns: readonly string[]): string {
 }
 
 function headingOf(event: LoggedEvent): string {
-  const { version, time, kind, tenant, writer } = event;
+  const { version, time, kind, writer } = event;
+  const tenant = shownTenant(event);
   const parts = [
     `Version ${formatNumber(version)}`,
     `logged at ${formatInstant(time)}`,

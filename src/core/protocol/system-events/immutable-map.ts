@@ -22,6 +22,11 @@ export class ImmutableMap<Value> {
     return new ImmutableMap(buckets, size);
   }
 
+  /** The keys, in no particular order. */
+  keys(): string[] {
+    return this.buckets.flatMap((bucket) => [...(bucket?.keys() ?? [])]);
+  }
+
   /** The values, in no particular order. */
   values(): Value[] {
     return this.buckets.flatMap((bucket) => [...(bucket?.values() ?? [])]);

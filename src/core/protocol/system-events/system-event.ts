@@ -21,7 +21,7 @@ export interface SystemEvent<T = unknown> {
   /** Parses a payload. Returns undefined unless the payload is canonical. */
   decode(payload: Uint8Array): T | undefined;
   /** The name of the header's tenant, if the payload has it; null for the default tenant. */
-  tenantOf?(value: T): string | null;
+  tenantOf?(value: T): string | null | undefined;
   /** The version whose time `validate` needs. */
   references?(value: T): number;
   /** Returns the violated rule, if any. */

@@ -4,6 +4,7 @@ import { type ComponentChildren } from 'preact';
 import { type QedError } from '../../../core/base/errors.ts';
 import { lacksLabels } from '../../../core/protocol/proofs/payloads.ts';
 import { encodeHex } from '../../../core/crypto/encoding.ts';
+import { shownTenant } from '../../../core/verify/logged-event.ts';
 import { KIND, kindName } from '../../../core/protocol/entry-kinds.ts';
 import { Checks, ErrorNotice, saveAs, Facts, Tabs } from '../../shared/components.tsx';
 import { formatNumber, INCOMPLETE } from '../../shared/format.ts';
@@ -153,7 +154,7 @@ function EventDetails({ event }: { readonly event: Match }) {
     Logged: formatInstant(time, utc, true),
     Type: kind !== KIND.client && `Administrative: ${kindName(kind) ?? kind}`,
     Writer: event.writer,
-    Tenant: event.tenant,
+    Tenant: shownTenant(event),
     Expires:
       expiresAt > 0 &&
       event.payloadStatus === 'present' &&
