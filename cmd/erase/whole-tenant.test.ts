@@ -93,7 +93,7 @@ it('leaves neither name nor tenant key on a node, in the archive or in a process
     // Without the name, no output may let the tenant's hold look log-wide.
     for (const format of ['ndjson', 'csv', 'text'])
       expect((await qed(`search label:qed:retention --format ${format}`)).out).toMatch(
-        /(tenantId":"|,ID |tenantId=)[0-9a-f]{32}/,
+        /(tenantId":"|,"ID |tenantId=)[0-9a-f]{32}/,
       );
     const copy = await runQed([
       'archive',

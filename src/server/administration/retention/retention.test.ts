@@ -143,7 +143,7 @@ describe('policies', () => {
         expect((await run(line)).exitCode).toBe(64);
       expect((await run('set --lifetime 365d --minimum-age 90d')).exitCode).toBe(0);
       await run('set --tenant acme --lifetime forever --minimum-age 0');
-      expect((await run('set --hold')).out).toContain('acme');
+      expect((await run('set --hold')).out).toMatch(/these IDs keep their own .*: [0-9a-f]{32}\n/);
       const held = { lifetimeMs: 365 * DAY_MS, minimumAgeMs: 90 * DAY_MS, hold: true };
       expect(await show()).toMatchObject({
         verified: true,
