@@ -98,7 +98,9 @@ it('leaves neither name nor tenant key on a node, in the archive or in a process
     const copy = await runQed([
       'archive',
       'copy',
+      '--from',
       join(path, 'archive'),
+      '--to',
       join(path, 'backup'),
       '--trust',
       trust,
@@ -112,5 +114,6 @@ it('leaves neither name nor tenant key on a node, in the archive or in a process
     writeFileSync(join(path, 'nodes.log'), output);
     expect(filesContaining(path, Buffer.from('"exports"'))).not.toEqual([]);
     expect((await tracesOf(path, keys.staying)).join()).toMatch(/archive\/payloads/);
+    expect((await tracesOf(path, keys.staying)).join()).toMatch(/backup\/payloads/);
     expect(await tracesOf(path, keys.gone)).toEqual([]);
   }));

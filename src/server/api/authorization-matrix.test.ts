@@ -63,10 +63,11 @@ const POLICIES: readonly { allowed: readonly string[]; group?: Group; get?: stri
       /audit-events /gateways/:range/claim /gateways/:range/receipt`,
   },
   { allowed: [...ADMINS, 'erase', 'acme', 'globex'], get: '/erasures/archive', post: '/erasures' },
+  { allowed: [...ADMINS, 'application'], post: '/retention' },
   {
     allowed: ADMINS,
     get: '/keys /members /status /alerts /trace /repair',
-    post: `/keys /keys/:name/rotate /keys/:name/revoke /keys/confirm /retention /rules
+    post: `/keys /keys/:name/rotate /keys/:name/revoke /keys/confirm /rules
       /retention/confirm-clock /join /leave /transfer-leadership /drills/delay /drills/cut /repair
       /archive/skip-check`,
   },

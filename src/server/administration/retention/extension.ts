@@ -32,7 +32,8 @@ export function* shorterPeriods(
 interface LifetimeChange {
   readonly fromMs: number;
   readonly toMs: number;
-  readonly isConfirmed: boolean;
+  /** Whether the requester has confirmed a shorter extension, has not, or may never cause one. */
+  readonly shortening: 'confirmed' | 'unconfirmed' | 'forbidden';
   /** The end of the extension that is running. */
   readonly keptUntil: number;
   /** The time at which all earlier events have reached the new lifetime. */
@@ -43,15 +44,15 @@ interface LifetimeChange {
 
 /** The end of the extension after a change, or 0. Throws if the change lacks its confirmation. */
 export function extensionAfter(change: LifetimeChange): number {
-  const { fromMs, toMs, isConfirmed, keptUntil, lifetimeReached, minimumAgeReached } = change;
+  const { fromMs, toMs, shortening, keptUntil, lifetimeReached, minimumAgeReached } = change;
   // A minimum age limits how far an extension shrinks, but never begins or prolongs one.
   const needed = Math.max(lifetimeReached, Math.min(keptUntil, minimumAgeReached));
   // A retry counts from the commit of the first attempt, but must log the same policy. Nodes
   // delete only SKEW_MS after `keepUntil`, so the difference costs no event any time.
   if (toMs === fromMs && Math.abs(needed - keptUntil) <= SKEW_MS) return keptUntil;
   if (needed >= keptUntil) return needed;
-  if (toMs > fromMs) return keptUntil;
-  if (isConfirmed) return needed;
+  if (toMs > fromMs || shortening === 'forbidden') return keptUntil;
+  if (shortening === 'confirmed') return needed;
   if (toMs === fromMs) return keptUntil;
   throw new QedError(
     'confirmation-required',

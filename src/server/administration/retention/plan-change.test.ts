@@ -1,0 +1,162 @@
+// What an API key with the scope `application` can do to retention, also in the hands of a thief.
+import { administrators, clientOf, postAs, withApi } from '../../../../testutils/fixtures/api-client.ts';
+import { seededRandom, testSeed } from '../../../../testutils/fixtures/random.ts';
+import { payloadRequest } from '../../../../testutils/fixtures/records.ts';
+import { runQed } from '../../../../testutils/fixtures/run-client.ts';
+import { seedList } from '../../../../testutils/fixtures/seeds.ts';
+import { type TestApi } from '../../../../testutils/fixtures/test-node.ts';
+import { hasCode } from '../../../core/base/errors.ts';
+import { type LogView } from '../../../core/protocol/system-events/log-view.ts';
+import { effectivePolicy, holdOn, minimumAgeAt } from '../../../core/protocol/system-events/retention.ts';
+import { tenantIdOf } from '../../../core/protocol/tenant.ts';
+import { retentionAt } from '../../state/retention.ts';
+import { createPlanChangeLimit, PLAN_CHANGES_PER_HOUR } from './plan-change.ts';
+import { setRetention } from './service.ts';
+
+const DAY_MS = 86_400_000;
+const tenant = 'acme';
+const days = (count: number) => ({ lifetimeMs: count * DAY_MS });
+
+function withApplication(work: (api: TestApi, apiKey: string) => Promise<void>) {
+  return withApi({ api: { access: administrators('admin') } }, async (api) => {
+    const created = await postAs(api, 'admin', '/keys', { name: 'shop', scopes: ['application'] });
+    await work(api, created.json<{ key: string }>().key);
+  });
+}
+
+it('changes a plan in both directions, and verifies that the downgrade keeps earlier events', () =>
+  withApplication(async (api, apiKey) => {
+    await setRetention(api.node, { ...days(30), minimumAgeMs: DAY_MS, hold: true });
+    const client = clientOf(api, { apiKey, allowIncomplete: false });
+    await client.add('invoice', { tenant });
+    const { keepUntil } = (await client.setRetention({ tenant, ...days(365) })).policy;
+    expect(keepUntil).toBeGreaterThan(Date.now() + 364 * DAY_MS);
+    const lowered = await client.setRetention({ tenant, ...days(90) });
+    expect(lowered).toMatchObject({ verified: true, unaffectedTenants: [] });
+    expect(lowered.policy).toEqual({ ...days(90), minimumAgeMs: DAY_MS, hold: false, keepUntil });
+    expect(await client.getRetention({ tenant })).toMatchObject({ policy: { tenant }, heldBy: 1 });
+
+    const url = await api.app.listen({ host: '127.0.0.1', port: 0 });
+    const connection = ['-e', url, '--trust', api.node.identity.signer.vkey, '-k', apiKey];
+    const set = await runQed(['retention', 'set', '--tenant', tenant, '--lifetime', '30d', ...connection]);
+    expect(set).toMatchObject({ exitCode: 0, out: expect.stringContaining('kept at least until') as string });
+  }));
+
+it('refuses everything else with a hint, and logs nothing', () =>
+  withApplication(async (api, apiKey) => {
+    async function expectRefusal(change: object, status: number, text: RegExp): Promise<void> {
+      const { version } = api.node.reader;
+      const response = await postAs(api, apiKey, '/retention', change);
+      expect([response.statusCode, api.node.reader.version]).toEqual([status, version]);
+      expect(response.body).toMatch(text);
+    }
+    for (const count of [365, 0])
+      await expectRefusal({ tenant, ...days(count) }, 403, /forever.*shortest plan/);
+    await setRetention(api.node, days(30));
+    await setRetention(api.node, { tenant, ...days(7) });
+    await expectRefusal({ tenant, ...days(29) }, 403, /default of 30d.*shortest plan/);
+    await expectRefusal(days(90), 403, /default policy.*Name a tenant/);
+    for (const more of [{ hold: false }, { hold: true }, { minimumAgeMs: 0 }])
+      await expectRefusal({ tenant, ...days(90), ...more }, 403, /hold or a minimum age.*admin/);
+    await expectRefusal({ tenant, ...days(90), confirmDeletion: true }, 403, /Omit confirmDeletion/);
+    await expectRefusal({ tenant }, 400, /lifetimeMs is missing/);
+    await expectRefusal({ tenant, ...days(90), isPlanChange: false }, 400, /isPlanChange/);
+  }));
+
+it('limits the rate of applications, but not of administrators', () =>
+  withApplication(async (api, apiKey) => {
+    let status = 0;
+    for (let count = 0; count < 1.1 * PLAN_CHANGES_PER_HOUR && status !== 429; count++)
+      status = (await postAs(api, apiKey, '/retention', {})).statusCode;
+    expect(status).toBe(429);
+    expect((await postAs(api, 'admin', '/retention', { tenant, ...days(1) })).statusCode).toBe(201);
+  }));
+
+it('admits a burst of one hour, however long it has been idle, and then the steady rate', () => {
+  let time = 0;
+  const admit = createPlanChangeLimit(() => time);
+  for (const [waitMs, admitted] of [
+    [0, PLAN_CHANGES_PER_HOUR],
+    [36_000, 10],
+    [DAY_MS, PLAN_CHANGES_PER_HOUR],
+  ] as const) {
+    time += waitMs;
+    for (let count = 0; count < admitted; count++) admit();
+    expect(admit).toThrow('per hour');
+  }
+});
+
+const TENANTS = ['acme', 'globex', 'initech'];
+const LATER_DAYS = [0, 0.5, 1, 2, 3, 5, 6.9, 8, 13, 21, 34, 1_000];
+const STEPS = 60;
+
+/** What a view promises from `time` on: which payloads stay, and what prevents an erasure. */
+function promisesOf({ state }: TestApi, view: LogView, versions: readonly number[], time: number) {
+  const log = { entries: state.entries, payloads: state.payloads, view };
+  const times = LATER_DAYS.map((count) => time + count * DAY_MS);
+  return {
+    kept: times.flatMap((at) =>
+      versions.flatMap((version) => {
+        const retention = retentionAt(log, version, at);
+        const grades = { required: ['required', 'optional'], optional: ['optional'], deletable: [] };
+        return grades[retention].map((grade) => `version ${version} is ${grade} at ${at}`);
+      }),
+    ),
+    erasure: TENANTS.map((name) => {
+      const id = tenantIdOf(state.tenantOf(name));
+      return [holdOn(view, id)?.version, times.map((at) => minimumAgeAt(effectivePolicy(view, id), at))];
+    }),
+  };
+}
+
+it.each(seedList(8, testSeed()))('never lets a logged event go sooner, with seed %i', (seed) => {
+  const random = seededRandom(seed);
+  let time = Date.now();
+  return withApi({ now: () => time }, async (api) => {
+    const { node } = api;
+    const { writer, reader } = node;
+    const { addSystemEvent } = writer;
+    const versions: number[] = [];
+    let planChanges = 0;
+
+    async function record(): Promise<void> {
+      await writer.add(payloadRequest([`event ${versions.length}`], { tenants: [random.pick(TENANTS)] }));
+      versions.push(reader.version!);
+    }
+    function administer(): Promise<unknown> {
+      const change = random.pick([
+        days(random.pick([1, 2, 5, 20])),
+        { minimumAgeMs: random.pick([0, 3, 10]) * DAY_MS },
+        { hold: random.chance(0.4) },
+      ]);
+      const scope = random.chance(0.6) ? undefined : random.pick(TENANTS);
+      return setRetention(node, { ...change, tenant: scope, confirmDeletion: true });
+    }
+    // An administrator or an event can come between the decision and its commit.
+    const watched: typeof addSystemEvent = async (type, value, credential, ...rest) => {
+      if (credential !== 'shop') return addSystemEvent(type, value, credential, ...rest);
+      if (random.chance(0.4)) await random.pick([administer, administer, record])();
+      const before = promisesOf(api, reader.view, versions, time);
+      const added = await addSystemEvent(type, value, credential, ...rest);
+      const after = promisesOf(api, reader.view, versions, time);
+      expect(before.kept.filter((promise) => !after.kept.includes(promise))).toEqual([]);
+      expect(after.erasure).toEqual(before.erasure);
+      planChanges++;
+      return added;
+    };
+    Object.assign(writer, { addSystemEvent: watched });
+    async function changePlan(): Promise<void> {
+      const change = { tenant: random.pick(TENANTS), ...days(random.pick([0, 1, 2, 2, 5, 5, 20, 30])) };
+      await setRetention(node, { ...change, isPlanChange: true }, 'shop').catch((error: unknown) => {
+        if (!hasCode(error, 'forbidden')) throw error;
+      });
+    }
+    const wait = () => Promise.resolve((time += random.pick([0.25, 1, 4]) * DAY_MS));
+
+    await setRetention(node, days(2));
+    await record();
+    for (let step = 0; step < STEPS; step++)
+      await random.pick([record, record, administer, administer, changePlan, changePlan, wait])();
+    expect(planChanges).toBeGreaterThan(0);
+  });
+});
