@@ -8,7 +8,14 @@ import { recoveryEvent } from '../../../src/core/protocol/system-events/recovery
 import { systemRequest, type AppendRequest } from '../../../src/server/state/request.ts';
 import { type StoredPayload } from '../../../src/server/storage/segments/types.ts';
 import { payloadRequest } from '../../fixtures/records.ts';
-import { erasureOf, retention, salt, secret, userRule } from '../../fixtures/replay-inputs.ts';
+import {
+  erasureOf,
+  namedRetention,
+  retention,
+  salt,
+  secret,
+  userRule,
+} from '../../fixtures/replay-inputs.ts';
 import { type BatchInput } from '../../fixtures/signed-log.ts';
 import { type EventForgery } from './forged-events.ts';
 import { withTime } from './forged-log.ts';
@@ -103,6 +110,7 @@ export const ruleViolations: readonly [
       batches: [
         secret,
         userRule,
+        namedRetention('acme'),
         retention({ tenant: 'acme', lifetimeMs: CENTURY }),
         acme,
         event,
@@ -209,8 +217,13 @@ export const ruleViolations: readonly [
     /^log-invalid.*tenant secret/,
   ],
   [
+    'a policy of a tenant without a secret',
+    { batches: [retention()], forge: { 0: { header: { tenantId } } } },
+    /^log-invalid.*tenant secret/,
+  ],
+  [
     'a policy under a false tenant id',
-    { batches: [secret, retention({ tenant: 'acme' })], forge: { 1: { header: { tenantId } } } },
+    { batches: [secret, namedRetention('acme')], forge: { 1: { header: { tenantId } } } },
     /^log-invalid.*tenant id/,
   ],
   [

@@ -27,7 +27,7 @@ it('logs the settings once, for the default tenant, and undoes no later change',
     const logger = loggerTo((line) => line.includes('only to a new log') && notices.push(line));
     let server = await start('a', { initialSettings, logger });
     const { view } = server.node.reader;
-    expect(view.policies.values()).toMatchObject([{ ...retention, tenant: null, hold: false, version: 0 }]);
+    expect(view.policies.values()).toMatchObject([{ ...retention, hold: false, version: 0 }]);
     expect(view.rules.values()).toEqual([{ rules, tenant: null, version: 1 }]);
     await setRetention(server.node, { lifetimeMs: 1_500_000 });
     await server.node.writer.addSystemEvent(rulesEvent, noRules);
