@@ -87,8 +87,8 @@ async function openList(flags: Flags, context: ProcessContext, runtime: Runtime)
   const state = openStateFile(join(directory, 'positions.json'));
   // Evidence goes to the state directory, because a service may have no other that is writable.
   const { session, trust } = await connectTo(flags, { ...context, configHome: directory }, state, runtime);
-  if (session.isBound)
-    throw usage('a list requires an API key that is not bound to a tenant', {
+  if (session.isBound || session.isApplication)
+    throw usage('a list requires an API key that is not bound to a tenant, with the scope read', {
       hint: 'Create one with: qed key create feed --scope read',
     });
   const { post, close } = createPoster(timeoutMs, { trust, logger: runtime.logger, resolve: guard });

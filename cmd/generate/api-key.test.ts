@@ -23,10 +23,19 @@ it('prints each API key, and adds its hash to a private file, even after an unfi
     expect(statSync(file).mode & 0o777).toBe(0o600);
   }));
 
+it("marks an application's key, so that clients recognise it", () =>
+  withTempDir(async (directory) => {
+    const file = join(directory, 'api_keys');
+    const key = (await generate(file, 'shop', 'application')).out.trim();
+    expect(key).toMatch(/^qed_application-[\w-]{31}$/);
+    expect(readFileSync(file, 'utf8')).toBe(`shop application ${hash('sha256', key)}\n`);
+  }));
+
 it.each([
   ['api_keys', 'shop', 'read', 'already has an API key named shop'],
   ['api_keys', 'a b', 'read', 'a name must have'],
   ['api_keys', 'other', 'write', 'a scope is not one of'],
+  ['api_keys', 'other', 'application,read', 'cannot be combined'],
   ['missing/api_keys', 'other', 'read', 'cannot write to'],
 ])('changes nothing for %s, the name %s and the scope %s', (target, name, scopes, message) =>
   withTempDir(async (directory) => {

@@ -43,7 +43,7 @@ export interface ListOptions extends Selection, WideScope {
 export interface EventFound extends LoggedEvent, Checked {}
 
 function isSelective(session: RecordedSession, { tenant = session.tenant, label }: Selection): boolean {
-  return tenant !== undefined || label !== undefined;
+  return tenant !== undefined || label !== undefined || session.isApplication;
 }
 
 /** Reads one event. A version identifies one event, so only a read by label needs a tenant. */

@@ -46,7 +46,7 @@ export async function requireScope(
   if (!isUnscoped(session, scope)) return;
   // The answer only rejects a call, so the call's verdict does not rely on it.
   for await (const { run, pinned } of queryPages(withRecord(session), 'qed:tenant-secret', { limit: 0 })) {
-    if (run.count !== 0) throw tenantRequired(call, canReadAll);
+    if (run.count !== 0) throw tenantRequired(session, call, canReadAll);
     indexWithoutTenants.set(session.caller, pinned.signedSnapshot.snapshot.indexDigest);
   }
 }

@@ -9,7 +9,8 @@ import {
 } from '../../src/client/index.ts';
 import { encodeUtf8 } from '../../src/core/crypto/encoding.ts';
 import { nativeDigest } from '../../src/core/crypto/hash-node.ts';
-import { singleKey } from '../../src/server/http-toolkit/auth.ts';
+import { APPLICATION_KEY_PREFIX } from '../../src/core/protocol/api-key.ts';
+import { singleKey, type ApiKey } from '../../src/server/http-toolkit/auth.ts';
 import { decodeHeader, labelLinksOf } from '../../src/core/protocol/header.ts';
 import { BatchBuilder } from '../../src/server/state/batch-builder.ts';
 import { LabelIndex } from '../../src/server/state/chains/label-index.ts';
@@ -26,6 +27,12 @@ import { dutyFor, eventsOf, payloadOf, type Entry, type History } from './histor
 
 export const ADMIN_KEY = 'admin';
 const EXPIRY_INTERVAL = 8;
+
+export const APPLICATION_KEY = `${APPLICATION_KEY_PREFIX}of-the-shop`;
+const LOCAL_KEYS: readonly ApiKey[] = [
+  singleKey(ADMIN_KEY),
+  { ...singleKey(APPLICATION_KEY), name: 'local:shop', scopes: ['application'] },
+];
 
 export interface FaultyLog {
   readonly history: History;
@@ -52,7 +59,7 @@ export async function withFaultyLog(
   const api = await openTestApi({
     withoutLoops: true,
     now: () => time,
-    api: { access: () => ({ keys: [singleKey(ADMIN_KEY)] }) },
+    api: { access: () => ({ keys: LOCAL_KEYS }) },
   });
   const { vkey } = api.node.identity.signer;
   const plain = injectTransport(api.app);

@@ -15,7 +15,13 @@ import {
   type TenantName,
 } from './history.ts';
 
-export const CREDENTIALS = ['unbound key', 'bound key', 'tenant token', 'label token'] as const;
+export const CREDENTIALS = [
+  'unbound key',
+  'bound key',
+  'tenant token',
+  'label token',
+  'application key',
+] as const;
 export const METHODS = [
   'search',
   'count',
@@ -114,13 +120,12 @@ function drawQuestion(
   { history, fault }: FaultyLog,
   { credential, method }: Pick<Question, 'credential' | 'method'>,
 ): Question {
-  const isBound = credential !== 'unbound key';
   const events = eventsOf(history);
   const subject = random.chance(0.8) ? fault.victim : random.pick(events);
   const event = subject.type === 'event' ? subject : random.pick(events);
   // A decoy shows whether a reader is given an event that does not match.
   const model = event === fault.victim && fault.decoy && random.chance(0.3) ? fault.decoy : event;
-  const canReadAll = !isBound && method !== 'find' && method !== 'saved labels';
+  const canReadAll = credential === 'unbound key' && method !== 'find' && method !== 'saved labels';
   const own = credential === 'bound key' ? (subject.tenant ?? random.pick(history.tenants)) : subject.tenant;
   const tenant = canReadAll && random.chance(0.5) ? undefined : own;
   const scopes = [`targets.id:${model.targets[0]!}`, random.pick([`action:${model.action}`, ...model.given])];

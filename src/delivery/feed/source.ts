@@ -79,9 +79,9 @@ export function readingSession(session: Session): Session {
 export const sizeOf = (pinned: AcceptedSnapshot | undefined): number =>
   (pinned?.signedSnapshot.snapshot.version ?? -1) + 1;
 
-/** The long poll's response is only a signal. A bound credential may not request it. */
+/** The long poll's response is only a signal. A bound or application's key may not request it. */
 async function waitForEvents(session: VerifierSession, from: number, signal: AbortSignal): Promise<void> {
-  if (session.isBound || from === 0) return sleep(POLL_MS, signal);
+  if (session.isBound || session.isApplication || from === 0) return sleep(POLL_MS, signal);
   const path = `${listPath({ from, limit: 1, detail: 'entries' })}&wait=${LONG_POLL_MS / 1000}`;
   try {
     await session.caller.callJson({ ...get(path), waitMs: LONG_POLL_MS }, deadline(session) + LONG_POLL_MS);

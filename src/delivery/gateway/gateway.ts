@@ -18,6 +18,7 @@ import { encodeUtf8 } from '../../core/crypto/encoding.ts';
 import { nativeHash } from '../../core/crypto/hash-node.ts';
 import { rejectUnknownOptions, SWITCH, type OptionNames } from '../../core/base/options.ts';
 import { hasCode, QedError, reasonOf } from '../../core/base/errors.ts';
+import { isApplicationKey } from '../../core/protocol/api-key.ts';
 import { checkProxyFor } from '../../server/http-toolkit/proxy-settings.ts';
 import { keyOf } from '../../server/ingest/http/append-request.ts';
 import { readAll } from '../../server/ingest/http/append-bodies.ts';
@@ -199,7 +200,11 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
   const disk = await openSpoolDirectory(directory, bytesMax, onEvent);
   const { spool } = disk;
   try {
-    await chooseRange(spool, range, selectTenant(undefined) !== undefined);
+    await chooseRange(
+      spool,
+      range,
+      selectTenant(undefined) !== undefined || isApplicationKey(options.apiKey),
+    );
   } catch (error) {
     await spool.close();
     throw error;
@@ -551,13 +556,13 @@ function ownRange({ state }: Spool): number | undefined {
   return state.isOurs ? state.range : undefined;
 }
 
-async function chooseRange(spool: Spool, wanted: number | undefined, isBound: boolean): Promise<void> {
+async function chooseRange(spool: Spool, wanted: number | undefined, isConfined: boolean): Promise<void> {
   const { state } = spool;
   // The log would reject the claim, after the gateway has accepted events.
-  if (isBound && wanted !== undefined && !state.isOurs && !state.follows)
+  if (isConfined && wanted !== undefined && !state.isOurs && !state.follows)
     throw new QedError(
       'option-malformed',
-      `cannot use range ${wanted}: a key that is bound to a tenant cannot choose its range`,
+      `cannot use range ${wanted}: an application's key, or one that is bound to a tenant, cannot choose its range`,
       {
         hint: 'Omit --range, and the log assigns a free one.',
       },

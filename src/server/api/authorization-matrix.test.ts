@@ -303,6 +303,21 @@ describe.each<[string, Partial<Access>, Group[]]>([
   });
 });
 
+it('accepts only confined credentials on the public address, and gives them no more there', async () => {
+  const confined = ['application', 'acme', 'globex', ...TOKENS];
+  for (const { route, method, policy, send } of routesOf(listeners.api)) {
+    const isComparison = / \/(snapshots\/(latest|:version)|proofs\/incremental)$/.test(route);
+    const visitors = isComparison ? Object.keys(UNUSABLE) : [];
+    const allowed =
+      policy.allowed === EVERYONE
+        ? EVERYONE
+        : [...policy.allowed.filter((name) => confined.includes(name)), ...visitors];
+    const sendMarked: Send = (headers) => send({ ...headers, 'qed-public-client': '203.0.113.1' });
+    const isVariant = method === 'HEAD' || allowed === EVERYONE;
+    await expectOnly(allowed, route, sendMarked, isVariant ? sample() : EVERYONE);
+  }
+});
+
 it('rejects actions for another tenant', async () => {
   const event = { event: 'a', tenant: 'acme' };
   await expectPost([...WRITERS, 'acme'], '/events', event);

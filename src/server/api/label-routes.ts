@@ -150,15 +150,15 @@ export function labelRoutes(
       const sent = jsonBody(labelBody, request, LABEL_LIMITS);
       const query = authorizeChains(access(), request.credential, sent);
       if (query.tenant !== sent.tenant) checkExpectedBinding(request.credential, request.headers);
-      const json = await schedule(reply, async () => {
+      const read = async () => {
         const { proof, signed } = await node.reader.chain(query);
         await authorizeGapProof(request.credential, query, (name, rule) =>
           node.reader.hasEventsWithoutRule(name, rule, app.turns.pauseFor(request)),
         );
         app.countRead?.(request, 'reads', proof.events);
         return chainJson(proof, signed, query.encoding);
-      });
-      return sendJson(reply, json);
+      };
+      return sendJson(reply, await schedule(reply, read, { tenant: query.tenant }));
     },
   );
   app.post(

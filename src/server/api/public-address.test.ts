@@ -1,6 +1,9 @@
 // The node's part of the public address. testutils/e2e/production tests it with the real proxy.
 import { gunzipSync } from 'node:zlib';
-import { administrators, postAs } from '../../../testutils/fixtures/api-client.ts';
+import { postAs } from '../../../testutils/fixtures/api-client.ts';
+import { encodeHex } from '../../core/crypto/encoding.ts';
+import { nativeDigest } from '../../core/crypto/hash-node.ts';
+import { parseKeyLine, singleKey } from '../http-toolkit/auth.ts';
 import { openTestApi, type TestApi } from '../../../testutils/fixtures/test-node.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
 import { type HttpLimits } from '../http-toolkit/create-server.ts';
@@ -12,7 +15,11 @@ let api: TestApi;
 afterEach(() => api.close());
 
 async function open(limits: Partial<HttpLimits> = {}): Promise<void> {
-  api = await openTestApi({ api: { access: administrators('root'), limits } });
+  const keys = [
+    singleKey('root'),
+    parseKeyLine(['shop', 'application', encodeHex(nativeDigest('shop'))], ''),
+  ];
+  api = await openTestApi({ api: { access: () => ({ keys }), limits } });
   for (const event of ['a', 'b']) await postAs(api, 'root', '/events', { event });
 }
 
@@ -24,8 +31,8 @@ it('requires a valid credential for what is open on the private address', async 
   await open();
   for (const url of ['/snapshots', '/snapshots/1', '/events', '/checkpoint']) {
     const senders = [{}, STRANGER, { ...STRANGER, 'api-key': 'bogus' }, { ...STRANGER, 'api-key': 'root' }];
-    const refusals = await Promise.all(senders.map(async (one) => (await statusOf(url, one)) === 401));
-    expect([url, refusals]).toEqual([url, [false, true, true, false]]);
+    const [direct, ...refusals] = await Promise.all(senders.map((one) => statusOf(url, one)));
+    expect([url, direct === 401, refusals]).toEqual([url, false, [401, 401, 403]]);
   }
   expect(await statusOf('/snapshots', { 'qed-public-client': '' }, '203.0.113.9')).toBe(401);
   const refused = await api.app.inject({ url: '/snapshots', headers: { ...STRANGER, 'api-key': 'bogus' } });
@@ -49,18 +56,18 @@ it("does not count a stranger's failed authentications against others", async ()
     statuses.push(await statusOf('/snapshots/1', { ...sender, 'api-key': 'expired' }));
   expect(statuses).toEqual([401, 429, 401, 200]);
   expect(await statusOf('/search', { 'api-key': 'expired' })).toBe(401);
-  expect(await statusOf('/snapshots/1', { ...STRANGER, 'api-key': 'root' })).toBe(200);
+  expect(await statusOf('/snapshots/1', { ...STRANGER, 'api-key': 'shop' })).toBe(200);
 });
 
 it('compresses a large response to a customer who accepts that, and no other', async () => {
   await open();
   await postAs(api, 'root', '/events', { event: 'c'.repeat(5_000) });
-  const sender = { ...CUSTOMER, 'api-key': 'root', 'accept-encoding': 'gzip, zstd' };
+  const sender = { ...CUSTOMER, 'api-key': 'shop', 'accept-encoding': 'gzip, zstd' };
   const plain = await api.app.inject({
-    url: '/events',
+    url: '/search',
     headers: { ...sender, 'accept-encoding': 'gzip;q=0' },
   });
-  const { headers, rawPayload } = await api.app.inject({ url: '/events', headers: sender });
+  const { headers, rawPayload } = await api.app.inject({ url: '/search', headers: sender });
   const length = String(rawPayload.length);
   expect(headers).toMatchObject({
     'content-encoding': 'gzip',
@@ -69,8 +76,8 @@ it('compresses a large response to a customer who accepts that, and no other', a
   });
   expect(String(gunzipSync(rawPayload))).toBe(plain.body);
   for (const request of [
-    { url: '/events', headers: { 'api-key': 'root', 'accept-encoding': 'gzip' } },
-    { url: '/events', headers: sender, method: 'HEAD' as const },
+    { url: '/search', headers: { 'api-key': 'shop', 'accept-encoding': 'gzip' } },
+    { url: '/search', headers: sender, method: 'HEAD' as const },
     { url: '/info', headers: sender },
   ])
     expect((await api.app.inject(request)).headers).not.toHaveProperty('content-encoding');
@@ -91,6 +98,12 @@ describe('--rate-limit', () => {
         expect(await statusOf('/info', sender, proxy)).toBe(200);
     },
   );
+
+  it("does not count an application's requests against the services on the proxy's machine", async () => {
+    await open({ rateMax: 5 });
+    await exhaust(() => statusOf('/search', { ...CUSTOMER, 'api-key': 'shop' }));
+    expect(await statusOf('/search', { 'api-key': 'root' })).toBe(200);
+  });
 
   it.each([
     ['from the internet', '203.0.113.9', {}, (n: number) => `2001:${n}::1`],

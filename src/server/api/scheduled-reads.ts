@@ -3,13 +3,16 @@ import { type FastifyReply } from 'fastify';
 import { nodeClock } from '../../core/base/clock.ts';
 import { checkConnected } from '../http-toolkit/disconnect.ts';
 import { ReadScheduler, type ReadOptions } from '../runtime/read/read-scheduler.ts';
-import { ownerOf } from '../http-toolkit/owner.ts';
+import { readOwnerOf } from '../http-toolkit/owner.ts';
 
-/** `read` should include serialization. It is skipped if the client has disconnected. */
+/**
+ * `read` should include serialization. It is skipped if the client has disconnected. `tenant` is
+ * the tenant that the request names.
+ */
 export type ScheduleRead = <Result>(
   reply: FastifyReply,
   read: () => Result | Promise<Result>,
-  options?: ReadOptions,
+  options?: ReadOptions & { readonly tenant?: string | undefined },
 ) => Promise<Result>;
 
 export function scheduledReads(searchThreads = 1): ScheduleRead {
@@ -19,6 +22,6 @@ export function scheduledReads(searchThreads = 1): ScheduleRead {
       checkConnected(reply);
       return read();
     };
-    return scheduler.schedule(ownerOf(reply.request.credential) ?? '', run, options);
+    return scheduler.schedule(readOwnerOf(reply.request.credential, options?.tenant) ?? '', run, options);
   };
 }

@@ -261,7 +261,7 @@ function readQuery(text: string): Query {
 async function runSearch<Result>(
   { reader, schedule, now }: SearchContext,
   reply: FastifyReply,
-  { q = '', timeoutMs = TIMEOUT_MS_DEFAULT }: SearchParameters,
+  { q = '', tenant, timeoutMs = TIMEOUT_MS_DEFAULT }: SearchParameters,
   search: (query: Query, control: SearchControl) => Result | Promise<Result>,
 ): Promise<Result> {
   checkConnected(reply);
@@ -276,9 +276,9 @@ async function runSearch<Result>(
   reply.raw.once('close', disconnect);
   try {
     // A long query takes milliseconds even to refuse, so it waits for its turn like any read.
-    const query = await schedule(reply, () => readQuery(q), { signal: timeout.signal });
+    const query = await schedule(reply, () => readQuery(q), { signal: timeout.signal, tenant });
     return await search(query, {
-      schedule: (read, options) => schedule(reply, read, options),
+      schedule: (read, options) => schedule(reply, read, { ...options, tenant }),
       cancelled: cancel.signal,
       deadline: timeout.signal,
       now,

@@ -270,6 +270,26 @@ it('reveals no text, key or guessable digest of another tenant on any listener',
     expect(foundIn(all, hidden)).toEqual(Object.keys(hidden));
   }));
 
+it("shows an application's key the tenant that it names, and neither the name nor the ID of another", () =>
+  withTenants(async (server) => {
+    const operator = callerOf(server, OPERATOR_KEY);
+    const key = String(
+      fieldOf(await ok(operator, '/keys', { name: 'shop', scopes: ['application'] }), 'key'),
+    );
+    const call = callerOf(server, key);
+    const { id } = tenantFromSecret(hash, server.node.reader.view.tenantSecret!, B.tenant);
+    const texts = await collect(server, [key]);
+    for (const [path, body] of probesUpTo(server.node.reader.version!))
+      if (body) texts.push((await call(path, { ...body, tenant: A.tenant })).text);
+    for (const kind of [KIND.retention, KIND.rules]) {
+      const byId = { chains: [{ kind, tenantId: Buffer.from(id).toString('hex') }] };
+      expect((await call('/proofs/label', byId)).status).toBe(403);
+    }
+    const seen = decodings(texts);
+    expect(foundIn(seen, { ...B, id })).toEqual([]);
+    expect(foundIn(seen, A)).toEqual(Object.keys(A));
+  }));
+
 it('responds alike to correct and wrong guesses about another tenant', () =>
   withTenants(async (server, attackers) => {
     for (const call of attackers.map((key) => callerOf(server, key)))

@@ -4,6 +4,7 @@ import { request as httpRequest } from 'node:http';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { pino } from 'pino';
 import { administrators, postAs, withApi } from '../../../testutils/fixtures/api-client.ts';
+import { createKey } from '../../../testutils/fixtures/logged-keys.ts';
 import { payloadRequest } from '../../../testutils/fixtures/records.ts';
 import { type TestApi } from '../../../testutils/fixtures/test-node.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
@@ -95,6 +96,47 @@ it("runs a tenant's label suggestions in its share of the reads", () =>
     for (const resume of stalled) resume();
     await Promise.all(flood);
     expect(running).toBe(OWNER_RUNNING_MAX);
+  }));
+
+it.each(['/proofs/label', '/suggestions/labels', '/search'])(
+  "runs an application's %s in the share of the tenant that it names",
+  (path) =>
+    withTenants({}, async (api, { acme }) => {
+      const key = await createKey(api, 'shop', ['application']);
+      await postAs(api, key, '/events', { event: 'a', tenant: 'globex' });
+      const { reader } = api.node;
+      const { chain } = reader;
+      const stalled: (() => void)[] = [];
+      const spy = jest.spyOn(reader, 'chain').mockImplementation(async (query) => {
+        if (query.label === 'slow') await new Promise<void>((resume) => stalled.push(resume));
+        return chain(query);
+      });
+      const slow = (sender: string) =>
+        Promise.resolve(postAs(api, sender, '/proofs/label', { tenant: 'acme', label: 'slow' }));
+      const flood = Array.from({ length: OWNER_RUNNING_MAX }, (_, at) => slow(at === 0 ? acme : key));
+      await until('the reads run', () => stalled.length === OWNER_RUNNING_MAX);
+      const answered: string[] = [];
+      const read = async (tenant: string) => {
+        expect((await postAs(api, key, path, { tenant })).statusCode).toBe(200);
+        answered.push(tenant);
+      };
+      const waiting = read('acme');
+      for (let round = 0; round < 3; round++) await read('globex');
+      spy.mockRestore();
+      for (const resume of stalled) resume();
+      await Promise.all([...flood, waiting]);
+      expect(answered).toEqual(['globex', 'globex', 'globex', 'acme']);
+    }),
+);
+
+it("lets an application's key claim only the next gateway range for bound keys", () =>
+  withTenants({}, async (api) => {
+    const key = await createKey(api, 'shop', ['application']);
+    const claim = async (range: number) =>
+      (await postAs(api, key, `/gateways/${range}/claim`, { secret: '1'.repeat(32), offset: 0 })).statusCode;
+    const listed = await api.app.inject({ url: '/gateways', headers: { 'api-key': key } });
+    expect(listed.json()).toMatchObject({ free: BOUND_RANGE_MIN });
+    expect([await claim(1), await claim(BOUND_RANGE_MIN)]).toEqual([409, 200]);
   }));
 
 it('stops polling the archive for an erasure when the client disconnects', async () => {

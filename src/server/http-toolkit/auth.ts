@@ -278,6 +278,14 @@ export function isApplication({ scopes }: Credential): boolean {
   return scopes.includes('application');
 }
 
+/**
+ * True for the credentials that may be used from the internet: bound keys, viewer tokens and
+ * applications' keys. They read one tenant at a time, and get the smaller shares of resources.
+ */
+export function isConfined(credential: Credential): boolean {
+  return isBound(credential) || isApplication(credential);
+}
+
 export function isAdministrative(permission: Permission): boolean {
   return permission === 'erase' || permission === 'retention' || permission === 'admin';
 }

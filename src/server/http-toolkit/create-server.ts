@@ -30,7 +30,7 @@ import {
   checkAccess,
   hasKeys,
   isAdministrative,
-  isBound,
+  isConfined,
   isWritePermission,
   hasValidKey,
   knownKeyOf,
@@ -378,8 +378,8 @@ function admitRequests(
     const scope = scopeOf(request);
     request.credential = credential;
     openRequests.begin(reply);
-    checkAccess(access, scope, request.credential);
     checkPublicAccess(request, scope);
+    checkAccess(access, scope, request.credential);
     if (scope === 'append' || revealsDigests(scope)) checkExpectedBinding(credential, request.headers);
     const isOpen = !hasKeys(access);
     // DNS rebinding could expose open reads. With TLS, certificate validation prevents it.
@@ -464,10 +464,10 @@ async function limitRate(app: App, rateMax: number): Promise<void> {
   await app.register(rateLimit, {
     max: rateMax,
     timeWindow: 1000,
-    // Tenants and their viewers behind one proxy must not use up each other's limit.
+    // Applications, tenants and viewers behind one proxy must not use up each other's limit.
     keyGenerator: (request) => {
       const address = proxiedStrangerOf(request) ?? normalizeIP(request.ip);
-      return isBound(request.credential) ? `${address} ${ownerOf(request.credential)}` : address;
+      return isConfined(request.credential) ? `${address} ${ownerOf(request.credential)}` : address;
     },
     errorResponseBuilder: () =>
       new QedError('rate-limited', `rate limit of ${rateMax} requests per second exceeded`),

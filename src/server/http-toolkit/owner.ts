@@ -1,5 +1,5 @@
 // Decides whose share of a listener's resources a request uses.
-import { hasValidKey, type Credential } from './auth.ts';
+import { hasValidKey, isApplication, type Credential } from './auth.ts';
 
 /**
  * An owner is the bound keys of one tenant, the viewer tokens of one tenant, or one unbound key.
@@ -11,6 +11,14 @@ export function ownerOf(credential: Credential): string | undefined {
   if (isToken) return `viewers ${tenant ?? ''}`;
   if (tenant !== undefined) return `tenant ${tenant}`;
   return hasValidKey(credential) ? `key ${name}` : undefined;
+}
+
+/**
+ * The owner of a read of one tenant. An application reads as that tenant's bound keys do, so that
+ * the searches of one customer do not delay those of the others.
+ */
+export function readOwnerOf(credential: Credential, tenant: string | undefined): string | undefined {
+  return ownerOf(tenant && isApplication(credential) ? { ...credential, tenant } : credential);
 }
 
 /** The owner of a valid credential, as the subject of an error message. */

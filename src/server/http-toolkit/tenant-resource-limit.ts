@@ -1,8 +1,9 @@
-// Limits how much of a shared resource a tenant's bound keys, or its viewer tokens, hold at once.
+// Limits how much of a shared resource a tenant's bound keys, its viewer tokens, or an
+// application's key hold at once.
 import { type ServerResponse } from 'node:http';
 import { finished } from 'node:stream';
 import { QedError } from '../../core/base/errors.ts';
-import { isBound, type Credential } from './auth.ts';
+import { isConfined, type Credential } from './auth.ts';
 import { describeOwner, ownerOf } from './owner.ts';
 
 /** Holds `amount` until the response ends. Throws `busy` if the share is already used up. */
@@ -12,7 +13,7 @@ export type TenantShare = (credential: Credential, amount: number, response: Ser
 export function createTenantShare(share: number, resource: string): TenantShare {
   const held = new Map<string | undefined, number>();
   return (credential, amount, response) => {
-    if (!isBound(credential)) return;
+    if (!isConfined(credential)) return;
     const owner = ownerOf(credential);
     const before = held.get(owner) ?? 0;
     if (before >= share) throw new QedError('busy', `${describeOwner(credential)} has too many ${resource}`);

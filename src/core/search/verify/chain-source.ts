@@ -73,7 +73,8 @@ export async function openSource(
     return { ...withoutTenants(error), route: 'scope-chain', total: 0, pages: () => [] };
   }
   const heads = await Heads.prove(session, firstQuery(request, scope, wantsEvents), request.signal);
-  if (isUnscoped(session, request) && heads.length(SECRET) !== 0) throw tenantRequired('search', true);
+  if (isUnscoped(session, request) && heads.length(SECRET) !== 0)
+    throw tenantRequired(session, 'search', true);
   return scope.isWholeLog && (request.system || heads.length(SECRET) !== 0)
     ? rangeSource(session, request, heads)
     : plannedSource(session, request, scope, heads);
@@ -131,7 +132,7 @@ function firstQuery(request: SearchRequest, scope: Scope, wantsEvents: boolean):
     scope.chain,
     ...scope.system,
     ...ruleChains(scope.tenant),
-    ...(scope.isWholeLog ? [SECRET] : []),
+    ...(scope.needsSecret ? [SECRET] : []),
   ];
   const room = scope.chain.label === undefined ? CHAINS_MAX - fixed.length : 0;
   const required = requiredLabels(query).slice(0, room);

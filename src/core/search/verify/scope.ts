@@ -8,6 +8,7 @@ import { type NoTenantsError } from '../../verify/live/label-pages.ts';
 import { type ProvenScope, type SearchRequest } from './source.ts';
 import { termsOf, type Query } from '../parse.ts';
 import { clausesOf } from '../../verify/queries/label-run.ts';
+import { isUnscoped } from '../../verify/live/read-scope.ts';
 import { type VerifierSession } from '../../verify/live/session.ts';
 
 export interface Scope {
@@ -16,6 +17,8 @@ export interface Scope {
   readonly chain: ChainSelector;
   readonly system: readonly ChainSelector[];
   readonly isWholeLog: boolean;
+  /** Whether the search names no tenant, so that it must prove whether the log has any. */
+  readonly needsSecret: boolean;
   /** Whether a scan reads versions instead of `chain`. */
   readonly scansByVersion: boolean;
   /** Whether `chain` may replace a long scan by version. The verdict then relies on the index. */
@@ -25,20 +28,21 @@ export interface Scope {
 export const SECRET: ChainSelector = { kind: KIND['tenant-secret'] };
 
 export function isWholeLog(session: VerifierSession, { tenant }: Pick<SearchRequest, 'tenant'>): boolean {
-  return tenant === undefined && session.tenant === undefined && !session.token;
+  return tenant === undefined && session.tenant === undefined && !session.token && !session.isApplication;
 }
 
 export async function resolveScope(session: VerifierSession, request: SearchRequest): Promise<Scope> {
   const label = session.token?.label;
   const tenant = await session.resolveTenant(request.tenant);
-  const isReadable = (kind: number) =>
-    isTenantKind(kind) || (!tenant && !session.token && listsPayload(kind));
+  const readsVersions = !session.isBound && !session.isApplication;
+  const isReadable = (kind: number) => isTenantKind(kind) || (!tenant && readsVersions && listsPayload(kind));
   const system = label === undefined ? request.kinds.filter(isReadable).map((kind) => ({ kind })) : [];
   const isAll = isWholeLog(session, request);
-  const scansByVersion = !session.isBound && (isAll || request.scan || !isBrowsing(request));
+  const scansByVersion = readsVersions && (isAll || request.scan || !isBrowsing(request));
   // A strict search selects events for an erasure, which must not miss what the index omits.
   const allowsShortcut = !isAll && !request.scan && !request.strict;
-  return { tenant, chain: { label }, system, isWholeLog: isAll, scansByVersion, allowsShortcut };
+  const needsSecret = isAll || isUnscoped(session, request);
+  return { tenant, chain: { label }, system, isWholeLog: isAll, needsSecret, scansByVersion, allowsShortcut };
 }
 
 /**

@@ -1,5 +1,6 @@
 // Assembles the verifier of a live log from what its user trusts and requires.
 import { QedError } from '../../base/errors.ts';
+import { isApplicationKey } from '../../protocol/api-key.ts';
 import { isBoundCredential, parseBoundCredential, tokenScope } from './bound-credential.ts';
 import { type LogCaller } from './caller.ts';
 import { type VerifierSession } from './session.ts';
@@ -39,6 +40,7 @@ export function openVerifier(caller: LogCaller, options: VerifierOptions): Verif
     tenant: options.tenant,
     token: tokenScope(parseBoundCredential(apiKey ?? '').secret),
     isBound: isBoundCredential(apiKey),
+    isApplication: isApplicationKey(apiKey),
     resolveTenant: createTenantResolver(() => session),
   };
   return session;

@@ -16,15 +16,24 @@ export interface WideScope extends ReadScope {
   readonly allTenants?: boolean | undefined;
 }
 
-/** True if neither the call, the client nor its credential selects a tenant. */
+/**
+ * True if neither the call, the client nor its credential selects a tenant. An application's key
+ * cannot select all tenants.
+ */
 export function isUnscoped(session: VerifierSession, { tenant, allTenants }: WideScope): boolean {
-  return tenant === undefined && allTenants !== true && session.tenant === undefined && !session.isBound;
+  const selectsAll = allTenants === true && !session.isApplication;
+  return tenant === undefined && !selectsAll && session.tenant === undefined && !session.isBound;
 }
 
 /**
  * The error for a read that names no tenant. `canReadAll` is whether the call takes `allTenants`.
  */
-export function tenantRequired(call: string, canReadAll: boolean): QedError {
+export function tenantRequired(session: VerifierSession, call: string, canReadAll: boolean): QedError {
+  if (session.isApplication) {
+    return new QedError('tenant-required', `${call}: a key with the scope application must name one tenant`, {
+      hint: "Pass --tenant NAME or { tenant: 'NAME' }; for the default tenant, --default-tenant or { tenant: null }.",
+    });
+  }
   const all = canReadAll ? ', or { allTenants: true }' : '';
   return new QedError('tenant-required', `${call}: the log has tenants, but none was specified`, {
     hint: `Pass { tenant: 'NAME' }, or { tenant: null } for the default tenant${all}.`,

@@ -35,6 +35,8 @@ export interface VerifierSession {
   readonly token: { readonly label: string | undefined } | undefined;
   /** True for a viewer token or a tenant's key. They may read chains, but not list versions. */
   readonly isBound: boolean;
+  /** True for an application's key. It may read the chains of any tenant, but not list versions. */
+  readonly isApplication: boolean;
   /** The tenant of calls that name none. */
   readonly tenant: TenantOption | undefined;
   /**

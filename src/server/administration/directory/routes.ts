@@ -33,7 +33,11 @@ const response = {
 const UNPROVEN = 'The result is not proven and may be incomplete.';
 
 /** Runs a read in the turn of the request's owner. */
-type Schedule = (reply: FastifyReply, read: () => Promise<string[]>) => Promise<string[]>;
+type Schedule = (
+  reply: FastifyReply,
+  read: () => Promise<string[]>,
+  options?: { readonly tenant: string | undefined },
+) => Promise<string[]>;
 
 export function directoryRoutes(app: App, node: Pick<Node, 'reader'>, schedule: Schedule): void {
   const suggestions = createSuggestions(node.reader);
@@ -56,7 +60,7 @@ export function directoryRoutes(app: App, node: Pick<Node, 'reader'>, schedule: 
       const tenant = tenantFor(credential, requested);
       const names =
         credential.label === undefined
-          ? await schedule(reply, () => suggestions.labels(tenant, text, NAMES_MAX))
+          ? await schedule(reply, () => suggestions.labels(tenant, text, NAMES_MAX), { tenant })
           : [];
       if (names.length > 0) app.countRead?.(request, 'reads', '/suggestions/labels');
       return { names };

@@ -1,6 +1,7 @@
 // Ranges are finite and never released, so a bound key must not be able to claim them all, or one
 // that someone else needs. The lower half is therefore for unbound keys, which choose their
 // numbers. Bound keys cannot choose, so no tenant depends on a particular number in the upper half.
+// An application's key counts as a bound one.
 //
 // These are rules of admission. Replay accepts any first claim, so existing logs stay valid.
 import { QedError } from '../../../core/base/errors.ts';
@@ -46,7 +47,7 @@ export function createClaimQuota(reader: Node['reader']): ClaimQuota {
     claims.run(async () => {
       await countNewClaims(pause);
       if ((counts.get(name) ?? 0) < CLAIMS_MAX) return claim();
-      throw new QedError('forbidden', `a bound key can claim at most ${CLAIMS_MAX} gateway ranges`, {
+      throw new QedError('forbidden', `this key can claim at most ${CLAIMS_MAX} gateway ranges`, {
         hint: 'Create another key, and store the spool on a persistent disk.',
       });
     });

@@ -6,7 +6,7 @@ import { BATCH_EVENTS_MAX } from '../../../core/protocol/limits.ts';
 import { gatewaySaltKey } from '../../../core/protocol/salt.ts';
 import { gatewayClaimEvent, OWNER_BYTES } from '../../../core/protocol/system-events/gateway-claim.ts';
 import { RANGE_MAX } from '../../../core/protocol/writer-identity.ts';
-import { isBound } from '../../http-toolkit/auth.ts';
+import { isConfined } from '../../http-toolkit/auth.ts';
 import { BOUND_RANGE_MIN, createClaimQuota } from './claim-quota.ts';
 import { RangeTable, type RangeRow } from './table.ts';
 import { randomSeed, type AppendRequest } from '../../state/request.ts';
@@ -117,7 +117,7 @@ export function gatewayRoutes(app: App, node: Node, { archivedSize }: ArchivePro
       const wanted = owner === undefined ? undefined : decodeHex(owner, OWNER_BYTES);
       if (owner !== undefined && !wanted) throw new QedError('bad-request', '"owner" is not 32 hex digits');
       const gateways = node.reader.table(RangeTable).list(from, RANGES_MAX, wanted).map(formatRow);
-      return { gateways, free: isBound(request.credential) ? freeForBound() : freeForUnbound() };
+      return { gateways, free: isConfined(request.credential) ? freeForBound() : freeForUnbound() };
     },
   );
   app.get(
@@ -152,7 +152,7 @@ function claimRoute(app: App, { reader, writer }: Node, freeForBound: () => numb
     if (range === freeForBound()) return;
     throw new QedError(
       'range-taken',
-      `cannot claim range ${range}: a key that is bound to a tenant cannot choose its range`,
+      `cannot claim range ${range}: an application's key, or one that is bound to a tenant, cannot choose its range`,
       {
         hint: 'Start the gateway with --range auto, or claim the free range that GET /gateways returns.',
       },
@@ -168,7 +168,7 @@ function claimRoute(app: App, { reader, writer }: Node, freeForBound: () => numb
         operationId: 'claimGatewayRange',
         summary: 'Claim a gateway range',
         description:
-          'The first claim wins. A repeated claim by the owner has no effect. A bound key can claim only the free range that `GET /gateways` returns.',
+          'The first claim wins. A repeated claim by the owner has no effect. A bound key, or one with the scope `application`, can claim only the free range that `GET /gateways` returns.',
         params: rangeParams,
         body: claimBody,
         response: { 200: gatewayRow },
@@ -186,7 +186,7 @@ function claimRoute(app: App, { reader, writer }: Node, freeForBound: () => numb
         );
       try {
         // All tenants share the queue of the quota, so each has at most one claim in it.
-        await (isBound(credential) ? app.turns.exclusive(request, appendBound) : append());
+        await (isConfined(credential) ? app.turns.exclusive(request, appendBound) : append());
       } catch (error) {
         if (!reader.table(RangeTable).get(claim.range)) throw error;
       }

@@ -6,7 +6,7 @@ import { normalizeIP } from '@fastify/rate-limit';
 import { type FastifyRequest } from 'fastify';
 import { BlockList, isIP, isIPv6 } from 'node:net';
 import { QedError } from '../../../core/base/errors.ts';
-import { hasValidKey, type Permission } from '../auth.ts';
+import { hasValidKey, isConfined, type Permission } from '../auth.ts';
 
 /** The mark, whose value is the IP address of the proxy's client. */
 const CLIENT_HEADER = 'qed-public-client';
@@ -30,11 +30,20 @@ export function isFromPublicAddress({ headers }: Pick<FastifyRequest, 'headers'>
   return headers[CLIENT_HEADER] !== undefined;
 }
 
-/** Throws if the request needs a credential because it came through the public address. */
+/** Throws if the request came through the public address without a credential that belongs there. */
 export function checkPublicAccess(request: FastifyRequest, permission: Permission): void {
   const { credential, url } = request;
-  if (!isFromPublicAddress(request) || hasValidKey(credential)) return;
-  if (permission === 'anyone' || COMPARISON_PATHS.has(url.split('?', 1)[0]!)) return;
+  if (!isFromPublicAddress(request) || permission === 'anyone' || isConfined(credential)) return;
+  if (hasValidKey(credential)) {
+    throw new QedError(
+      'forbidden',
+      "the public address accepts only an application's key, a bound key or a viewer token",
+      {
+        hint: "Use the node's private address, or a key from qed key create NAME --scope application.",
+      },
+    );
+  }
+  if (COMPARISON_PATHS.has(url.split('?', 1)[0]!)) return;
   if (credential.rejection) throw credential.rejection();
   throw new QedError(
     'unauthorized',

@@ -30,11 +30,11 @@ export async function openNodeScope(session: SearchSession, request: SearchReque
 async function proveScope(session: SearchSession, request: SearchRequest): Promise<NodeScope> {
   const { hash } = session.primitives;
   const scope = await resolveScope(session, request);
-  const { tenant, chain, isWholeLog } = scope;
-  const chains = [chain, ...ruleChains(tenant), ...(isWholeLog ? [SECRET] : [])];
+  const { tenant, chain, needsSecret } = scope;
+  const chains = [chain, ...ruleChains(tenant), ...(needsSecret ? [SECRET] : [])];
   const heads = await Heads.prove(session, { tenant, chains, limit: 0 }, request.signal);
-  const spansTenants = isWholeLog && heads.length(SECRET) !== 0;
-  if (spansTenants && isUnscoped(session, request)) throw tenantRequired('quickSearch', true);
+  const spansTenants = needsSecret && heads.length(SECRET) !== 0;
+  if (spansTenants && isUnscoped(session, request)) throw tenantRequired(session, 'quickSearch', true);
   const owner = spansTenants ? undefined : { tenant, history: await heads.effectiveRules() };
   const isScopeEmpty = !spansTenants && heads.length(chain) === 0;
   const chainId = owner && chainIdOf(hash, chain, tenant);
