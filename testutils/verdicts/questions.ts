@@ -71,7 +71,7 @@ const isSearch = ({ method }: Pick<Question, 'method'>): boolean =>
 
 /** One question for each credential and method, and those whose answers claim the most. */
 export function drawQuestions(random: Random, log: FaultyLog): Question[] {
-  const credentials = CREDENTIALS.filter((one) => one !== 'bound key' || log.history.tenants.length > 0);
+  const credentials = CREDENTIALS.filter((one) => one !== 'application key' && (one !== 'bound key' || log.history.tenants.length > 0));
   const drawFor = (methods: readonly Question['method'][]) =>
     credentials.flatMap((credential) =>
       methods.map((method) => drawQuestion(random, log, { credential, method })),
@@ -80,6 +80,7 @@ export function drawQuestions(random: Random, log: FaultyLog): Question[] {
     ...drawFor(METHODS.filter((method) => method !== 'viewer')),
     ...drawBoldQuestions(random, log),
     ...drawFor(['viewer']),
+    ...METHODS.map((method) => drawQuestion(random, log, { credential: 'application key', method })),
   ];
 }
 

@@ -359,5 +359,5 @@ it('defaults every write of a bound key to its tenant', async () => {
     });
     expect([url, proof.heads[0]?.version]).toEqual([url, version]);
   }
-  await expectPost([...WRITERS, 'acme'], '/gateways/32768/receipt', { secret, offset: 0, limit: 1 });
+  await expectPost([...ADMINS, 'append', 'acme'], '/gateways/32768/receipt', { secret, offset: 0, limit: 1 });
 });

@@ -1,12 +1,13 @@
 // The node's part of the public address. testutils/e2e/production tests it with the real proxy.
 import { gunzipSync } from 'node:zlib';
 import { postAs } from '../../../testutils/fixtures/api-client.ts';
+import { silent } from '../../../testutils/fixtures/silent-logger.ts';
 import { encodeHex } from '../../core/crypto/encoding.ts';
 import { nativeDigest } from '../../core/crypto/hash-node.ts';
 import { parseKeyLine, singleKey } from '../http-toolkit/auth.ts';
 import { openTestApi, type TestApi } from '../../../testutils/fixtures/test-node.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
-import { type HttpLimits } from '../http-toolkit/create-server.ts';
+import { createApp, type HttpLimits } from '../http-toolkit/create-server.ts';
 
 const STRANGER = { 'qed-public-client': '203.0.113.1' };
 const CUSTOMER = { 'qed-public-client': '203.0.113.2' };
@@ -37,6 +38,17 @@ it('requires a valid credential for what is open on the private address', async 
   expect(await statusOf('/snapshots', { 'qed-public-client': '' }, '203.0.113.9')).toBe(401);
   const refused = await api.app.inject({ url: '/snapshots', headers: { ...STRANGER, 'api-key': 'bogus' } });
   expect(refused.json()).toMatchObject({ message: 'invalid API key' });
+});
+
+it('accepts the secret of a service that has no other credential', async () => {
+  const access = () => ({ keys: [singleKey('secret')], keyHint: 'Pass the secret.', readsNeedKey: true });
+  await open();
+  const app = await createApp({ access, logger: silent });
+  app.get('/state', { config: { scope: 'admin' } }, () => ({}));
+  const status = async (key: string) =>
+    (await app.inject({ url: '/state', headers: { ...CUSTOMER, 'api-key': key } })).statusCode;
+  expect([await status('secret'), await status('bogus')]).toEqual([200, 401]);
+  await app.close();
 });
 
 it('lets anyone compare a file with the log, and describes the log but not the node', async () => {

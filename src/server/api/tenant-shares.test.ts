@@ -129,7 +129,7 @@ it.each(['/proofs/label', '/suggestions/labels', '/search'])(
     }),
 );
 
-it("lets an application's key claim only the next gateway range for bound keys", () =>
+it("lets an application's key use a gateway, but only in the next range for bound keys", () =>
   withTenants({}, async (api) => {
     const key = await createKey(api, 'shop', ['application']);
     const claim = async (range: number) =>
@@ -137,6 +137,11 @@ it("lets an application's key claim only the next gateway range for bound keys",
     const listed = await api.app.inject({ url: '/gateways', headers: { 'api-key': key } });
     expect(listed.json()).toMatchObject({ free: BOUND_RANGE_MIN });
     expect([await claim(1), await claim(BOUND_RANGE_MIN)]).toEqual([409, 200]);
+    const secret = '1'.repeat(32);
+    const gateway = { 'qed-gateway': String(BOUND_RANGE_MIN), 'qed-gateway-secret': secret, 'qed-gateway-offset': '0' };
+    await postAs(api, key, '/events/bulk', { events: ['a'] }, gateway);
+    const receipt = await postAs(api, key, `/gateways/${BOUND_RANGE_MIN}/receipt`, { secret, offset: 0, limit: 1 });
+    expect(receipt.json()).toMatchObject({ receipt: { writer: `shop@gateway:${BOUND_RANGE_MIN}` } });
   }));
 
 it('stops polling the archive for an erasure when the client disconnects', async () => {

@@ -338,7 +338,7 @@ function decorateWithCredential(app: App, access: () => Access): void {
     const confirmsKey = consistency ? consistency === 'stale' : isAdministrative(scope);
     this.credential = await credentialOf(access(), this.headers, confirmsKey);
     checkAccess(access(), scope, this.credential);
-    checkPublicAccess(this, scope);
+    checkPublicAccess(access(), this, scope);
   });
 }
 
@@ -378,7 +378,7 @@ function admitRequests(
     const scope = scopeOf(request);
     request.credential = credential;
     openRequests.begin(reply);
-    checkPublicAccess(request, scope);
+    checkPublicAccess(access, request, scope);
     checkAccess(access, scope, request.credential);
     if (scope === 'append' || revealsDigests(scope)) checkExpectedBinding(credential, request.headers);
     const isOpen = !hasKeys(access);

@@ -8,13 +8,13 @@ import { createApp } from './create-server.ts';
 /** More than the buffers of a socket take. */
 const RESPONSE = Buffer.alloc(16 * 2 ** 20);
 
-/** A credential is `key.TENANT` or `token.TENANT`. */
+/** A credential is `key.TENANT`, `token.TENANT` or `application`. */
 const access: Access = {
   keys: [],
   resolve: (name) => ({
     name,
     tenant: name.split('.')[1],
-    scopes: ['read'],
+    scopes: [name === 'application' ? name : 'read'],
     isToken: name.startsWith('token'),
   }),
 };
@@ -24,6 +24,7 @@ it.each([
   ['key.acme', 'token.acme'],
   ['token.acme', 'key.acme'],
   ['token.globex', 'token.acme'],
+  ['key.acme', 'application'],
 ])('serves %s while %s does not read its responses', async (other, stalled) => {
   const limits = { readsBytesMax: 4 * RESPONSE.length };
   const app = await createApp({ access: () => access, logger: pino({ level: 'silent' }), limits });

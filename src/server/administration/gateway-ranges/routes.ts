@@ -5,8 +5,9 @@ import { ownerOf, SECRET_BYTES } from '../../../core/protocol/gateway-owner.ts';
 import { BATCH_EVENTS_MAX } from '../../../core/protocol/limits.ts';
 import { gatewaySaltKey } from '../../../core/protocol/salt.ts';
 import { gatewayClaimEvent, OWNER_BYTES } from '../../../core/protocol/system-events/gateway-claim.ts';
-import { RANGE_MAX } from '../../../core/protocol/writer-identity.ts';
-import { isConfined } from '../../http-toolkit/auth.ts';
+import { decodeHeader } from '../../../core/protocol/header.ts';
+import { parseWriter, RANGE_MAX } from '../../../core/protocol/writer-identity.ts';
+import { isApplication, isConfined } from '../../http-toolkit/auth.ts';
 import { BOUND_RANGE_MIN, createClaimQuota } from './claim-quota.ts';
 import { RangeTable, type RangeRow } from './table.ts';
 import { randomSeed, type AppendRequest } from '../../state/request.ts';
@@ -280,12 +281,23 @@ export async function appendAsGateway(
   return loadReceipt(reader, added, () => receiptFor(request, reader, added));
 }
 
-/** The secret of a range does not give a bound key the receipts of other tenants. */
+/**
+ * The secret of a range does not give a bound key the receipts of other tenants, nor an application
+ * those of other writers.
+ */
 function receiptFor(
-  { credential: { tenant } }: FastifyRequest,
+  { credential }: FastifyRequest,
   reader: Node['reader'],
   added: Parameters<typeof bulkReceiptJson>[1],
 ): string {
+  const { name, tenant } = credential;
+  if (isApplication(credential)) {
+    const headers = reader.headers(added.versionFirst, added.versionFirst + added.count);
+    if (!headers.every((header) => parseWriter(decodeHeader(header)!.writer)?.name === name))
+      throw new QedError('forbidden', 'the receipt covers events of another API key', {
+        hint: 'Use that key, or one with the scope append.',
+      });
+  }
   if (tenant !== undefined) {
     const { id } = tenantFromSecret(nativeHash, reader.view.tenantSecret!, tenant);
     const headers = reader.headers(added.versionFirst, added.versionFirst + added.count);

@@ -6,7 +6,7 @@ import { normalizeIP } from '@fastify/rate-limit';
 import { type FastifyRequest } from 'fastify';
 import { BlockList, isIP, isIPv6 } from 'node:net';
 import { QedError } from '../../../core/base/errors.ts';
-import { hasValidKey, isConfined, type Permission } from '../auth.ts';
+import { hasValidKey, isConfined, type Access, type Permission } from '../auth.ts';
 
 /** The mark, whose value is the IP address of the proxy's client. */
 const CLIENT_HEADER = 'qed-public-client';
@@ -31,10 +31,12 @@ export function isFromPublicAddress({ headers }: Pick<FastifyRequest, 'headers'>
 }
 
 /** Throws if the request came through the public address without a credential that belongs there. */
-export function checkPublicAccess(request: FastifyRequest, permission: Permission): void {
+export function checkPublicAccess(access: Access, request: FastifyRequest, permission: Permission): void {
   const { credential, url } = request;
   if (!isFromPublicAddress(request) || permission === 'anyone' || isConfined(credential)) return;
   if (hasValidKey(credential)) {
+    // A service with a secret of its own, such as the feed, has no other kind of credential.
+    if (access.keyHint !== undefined) return;
     throw new QedError(
       'forbidden',
       "the public address accepts only an application's key, a bound key or a viewer token",
