@@ -71,7 +71,9 @@ const isSearch = ({ method }: Pick<Question, 'method'>): boolean =>
 
 /** One question for each credential and method, and those whose answers claim the most. */
 export function drawQuestions(random: Random, log: FaultyLog): Question[] {
-  const credentials = CREDENTIALS.filter((one) => one !== 'application key' && (one !== 'bound key' || log.history.tenants.length > 0));
+  const credentials = CREDENTIALS.filter(
+    (one) => one !== 'application key' && (one !== 'bound key' || log.history.tenants.length > 0),
+  );
   const drawFor = (methods: readonly Question['method'][]) =>
     credentials.flatMap((credential) =>
       methods.map((method) => drawQuestion(random, log, { credential, method })),

@@ -138,9 +138,17 @@ it("lets an application's key use a gateway, but only in the next range for boun
     expect(listed.json()).toMatchObject({ free: BOUND_RANGE_MIN });
     expect([await claim(1), await claim(BOUND_RANGE_MIN)]).toEqual([409, 200]);
     const secret = '1'.repeat(32);
-    const gateway = { 'qed-gateway': String(BOUND_RANGE_MIN), 'qed-gateway-secret': secret, 'qed-gateway-offset': '0' };
+    const gateway = {
+      'qed-gateway': String(BOUND_RANGE_MIN),
+      'qed-gateway-secret': secret,
+      'qed-gateway-offset': '0',
+    };
     await postAs(api, key, '/events/bulk', { events: ['a'] }, gateway);
-    const receipt = await postAs(api, key, `/gateways/${BOUND_RANGE_MIN}/receipt`, { secret, offset: 0, limit: 1 });
+    const receipt = await postAs(api, key, `/gateways/${BOUND_RANGE_MIN}/receipt`, {
+      secret,
+      offset: 0,
+      limit: 1,
+    });
     expect(receipt.json()).toMatchObject({ receipt: { writer: `shop@gateway:${BOUND_RANGE_MIN}` } });
   }));
 

@@ -293,7 +293,7 @@ function receiptFor(
   const { name, tenant } = credential;
   if (isApplication(credential)) {
     const headers = reader.headers(added.versionFirst, added.versionFirst + added.count);
-    if (!headers.every((header) => parseWriter(decodeHeader(header)!.writer)?.name === name))
+    if (!headers.every((header) => parseWriter(decodeHeader(header)!.writer)?.credential === name))
       throw new QedError('forbidden', 'the receipt covers events of another API key', {
         hint: 'Use that key, or one with the scope append.',
       });

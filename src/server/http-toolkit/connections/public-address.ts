@@ -30,7 +30,9 @@ export function isFromPublicAddress({ headers }: Pick<FastifyRequest, 'headers'>
   return headers[CLIENT_HEADER] !== undefined;
 }
 
-/** Throws if the request came through the public address without a credential that belongs there. */
+/**
+ * Throws if the request came through the public address without a credential that belongs there.
+ */
 export function checkPublicAccess(access: Access, request: FastifyRequest, permission: Permission): void {
   const { credential, url } = request;
   if (!isFromPublicAddress(request) || permission === 'anyone' || isConfined(credential)) return;
