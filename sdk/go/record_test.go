@@ -47,6 +47,34 @@ func TestRecordVectors(t *testing.T) {
 	}
 }
 
+func TestRecordMasksAtTheSizeLimit(t *testing.T) {
+	var vectors struct {
+		LargeRecord struct {
+			Event              AuditEvent
+			Redacted, Shortest string
+		}
+	}
+	readVectors(t, "sdk", &vectors)
+	c, salt := vectors.LargeRecord, randomKey()
+	room := 1<<20 - len(c.Redacted) + len("<padding>") - len(salt)
+	for excess, want := range []string{c.Redacted, c.Shortest} {
+		padding := strings.Repeat("x", room+excess)
+		c.Event.Metadata["z"] = padding
+		payload, err := c.Event.payload(generated{salt, time.Now()})
+		must(t, err)
+		equal(t, strings.NewReplacer(salt, "", padding, "<padding>").Replace(string(payload)), want)
+	}
+}
+
+func TestRecordMasksACopyOfAStruct(t *testing.T) {
+	type change struct{ From, To []byte }
+	metadata := map[string]any{"password": change{[]byte("a"), []byte("b")}, "secret": "c"}
+	payload, err := AuditEvent{Action: "a", Actor: Entity{ID: "u"}, Metadata: metadata}.payload(generated{randomKey(), time.Now()})
+	must(t, err)
+	equal(t, strings.Count(string(payload), "[redacted]"), 3)
+	equal(t, metadata["secret"], any("c"))
+}
+
 func TestRecordKeepsNumbers(t *testing.T) {
 	encode := func(number json.Number) ([]byte, error) {
 		event := AuditEvent{Action: "a", Actor: Entity{ID: "u"}, Metadata: map[string]any{"n": number}}
@@ -71,7 +99,7 @@ func TestRecordRetry(t *testing.T) {
 	config := Config{Endpoints: log[:1], Trust: log[1], APIKey: log[2], Timeout: 2 * time.Minute}
 	// Each call has a new client, as after a restart.
 	record := func(key string, role string, at time.Time) (*Added, error) {
-		event := AuditEvent{Action: "go.retried", Actor: Entity{ID: "u", Metadata: map[string]any{"role": role}}, OccurredAt: at}
+		event := AuditEvent{Action: "go.retried", Actor: Entity{ID: "u", Metadata: map[string]any{"role": role, "password": "hunter2"}}, OccurredAt: at}
 		return connect(t, config).Record(context.Background(), event, WithIdempotencyKey("go/"+key))
 	}
 	var none time.Time

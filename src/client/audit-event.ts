@@ -5,7 +5,10 @@ import { parseTimestamp } from '../core/protocol/label-rules/derive.ts';
 import { auditFields, isPlainData, PAYLOAD_SALT_BYTES, type Entity } from '../core/protocol/audit-event.ts';
 import { type TenantOption } from '../core/verify/live/session.ts';
 
-/** Optional fields that are null or empty are omitted from the payload. */
+/**
+ * Optional fields that are null or empty are omitted from the payload. Values under names such as
+ * `password` and `apiKey` are replaced with `[redacted]`.
+ */
 export interface AuditEvent {
   /** The event's tenant, which is not part of the payload. Default: the tenant of the client. */
   readonly tenant?: TenantOption;
@@ -25,7 +28,7 @@ export interface AuditEvent {
   readonly metadata?: object | undefined;
 }
 
-/** Validates the event, and adds its time and a salt. */
+/** Validates the event, masks its secrets, and adds its time and a salt. */
 export function auditPayload(event: AuditEvent, now: number): object {
   return salted(auditFields(event, now));
 }

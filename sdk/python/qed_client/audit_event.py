@@ -9,6 +9,7 @@ from datetime import UTC, datetime, timedelta
 
 from .canonical import canonical_json
 from .errors import IncompleteError, QedError
+from .masking import mask_secrets
 from .receipts import Added
 from .times import SKEW_MS, format_timestamp
 from .transport import RETRY_HINT
@@ -27,7 +28,7 @@ def audit_payload(
     context: object,
     metadata: object,
 ) -> str:
-    """Validates the event, and adds its time and a salt. Empty fields are omitted."""
+    """Validates the event, masks its secrets, and adds its time and a salt. Omits empty fields."""
     if not isinstance(targets, list | tuple | None):
         raise _invalid("targets must be a list")
     fields = {
@@ -40,7 +41,7 @@ def audit_payload(
         "context": None if context is None else _mapping(context, "context"),
         "metadata": None if metadata is None else _mapping(metadata, "metadata"),
     }
-    return salted({name: value for name, value in fields.items() if value})
+    return mask_secrets(salted({name: value for name, value in fields.items() if value}))
 
 
 def record_once(

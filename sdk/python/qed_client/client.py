@@ -272,7 +272,7 @@ class Client:
         tenant: str | Tenant | None = None,
         idempotency_key: str | None = None,
     ) -> Added:
-        """Appends a standard audit event, with a random salt.
+        """Appends a standard audit event, with a random salt. Masks values such as a `password`.
 
         `actor` is whoever really acted. `on_behalf_of` is the user whom the actor impersonated,
         or for whom an AI agent worked.

@@ -5,6 +5,7 @@ import unittest
 from datetime import date
 from typing import Any
 from unittest.mock import Mock
+from uuid import uuid4
 
 from qed_client import DEFAULT_TENANT, Client, IncompleteError, QedError, Verifier
 from qed_client.headers import bytes_of
@@ -27,6 +28,21 @@ class InputsTest(unittest.TestCase):
         for case in VECTORS["invalidRecords"]:
             with self.assertRaisesRegex((QedError, TypeError), re.escape(case["error"])):
                 recorded({"action": "a", "actor": {"id": "u"}} | case["change"])
+
+    def test_masks_at_the_size_limit(self) -> None:
+        case = VECTORS["largeRecord"]
+        room = 2**20 - len(case["redacted"].encode()) + len("<padding>") - 32
+        for excess, payload in enumerate([case["redacted"], case["shortest"]]):
+            padding = "x" * (room + excess)
+            event = json.loads(json.dumps(case["event"]).replace("<padding>", padding))
+            self.assertEqual(recorded(event).replace(padding, "<padding>"), payload)
+
+    def test_masks_a_copy_of_values_that_become_strings(self) -> None:
+        key = uuid4()
+        metadata = {"api_key": {"to": (key,)}}
+        payload = recorded({"action": "a", "actor": {"id": "u"}, "metadata": metadata})
+        self.assertIn('{"api_key":{"to":["[redacted]"]}}', payload)
+        self.assertEqual(metadata, {"api_key": {"to": (key,)}})
 
     def test_rejects_values_that_would_lose_content(self) -> None:
         circular: list[object] = []

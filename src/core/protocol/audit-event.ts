@@ -3,13 +3,16 @@ import { QedError } from '../base/errors.ts';
 import { isObject, itemsOf, type Fields } from '../base/json.ts';
 import { toJsonValue } from './json-value.ts';
 import { parseTimestamp } from './label-rules/derive.ts';
-import { SKEW_MS } from './limits.ts';
+import { EVENT_BYTES_MAX, SKEW_MS } from './limits.ts';
+import { maskSecrets } from './mask-secrets.ts';
 
 /**
  * The size of a payload's random `salt`, which keeps the payload from being guessed from its digest
  * after erasure.
  */
 export const PAYLOAD_SALT_BYTES = 16;
+/** The maximum size of a payload before its `salt` is added. */
+const UNSALTED_BYTES_MAX = EVENT_BYTES_MAX - ',"salt":""'.length - 2 * PAYLOAD_SALT_BYTES;
 const EVENT_FIELDS = [
   'tenant',
   'action',
@@ -34,7 +37,7 @@ export interface Entity {
   readonly metadata?: object | null | undefined;
 }
 
-/** Validates an event. Returns its payload without the salt; `now` is the default time. */
+/** Validates an event. Returns its payload without secrets or salt; `now` is the default time. */
 export function auditFields(event: unknown, now: number): Fields & { readonly occurredAt: string } {
   const {
     action,
@@ -48,7 +51,7 @@ export function auditFields(event: unknown, now: number): Fields & { readonly oc
   } = readFields(event, 'the event', EVENT_FIELDS);
   if (!Array.isArray(targets ?? [])) throw invalid('targets must be a list');
   const entities = itemsOf(targets).map((target, i) => readEntity(target, `targets[${i}]`));
-  return {
+  const fields = {
     action: requiredText(action, 'action'),
     actor: readEntity(actor, 'actor'),
     onBehalfOf: onBehalfOf === null ? undefined : readEntity(onBehalfOf, 'onBehalfOf'),
@@ -58,6 +61,7 @@ export function auditFields(event: unknown, now: number): Fields & { readonly oc
     context: optionalObject(context, 'context'),
     metadata: optionalObject(metadata, 'metadata'),
   };
+  return { ...maskSecrets(fields, UNSALTED_BYTES_MAX), occurredAt: fields.occurredAt };
 }
 
 /** Rejects unknown fields, so that passing a whole user record cannot log its secrets. */

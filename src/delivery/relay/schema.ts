@@ -1,10 +1,13 @@
 // The SQL that `qed relay --print-schema` prints: the outbox table, and the function that fills it.
 //
-// `qed.audit` repeats the validation of `record`, so that no transaction commits whose event cannot
-// be logged. Both are tested with the same vectors.
+// `qed.audit` repeats the validation and masking of `record`, so that no transaction commits whose
+// event cannot be logged, and no secret reaches the table. Both are tested with the same vectors.
 import { CANONICAL_DEPTH_MAX } from '../../core/crypto/canonical.ts';
 import { EVENT_BYTES_MAX } from '../../core/protocol/limits.ts';
+import { foldName, REDACTED, SECRET_NAMES, SIDE_NAMES } from '../../core/protocol/mask-secrets.ts';
 import { TENANT_NAME_BYTES_MAX } from '../../core/protocol/tenant.ts';
+
+const SECRETS = SECRET_NAMES.map(foldName);
 
 export const SCHEMA = `-- The outbox of qed relay, for PostgreSQL 13 or later. It is safe to apply this again.
 CREATE SCHEMA IF NOT EXISTS qed;
@@ -77,6 +80,27 @@ BEGIN
   PERFORM qed.reject('event.occurredAt must be a timestamp such as 2026-03-01T12:00:00Z');
 END $$;
 
+-- Folds only ASCII letters, whatever the locale, and removes "_" and "-".
+CREATE OR REPLACE FUNCTION qed.fold_name(name text) RETURNS text LANGUAGE sql IMMUTABLE AS $$
+  SELECT translate(name, 'ABCDEFGHIJKLMNOPQRSTUVWXYZ_-', 'abcdefghijklmnopqrstuvwxyz')
+$$;
+
+-- Replaces the strings and numbers under the name of a secret. "masks" has the replacement for
+-- each of the two types.
+CREATE OR REPLACE FUNCTION qed.mask(node jsonb, is_secret boolean, masks jsonb) RETURNS jsonb LANGUAGE plpgsql AS $$
+BEGIN
+  IF jsonb_typeof(node) = 'object' THEN
+    RETURN (SELECT coalesce(jsonb_object_agg(key, qed.mask(value,
+      qed.fold_name(key) = ANY ('{${SECRETS.join(',')}}')
+        OR is_secret AND qed.fold_name(key) = ANY ('{${SIDE_NAMES.join(',')}}'), masks)), '{}')
+      FROM jsonb_each(node));
+  ELSIF jsonb_typeof(node) = 'array' THEN
+    RETURN (SELECT coalesce(jsonb_agg(qed.mask(value, is_secret, masks) ORDER BY ordinality), '[]')
+      FROM jsonb_array_elements(node) WITH ORDINALITY);
+  END IF;
+  RETURN CASE WHEN is_secret THEN coalesce(masks -> jsonb_typeof(node), node) ELSE node END;
+END $$;
+
 -- Records an event if the transaction commits. It runs as its owner, so callers need no access to
 -- the table.
 CREATE OR REPLACE FUNCTION qed.audit(tenant text, event jsonb) RETURNS void
@@ -111,16 +135,25 @@ BEGIN
     END LOOP;
     fields := jsonb_set(fields, '{targets}', to_jsonb(targets));
   END IF;
-  payload := fields || jsonb_build_object(
+  fields := fields || jsonb_build_object(
     'actor', qed.read_fields(event -> 'actor', 'event.actor', 'id', entity),
     'salt', replace(salt::text, '-', ''),
     'occurredAt', CASE WHEN event ->> 'occurredAt' IS NULL
       THEN to_char(called_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"')
       ELSE qed.read_time(event ->> 'occurredAt') END);
+  payload := fields;
+  -- Most events have no secret, and searching the text costs less than visiting every value.
+  IF qed.fold_name(payload) ~ '"(?:${SECRETS.join('|')})":' THEN
+    payload := qed.mask(fields, false, '{"string": "${REDACTED}", "number": "${REDACTED}"}');
+    -- The shortest string and number cannot enlarge the event.
+    IF length(convert_to(payload, 'UTF8')) > ${EVENT_BYTES_MAX} THEN
+      payload := qed.mask(fields, false, '{"string": "", "number": 0}');
+    END IF;
+  END IF;
   IF length(convert_to(payload, 'UTF8')) > ${EVENT_BYTES_MAX} THEN
     PERFORM qed.reject('with its time and salt, it is larger than ${EVENT_BYTES_MAX} bytes');
   END IF;
   INSERT INTO qed.outbox (tenant, salt, payload, created_at, due) VALUES (tenant, salt, payload, called_at, called_at);
 END $$;
 
-REVOKE ALL ON FUNCTION qed.audit, qed.read_fields, qed.read_time, qed.reject FROM PUBLIC;`;
+REVOKE ALL ON FUNCTION qed.audit, qed.fold_name, qed.mask, qed.read_fields, qed.read_time, qed.reject FROM PUBLIC;`;

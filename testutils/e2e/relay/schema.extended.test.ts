@@ -14,6 +14,7 @@ import { SCHEMA } from '../../../src/delivery/relay/schema.ts';
 import { itUnless } from '../../fixtures/prerequisites.ts';
 import { withTempDir } from '../../fixtures/temp.ts';
 import { ROOT } from '../../project/sources.ts';
+import { largeRecords } from '../../vectors/large-record.ts';
 import { itWith } from '../harness/find-program.ts';
 import { findPostgres, psql } from '../harness/postgres-server.ts';
 import { readTutorial, runOnFreePorts } from '../harness/tutorial.ts';
@@ -136,6 +137,12 @@ function validation(): void {
       await expect(audit({ ...EVENT, ...change })).rejects.toThrow(error);
   });
 
+  it('masks an event at the size limit, which its own encoding has to meet', async () => {
+    // PostgreSQL writes a space after each colon and comma between values.
+    const spaces = largeRecords()[0]!.payload.replace(/"[^"]*"|[^:,"]+/g, '').length;
+    for (const { event, payload } of largeRecords(spaces)) expect(unsalted(await audit(event))).toBe(payload);
+  });
+
   it('agrees with record on every type in every field, and on unusual times', async () => {
     const variants = (base: object, ...names: string[]) =>
       names.flatMap((name) => VALUES.map((value) => ({ ...base, [name]: value })));
@@ -201,6 +208,12 @@ function table(): void {
     psql(database.owner, SCHEMA);
     commit(database, 'acme', ['b']);
     expect(psql(database.relay, 'SELECT count(*) FROM qed.outbox')).toBe('2');
+  });
+
+  it("keeps the application's secret out of the table", () => {
+    const event = { ...EVENT, metadata: { password: 'hunter2' } };
+    psql(database.app, `SELECT qed.audit('acme', '${JSON.stringify(event)}')`);
+    expect(psql(database.relay, 'TABLE qed.outbox')).toContain('{"password": "[redacted]"}');
   });
 
   it('lets the application only add events, and nobody else', () => {

@@ -4,6 +4,7 @@ import { createKey } from '../../../../testutils/fixtures/logged-keys.ts';
 import { isReady, joining, OPERATOR_KEY, withTestCluster } from '../../../../testutils/fixtures/servers.ts';
 import { openTestApi, type TestApi } from '../../../../testutils/fixtures/test-node.ts';
 import { until } from '../../../../testutils/fixtures/wait-until.ts';
+import { largeRecords } from '../../../../testutils/vectors/large-record.ts';
 import { decodeUtf8 } from '../../../core/crypto/encoding.ts';
 import { eraseEvents } from '../../administration/erasure/service.ts';
 import { EVENT_BYTES_MAX } from '../../../core/protocol/limits.ts';
@@ -38,13 +39,28 @@ it('encodes and validates events like the SDKs', async () => {
     records: { event: object; payload: string }[];
     invalidRecords: { change: object; error: string }[];
   };
-  for (const { event, payload } of vectors.records)
+  for (const { event, payload } of [...vectors.records, ...largeRecords()])
     expect((await textAt((await record(event)).version)).replace(SALT, '')).toBe(payload);
   for (const { change, error } of vectors.invalidRecords)
     expect(await record(change)).toMatchObject({
       status: 400,
       message: expect.stringContaining(error) as string,
     });
+});
+
+it('logs a retried event with a secret once, whichever way it is masked', async () => {
+  for (const [n, { event }] of largeRecords().entries()) {
+    const attempt = () => record({ ...event, occurredAt: undefined }, { 'idempotency-key': `large-${n}` });
+    const first = await attempt();
+    expect(first).toMatchObject({ status: 201, version: n });
+    expect(await attempt()).toEqual(first);
+  }
+});
+
+it('leaves the secrets of a raw event as they are', async () => {
+  const event = JSON.stringify({ ...EVENT, metadata: { password: 'hunter2' } });
+  await postAs(api, 'root', '/events', { event });
+  expect(await textAt(0)).toBe(event);
 });
 
 it('adds the current time, and a salt that does not derive from the request', async () => {

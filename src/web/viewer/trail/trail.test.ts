@@ -2,6 +2,7 @@ import { type Match } from '../../../core/search/verify/match.ts';
 import { encodeUtf8 } from '../../../core/crypto/encoding.ts';
 import { parseQuery } from '../../../core/search/parse.ts';
 import { isUndated } from '../../../client/display/undated.ts';
+import { auditFields } from '../../../core/protocol/audit-event.ts';
 import { activityOf, labelOf, OUTCOME_FIELDS, outcomeFieldOf } from '../../shared/activity/activity.ts';
 import { changesOf, formatChange, listEditOf } from '../../shared/activity/changes.ts';
 import { choicesIn, listChoices } from './choices.ts';
@@ -112,6 +113,13 @@ it.each([
 ])('offers the last whole quarter on %s', (today, days) => {
   const { since, until } = new Map(presetsAt(Date.parse(today), true)).get('Last quarter')!;
   expect(`${dayOf(since!, true)} ${dayOf(until!, true)}`).toBe(days);
+});
+
+it('says that a password changed, although both sides are masked alike', () => {
+  const metadata = { changes: { password: { from: 'old', to: 'hunter2' } } };
+  const { changes } = activityOf(eventOf(auditFields({ action: 'a', actor: { id: 'u' }, metadata }, 0)));
+  expect(changes.map(formatChange)).toEqual(['password: [redacted] → [redacted]']);
+  expect(listEditOf(changes[0]!)).toBeUndefined();
 });
 
 it('keeps as details whatever the changes do not show', () => {
