@@ -15,7 +15,9 @@ const moto = findProgram('moto_server');
 const hasDuckDb = spawnSync('python3', ['-c', 'import duckdb']).status === 0;
 
 // moto checks a trust policy only within one account, and matches only a user as its principal.
+// So the prefix `own-` stands for the provider's account.
 const GUIDE = readFileSync(new URL('../../docs/guides/feed-bucket.md', import.meta.url).pathname, 'utf8')
+  .replace('111111111111:role/*', '111111111111:role/own-*')
   .replaceAll(/1{12}|2{12}/g, '123456789012')
   .replace('role/qed-feed', 'user/qed-feed');
 const blocks = (language: string) =>
@@ -36,7 +38,7 @@ iam.create_user(UserName='qed-feed')
 iam.put_user_policy(UserName='qed-feed', PolicyName='own', PolicyDocument=own)
 careless = json.loads(trust)
 del careless['Statement'][0]['Condition']
-for name, policy in [('audit-writer', trust), ('careless', json.dumps(careless))]:
+for name, policy in [('audit-writer', trust), ('own-writer', trust), ('careless', json.dumps(careless))]:
     iam.create_role(RoleName=name, AssumeRolePolicyDocument=policy)
     iam.put_role_policy(RoleName=name, PolicyName='write', PolicyDocument=permission)
 boto3.client('s3').create_bucket(Bucket='acme-audit')
@@ -82,6 +84,7 @@ describeUnless(
         {},
         { name: 'thief', tenant: 'globex', externalId: 'globex-0123456789' },
         { name: 'careless', roleArn: 'arn:aws:iam::123456789012:role/careless' },
+        { name: 'own', roleArn: 'arn:aws:iam::123456789012:role/own-writer' },
         { name: 'outside', url: 's3://acme-audit/other' },
       ].map((change) => ({ ...(JSON.parse(blocks('json')[3]!) as object), endpoint, ...change }));
       writeFileSync(`${directory}/list`, JSON.stringify({ feeds }));
@@ -92,7 +95,7 @@ describeUnless(
             `feed --once --list ${directory}/list --state-dir ${directory}/state --allow-network 127.0.0.1 -e ${url} -k ${API_KEY}`,
           );
           expect(out).toMatch(
-            /^thief: .*cannot be assumed.*\ncareless: .*does not require.*\noutside: .*AccessDenied.*\n$/,
+            /^thief: .*cannot be assumed.*\ncareless: .*does not require.*\nown: .*\noutside: .*AccessDenied.*\n$/,
           );
         },
       );

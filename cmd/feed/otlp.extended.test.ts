@@ -26,7 +26,12 @@ type Query = (query: string, headers?: Record<string, string>) => Promise<Record
 async function withVictoriaLogs(directory: string, work: (url: string, query: Query) => Promise<void>) {
   const address = `127.0.0.1:${await freePort()}`;
   const url = `http://${address}`;
-  const flags = [`-httpListenAddr=${address}`, `-storageDataPath=${directory}`, '-retentionPeriod=100y'];
+  const flags = [
+    `-httpListenAddr=${address}`,
+    `-storageDataPath=${directory}`,
+    '-retentionPeriod=100y',
+    /-defaultMsgValue=\S+/.exec(GUIDE)![0],
+  ];
   const child = spawn(findProgram('victoria-logs')!, flags, { stdio: 'ignore' });
   const ended = once(child, 'close');
   const query: Query = async (text, headers = {}) => {
@@ -190,6 +195,30 @@ itWith('victoria-logs', 'go install github.com/VictoriaMetrics/VictoriaLogs/app/
           }
           expect(await query('*')).toEqual([]);
         });
+      }),
+    ),
+);
+
+itWith('victoria-logs', 'go install github.com/VictoriaMetrics/VictoriaLogs/app/victoria-logs@v1.52.2')(
+  "gives every event a message with the guide's recipes",
+  () =>
+    withMemoryServer(({ url, vkey, directory }) =>
+      withVictoriaLogs(join(directory, 'storage'), async (receiver, query) => {
+        const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
+        await client.record({ action: 'document.shared', actor: { id: 'u' } });
+        await client.addBulk(['plain text', { n: 1 }]);
+        for (const [format, path] of [
+          ['otlp', /\/insert\/opentelemetry[^']*/],
+          ['ndjson', /\/insert\/jsonline[^']*/],
+        ] as const) {
+          const post = new URL(path.exec(GUIDE)![0], receiver).href;
+          const flags = ['--cursor', join(directory, format), '--format', format, '--post', post];
+          const log = ['-e', url, '-k', API_KEY, '--trust', vkey];
+          expect(await runQed(['feed', '--once', ...flags, ...log])).toMatchObject({ exitCode: 0 });
+        }
+        await until('the events are searchable', async () => (await query('*')).length === 6);
+        const messages = (await query('*')).map((row) => row['_msg']!).sort();
+        expect(messages).toEqual(['-', 'document.shared', 'plain text'].flatMap((text) => [text, text]));
       }),
     ),
 );

@@ -2,10 +2,12 @@ import { QedError } from '../../src/core/base/errors.ts';
 import { describeFeed } from '../../src/delivery/feed/status.ts';
 import { seededRandom, testSeed } from '../fixtures/random.ts';
 import { seedList } from '../fixtures/seeds.ts';
-import { TIMEOUT_MS, World, type Stream } from './world.ts';
+import { LIMITS, TIMEOUT_MS, World, type Stream } from './world.ts';
 
 const TENANTS = ['acme', 'globex', 'initech'];
 const NAMES = ['a', 'b', 'c', 'd', 'e', 'f'];
+/** An event that leaves room in an account, one that fills it, and one that exceeds it. */
+const LARGE_BYTES = [0.2, 1, 1.5].map((part) => part * LIMITS.batchBytes);
 
 it.each(seedList(30, testSeed()))(
   'gives each destination exactly its events, among crashes and edits (seed %i)',
@@ -41,6 +43,7 @@ it.each(seedList(30, testSeed()))(
         Object.assign(world.names, { isDown: random.chance(0.3), eventMs: random.pick([0, 0, 2_000]) });
       if (!isIdle && random.chance(0.1))
         for (let n = random.below(12); n > 0; n--) world.append(random.pick(TENANTS));
+      if (random.chance(0.005)) world.append(random.pick(TENANTS), random.pick(LARGE_BYTES));
       if (random.chance(0.1)) edit();
       if (random.chance(0.05)) world.readList();
       if (random.chance(0.005)) world.crash();
@@ -164,6 +167,57 @@ describe('a healthy feed with a burst of events', () => {
   });
 });
 
+describe.each(LARGE_BYTES)('an event of %i bytes', (bytes) => {
+  function withFeeds(count: number, given: Partial<Stream>): World {
+    const world = new World(seededRandom(1));
+    for (let n = 0; n < count; n++) world.subscribe(`f${n}`, 'acme', given);
+    world.readList();
+    return world;
+  }
+
+  it.each(['stream', 'bucket'] as const)('stays in the account of 30 hanging feeds (%s)', (pace) => {
+    const world = withFeeds(30, { pace, behaviour: 'hangs' });
+    world.append('acme', bytes);
+    world.append('acme', bytes);
+    let peak = 0;
+    world.run(TIMEOUT_MS * 3, () => {
+      const held = [...world.schedule.feeds.values()].reduce((sum, { batch }) => sum + batch.bytes, 0);
+      peak = Math.max(peak, held);
+    });
+    // The tenant has an account in the lane in which its feeds began, and one in the slow lane.
+    expect(peak).toBeLessThanOrEqual(2 * Math.max(bytes, LIMITS.batchBytes));
+    // A feed without room waits for it, instead of reading the event again and again.
+    expect(world.counts.versions).toBeLessThan(100);
+    world.append('healthy', bytes);
+    expect(timeToDeliver(world, add(world, 'healthy', { pace }))).toBeLessThan(1_000);
+  });
+
+  it.each(['stream', 'bucket'] as const)('reaches each of 30 feeds of a tenant (%s)', (pace) => {
+    const world = withFeeds(30, { pace });
+    world.append('acme');
+    world.run(5_000);
+    world.append('acme', bytes);
+    world.run(pace === 'bucket' ? 70_000 : 10_000);
+    for (const { received } of world.list.values()) expect(received).toEqual([0, 1]);
+  });
+
+  it('gets through although other feeds of its tenant never leave the account empty', () => {
+    const world = new World(seededRandom(1));
+    world.append('acme', bytes);
+    for (let n = 0; n < 4; n++) world.subscribe(`f${n}`, 'acme', { start: 1, behaviour: 'slow' });
+    world.readList();
+    const run = (ms: number) => world.run(ms, () => world.append('acme'));
+    run(5_000);
+    const stream = add(world, 'acme', { behaviour: 'refuses' });
+    while (![...world.schedule.feeds.values()].at(-1)!.refused) run(50);
+    stream.received.length = 0;
+    stream.behaviour = 'slow';
+    stream.counts.requests = 0;
+    run(20_000);
+    expect(stream.counts.requests).toBeGreaterThan(0);
+  });
+});
+
 it('keeps up with a destination that takes longer than a batch is kept', () => {
   const world = new World(seededRandom(1));
   const stream = add(world, 'acme', { behaviour: 'crawls' });
@@ -216,14 +270,38 @@ it('reads and sends nothing while the log is idle', () => {
 });
 
 describe('a bucket', () => {
-  it.each(['', 'even'] as const)('gets one object a minute from a quiet feed (query "%s")', (query) => {
-    const world = new World(seededRandom(1));
+  /** Adds a bucket that has had its first batch. */
+  function established(world: World, query: Stream['query'] = ''): Stream {
+    world.append('acme');
     const bucket = add(world, 'acme', { pace: 'bucket', query });
     world.run(1_000);
+    Object.assign(bucket.counts, { requests: 0, reads: 0 });
+    return bucket;
+  }
+
+  it.each(['', 'even'] as const)('shows at once that a new or edited entry fails (query "%s")', (query) => {
+    const world = new World(seededRandom(1));
+    burst(world, 'acme', 2);
+    const bucket = add(world, 'acme', { pace: 'bucket', query, behaviour: 'refuses' });
+    world.run(1_000);
+    expect(statusOf(world).state).toBe('retrying');
+    bucket.behaviour = 'accepts';
+    world.run(5_000);
+    expect(statusOf(world).state).toBe('current');
+    Object.assign(bucket, { behaviour: 'refuses', edits: 1 });
+    world.readList();
+    world.append('acme');
+    world.run(1_000);
+    expect(statusOf(world).state).toBe('retrying');
+  });
+
+  it.each(['', 'even'] as const)('gets one object a minute from a quiet feed (query "%s")', (query) => {
+    const world = new World(seededRandom(1));
+    const bucket = established(world, query);
     for (let second = 0; second < 300; second++) {
-      world.append(second % 21 === 0 ? 'acme' : 'other');
       // With the query, the tenant is busy, but its feed is still quiet.
       world.append(query ? 'acme' : 'other');
+      world.append(second % 21 === 0 ? 'acme' : 'other');
       world.run(1_000);
     }
     expect(bucket.counts).toEqual({ requests: 4, reads: 0 });
@@ -233,8 +311,8 @@ describe('a bucket', () => {
 
   it.each(['', 'even'] as const)('gets all of a refused batch once it recovers (query "%s")', (query) => {
     const world = new World(seededRandom(1));
-    burst(world, 'acme', 6);
-    const bucket = add(world, 'acme', { pace: 'bucket', query });
+    const bucket = established(world, query);
+    burst(world, 'acme', 7);
     world.names.isDown = true;
     world.run(65_000);
     world.names.isDown = false;
@@ -245,10 +323,10 @@ describe('a bucket', () => {
 
   it('gets full batches at once, and the rest at a flush', () => {
     const world = new World(seededRandom(1));
+    const bucket = established(world);
     burst(world, 'acme', 43);
-    const bucket = add(world, 'acme', { pace: 'bucket' });
     world.run(5_000);
-    expect([bucket.counts.requests, bucket.received.length]).toEqual([5, 40]);
+    expect([bucket.counts.requests, bucket.received.length]).toEqual([5, 41]);
     world.schedule.flush();
     expect(timeToDeliver(world, bucket)).toBeLessThan(500);
   });

@@ -81,13 +81,8 @@ export class World {
     this.schedule = new Schedule(this.disk, LIMITS, () => 1);
   }
 
-  append(tenant: string): void {
-    this.#log.push({
-      version: this.#log.length,
-      time: this.now,
-      bytes: 1 + this.#random.below(EVENT_BYTES_MAX),
-      tenant,
-    });
+  append(tenant: string, bytes = 1 + this.#random.below(EVENT_BYTES_MAX)): void {
+    this.#log.push({ version: this.#log.length, time: this.now, bytes, tenant });
   }
 
   /** Adds an entry, or reuses the name of one. */
@@ -153,16 +148,24 @@ export class World {
   }
 
   #checkBatches(): void {
-    const lanes = new Map<string, number>();
+    const accounts = new Map<string, { readonly lane: string; readonly items: readonly Item[] }>();
     for (const { batch, state, entry } of this.schedule.feeds.values()) {
       const items = batch.first(Infinity);
       if (!items[0]) continue;
-      const bytes = items.reduce((sum, item) => sum + item.bytes, 0);
-      assert(bytes <= LIMITS.batchBytes, 'a batch is too large');
       const { lane } = batch.account;
-      lanes.set(lane, (lanes.get(lane) ?? 0) + Math.max(0, bytes - EVENT_BYTES_MAX));
+      const key = `${lane} ${entry.tenant}`;
+      accounts.set(key, { lane, items: [...(accounts.get(key)?.items ?? []), ...items] });
       const unsent = items[state === 'sending' ? LIMITS.requestEvents : 0];
       assert(!unsent || this.now - unsent.readAt <= FRESH_MS[entry.pace], 'a batch is kept too long');
+    }
+    const lanes = new Map<string, number>();
+    for (const { lane, items } of accounts.values()) {
+      // A tenant always has room for one event, however many feeds it has.
+      if (items.length === 1) continue;
+      const sizes = items.map(({ bytes }) => bytes);
+      const bytes = sizes.reduce((sum, size) => sum + size);
+      assert(bytes <= LIMITS.batchBytes, "a tenant's batches are too large");
+      lanes.set(lane, (lanes.get(lane) ?? 0) + bytes - Math.max(...sizes));
     }
     assert(Math.max(...lanes.values()) <= LIMITS.laneBytes + LIMITS.reserveBytes, 'a lane is too large');
   }

@@ -65,7 +65,7 @@ it('does not cover an event whose query was interrupted', async () => {
 
 describe('a query that outlasts the freshness of its event', () => {
   const encode = ({ payload }: Match) => payload ?? new Uint8Array(0);
-  const feed = { destination: { protocol: { ...NDJSON, encode } } };
+  const feed = { tenant: 'acme', destination: { protocol: { ...NDJSON, encode } } };
   let time = 0;
   beforeEach(() => void jest.spyOn(Date, 'now').mockImplementation(() => time));
   afterEach(() => void jest.restoreAllMocks());
@@ -76,10 +76,10 @@ describe('a query that outlasts the freshness of its event', () => {
     }),
     bytes: 1,
   };
-  async function attempt(encoder: BatchEncoder, first: Candidate) {
+  async function attempt(encoder: BatchEncoder, first: Candidate, owner = feed) {
     const freshUntil = time + 10_000;
     const items = [first, { ...slow, version: 1 }];
-    const { events } = await encoder.encode(feed, { items, freshUntil, delivered: undefined }, signal);
+    const { events } = await encoder.encode(owner, { items, freshUntil, delivered: undefined }, signal);
     return { events: events.map((event) => [...event]), isFresh: time <= freshUntil };
   }
 
@@ -87,6 +87,17 @@ describe('a query that outlasts the freshness of its event', () => {
     const encoder = new BatchEncoder();
     expect(await attempt(encoder, slow)).toEqual({ events: [[7]], isFresh: false });
     expect(await attempt(encoder, slow)).toEqual({ events: [[7]], isFresh: true });
+  });
+
+  it("keeps only a few of a tenant's large results, and none for long", async () => {
+    const encoder = new BatchEncoder();
+    const large = { ...slow, bytes: 1_000_000 };
+    const [first, second, third] = [{ ...feed }, { ...feed }, { ...feed }];
+    const other = { ...feed, tenant: 'globex' };
+    const isReused = async (owner: typeof feed) => (await attempt(encoder, large, owner)).isFresh;
+    for (const owner of [first, second, third, other]) await isReused(owner);
+    expect([await isReused(other), await isReused(third)]).toEqual([true, false]);
+    expect([await isReused(first), await isReused(first)]).toEqual([false, true]);
   });
 
   it('does not bring back a payload that was erased meanwhile', async () => {

@@ -14,6 +14,8 @@ import { ThreadShare } from './thread-share.ts';
 const LATE_MS = 3_000;
 /** How long the results for a late batch can be reused. */
 const REUSE_MS = 60_000;
+/** A tenant keeps no further late results once it has this many bytes of them. */
+const LATE_BYTES_MAX = 2 * BATCH_BYTES_MAX;
 
 export interface Batch {
   readonly events: readonly Uint8Array[];
@@ -53,6 +55,12 @@ interface Prepared extends Pick<Candidate, 'version' | 'bytes'> {
   readonly names?: Names | undefined;
 }
 
+interface Late {
+  readonly at: number;
+  readonly prepared: readonly Prepared[];
+  readonly bytes: number;
+}
+
 const bytesOf = (all: readonly Pick<Candidate, 'bytes'>[]): number =>
   all.reduce((sum, { bytes }) => sum + bytes, 0);
 
@@ -62,12 +70,9 @@ export class BatchEncoder {
   readonly #lookups = new WeakMap<EncodedFeed, NameLookup>();
   /**
    * One query, or the wait for one lookup, can outlast a payload's freshness every time. So its
-   * result serves the next attempt, which has read the event again.
+   * result serves the next attempt, which has read the event again. The oldest comes first.
    */
-  readonly #late = new WeakMap<
-    EncodedFeed,
-    { readonly at: number; readonly prepared: readonly Prepared[] }
-  >();
+  readonly #late = new Map<EncodedFeed, Late>();
 
   /** One ID of the latest lookup that the route for names has answered. */
   #answered: { readonly tenant: string | null; readonly ids: readonly string[] } | undefined;
@@ -97,8 +102,7 @@ export class BatchEncoder {
       return { ...batchOf([], attempt, protocol), misses: new Set(misses) };
     const { prepared, failure } = await this.#addNames(feed, selected, halfway(), signal);
     const batch = batchOf(prepared, attempt, protocol);
-    if (Date.now() > freshUntil - LATE_MS)
-      this.#late.set(feed, { at: Date.now(), prepared: prepared.slice(batch.skipped, batch.covered) });
+    if (Date.now() > freshUntil - LATE_MS) this.#keepLate(feed, prepared.slice(batch.skipped, batch.covered));
     if (!failure || batch.events.length > 0) return batch;
     const tenant = selected[batch.skipped]?.match?.tenant ?? null;
     const dependsOnData = failure.kind === 'failed' && (await this.#isRouteWorking(tenant, signal));
@@ -116,12 +120,22 @@ export class BatchEncoder {
     return (await this.#askNames?.(tenant, ids, signal))?.kind === 'found';
   }
 
+  /** Late results outlive their batch, and so its account. A feed without room has a later turn. */
+  #keepLate(feed: EncodedFeed, prepared: readonly Prepared[]): void {
+    const kept = [...this.#late].flatMap(([{ tenant }, late]) => (tenant === feed.tenant ? late : []));
+    if (bytesOf(kept) < LATE_BYTES_MAX)
+      this.#late.set(feed, { at: Date.now(), prepared, bytes: bytesOf(prepared) });
+  }
+
   /** If the items were late, returns the results for those first ones that are unchanged. */
   #takeLate(feed: EncodedFeed, items: readonly Candidate[]): readonly Prepared[] | undefined {
+    for (const [owner, { at }] of this.#late) {
+      if (Date.now() <= at + REUSE_MS) break;
+      this.#late.delete(owner);
+    }
     const late = this.#late.get(feed);
     this.#late.delete(feed);
-    if (!late || Date.now() > late.at + REUSE_MS || late.prepared[0]?.version !== items[0]?.version)
-      return undefined;
+    if (!late || late.prepared[0]?.version !== items[0]?.version) return undefined;
     const end = late.prepared.findIndex(
       ({ version, bytes, match }, at) =>
         version !== items[at]?.version ||

@@ -135,16 +135,17 @@ export class Schedule<E extends Entry, I extends Item> {
   plan(now: number): readonly Action<E, I>[] {
     if (this.violation) return [];
     const feeds = [...this.#feeds.values()];
-    const budget = this.#budget();
+    const budget = this.#budget(now);
     const sends: Send<E, I>[] = [];
     for (const feed of feeds) {
       feed.advance(this.#saves.finished, budget, now);
       // A stream that is behind first fills its batch, or a slow destination would never catch up.
-      if (feed.entry.pace === 'stream' || this.#isFlushing) feed.flushAt(this.tip);
+      if (!feed.collects || this.#isFlushing) feed.flushAt(this.tip);
       const attempt = feed.attempt(now);
       if (attempt) sends.push({ kind: 'send', feed, ...attempt });
     }
-    return [...this.#follow(feeds, now), ...this.#catchUp(feeds, now), ...sends, ...this.#save(feeds, now)];
+    const reads = [...this.#follow(feeds, now), ...this.#catchUp(feeds, budget, now)];
+    return [...reads, ...sends, ...this.#save(feeds, now)];
   }
 
   /** From now on, buckets do not wait for events that are yet to be logged. */
@@ -174,7 +175,7 @@ export class Schedule<E extends Entry, I extends Item> {
       this.tip = page.end;
       this.logTrouble = undefined;
     }
-    const budget = this.#budget();
+    const budget = this.#budget(now);
     for (const feed of action.feeds) {
       // The feed may have dropped its batch during the read, which has moved it back.
       if (feed.read! < action.from || feed.state === 'waiting') continue;
@@ -236,7 +237,7 @@ export class Schedule<E extends Entry, I extends Item> {
     }
   }
 
-  *#catchUp(feeds: readonly Feed<E, I>[], now: number): Generator<Action<E, I>> {
+  *#catchUp(feeds: readonly Feed<E, I>[], budget: Budget, now: number): Generator<Action<E, I>> {
     const { size, tip } = this;
     const isLogDown = this.logTrouble !== undefined && !isHeadUnconfirmed(this.logTrouble.cause);
     // Nothing is sent while saving fails, so the events would only be dropped.
@@ -245,7 +246,7 @@ export class Schedule<E extends Entry, I extends Item> {
       const behind = feeds.filter(
         (feed) => (feed.read ?? -1) < tip && !this.#reading.has(feed) && !feed.awaitsStart(size, now),
       );
-      const feed = this.#nextInTurn(behind.filter((one) => one.needsRead(now)));
+      const feed = this.#nextInTurn(behind.filter((one) => one.needsRead(budget, now)));
       if (!feed) return;
       const action = this.#readFor(feed, behind, now);
       this.#slots.set(action, feed.account.lane);
@@ -314,11 +315,11 @@ export class Schedule<E extends Entry, I extends Item> {
     if (!this.#slots.delete(action)) this.#isFollowing = false;
   }
 
-  #budget(): Budget {
-    return new Budget(
-      this.#limits,
-      Array.from(this.#feeds.values(), ({ batch }) => batch),
-    );
+  #budget(now: number): Budget {
+    const feeds = [...this.#feeds.values()];
+    const batches = feeds.map(({ batch }) => batch);
+    const waits = feeds.flatMap((feed) => feed.waitAt(now) ?? []);
+    return new Budget(this.#limits, batches, waits);
   }
 }
 

@@ -37,7 +37,14 @@ it('takes only the IDs that it asked for, and only details that every receiver a
   ]);
 });
 
+it.each(['{}', '[]', 'null'])('takes %s to mean that no name is known', async (body) => {
+  const reply = await replyTo(['u', 'length'], (response) => response.end(body));
+  expect(reply.kind === 'found' && [...reply.findings.values()]).toEqual(['unknown', 'unknown']);
+});
+
 it.each([
+  [200, '["Alice"]', 'failed', 'did not return a JSON object'],
+  [200, '', 'failed', 'did not return a JSON object'],
   [500, 'Alice', 'failed', 'returned 500'],
   [503, '{}', 'unavailable', 'returned 503'],
   [307, '{}', 'failed', 'returned 307'],

@@ -67,7 +67,9 @@ function replyOf(ids: readonly string[], status: number, bytes: Uint8Array): Rep
       kind: status === 429 || status === 503 ? 'unavailable' : 'failed',
       reason: `returned ${status}`,
     };
-  const json = decodeJson(bytes);
+  const decoded = decodeJson(bytes);
+  // Go encodes an empty map as null, and PHP as an empty list.
+  const json = decoded === null || (Array.isArray(decoded) && decoded.length === 0) ? {} : decoded;
   if (!isObject(json)) return { kind: 'failed', reason: 'did not return a JSON object' };
   const findingOf = (id: string) => (Object.hasOwn(json, id) ? readFinding(json[id]) : 'unknown');
   return { kind: 'found', findings: new Map(ids.map((id) => [id, findingOf(id)])) };

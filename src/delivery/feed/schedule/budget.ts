@@ -17,7 +17,7 @@ export interface Limits {
   readonly batchBytes: number;
   /** The size of all batches of a lane. */
   readonly laneBytes: number;
-  /** Each feed may use an equal share of this size, even if its lane is full. */
+  /** Each account may use an equal share of this size, even if its lane is full. */
   readonly reserveBytes: number;
 }
 
@@ -30,26 +30,75 @@ export interface Account {
 
 export const accountOf = (lane: Lane, tenant = ''): Account => ({ lane, key: `${lane} ${tenant}` });
 
+/** A batch, as far as the budget knows it. */
+interface Holder {
+  readonly account: Account;
+  readonly bytes: number;
+}
+
+/** The room that an empty batch needs for its next event. */
+export interface Wait {
+  readonly batch: Holder;
+  readonly bytes: number;
+  readonly since: number;
+}
+
+/** Every byte of every batch counts against an account, so more feeds get a customer no more. */
 export class Budget {
   readonly #limits: Limits;
   readonly #share: number;
   /** The bytes in use, by lane and by the key of an account. */
   readonly #used = new Map<string, number>();
+  /**
+   * The oldest wait in each account. Other batches leave room for it, or their small events could
+   * keep a large one out for ever.
+   */
+  readonly #oldest = new Map<string, Wait>();
 
-  constructor(limits: Limits, batches: readonly { readonly account: Account; readonly bytes: number }[]) {
+  constructor(limits: Limits, batches: readonly Holder[], waits: readonly Wait[]) {
     this.#limits = limits;
-    this.#share = Math.min(limits.batchBytes, limits.reserveBytes / batches.length);
+    const accounts = new Set(batches.map(({ account }) => account.key));
+    this.#share = Math.min(limits.batchBytes, limits.reserveBytes / accounts.size);
     for (const { account, bytes } of batches) if (bytes > 0) this.charge(account, bytes);
+    for (const wait of waits) {
+      const { key } = wait.batch.account;
+      if (wait.since < (this.#oldest.get(key)?.since ?? Infinity)) this.#oldest.set(key, wait);
+    }
   }
 
-  /** Whether a batch that has `held` bytes in the account may add `bytes`. */
-  allows({ lane, key }: Account, held: number, bytes: number): boolean {
+  /** Whether the batch may add an event. An empty account takes one of any size, in any lane. */
+  admitsEvent(batch: Holder, bytes: number): boolean {
+    const { account } = batch;
+    const taken = this.#usedBy(account.key) + this.#reserved(account, batch);
+    return taken === 0 || this.hasRoom(account, batch, bytes);
+  }
+
+  /** Whether the account has room for `bytes` more of the batch. */
+  hasRoom(account: Account, batch: Holder, bytes: number): boolean {
     const { batchBytes, laneBytes } = this.#limits;
-    const fits = (name: string, limit: number) => (this.#used.get(name) ?? 0) + bytes <= limit;
-    return held + bytes <= this.#share || (fits(lane, laneBytes) && fits(key, batchBytes));
+    const { lane, key } = account;
+    const needed = bytes + this.#reserved(account, batch);
+    const fits = (name: string, limit: number) => this.#usedBy(name) + needed <= limit;
+    return fits(key, this.#share) || (fits(lane, laneBytes) && fits(key, batchBytes));
+  }
+
+  /** True while a feed cannot continue until other batches of the account are sent. */
+  isExhausted({ key }: Account): boolean {
+    const wait = this.#oldest.get(key);
+    return wait !== undefined && !this.admitsEvent(wait.batch, wait.bytes);
   }
 
   charge({ lane, key }: Account, bytes: number): void {
-    for (const name of [lane, key]) this.#used.set(name, (this.#used.get(name) ?? 0) + bytes);
+    for (const name of [lane, key]) this.#used.set(name, this.#usedBy(name) + bytes);
+  }
+
+  #usedBy(name: string): number {
+    return this.#used.get(name) ?? 0;
+  }
+
+  /** The room that `batch` must leave. A wait ends when its own batch is no longer empty. */
+  #reserved({ key }: Account, batch: Holder): number {
+    const wait = this.#oldest.get(key);
+    return wait && wait.batch !== batch && wait.batch.bytes === 0 ? wait.bytes : 0;
   }
 }

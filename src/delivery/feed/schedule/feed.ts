@@ -2,7 +2,7 @@
 // events that cannot be sent soon are dropped, and read again later.
 import { type QedError } from '../../../core/base/errors.ts';
 import { Batch, type Item } from './batch.ts';
-import { accountOf, type Account, type Budget, type Lane, type Limits } from './budget.ts';
+import { accountOf, type Account, type Budget, type Lane, type Limits, type Wait } from './budget.ts';
 import { DESTINATION_BACKOFF, isDue, nextTrouble, type Trouble } from './trouble.ts';
 
 /**
@@ -110,13 +110,18 @@ export class Feed<E extends Entry, I extends Item> {
   readonly #limits: Limits;
   readonly #random: () => number;
   #state: State = { name: 'collecting' };
-  /** The first event that is not read yet, and its log time as far as that is known. */
-  #unread: { readonly version: number | undefined; readonly time: number };
+  /**
+   * The first event that is not read yet, and its log time as far as that is known. `wait` is set
+   * if the account had no room for that event.
+   */
+  #unread: { readonly version: number | undefined; readonly time: number; readonly wait?: Wait | undefined };
   /** The events before this version are sent as soon as all of them are read. */
   #goal = 0;
   /** The events before this version were in a refused batch, so they wait for no further ones. */
   #overdueEnd = 0;
   #requestEvents: number;
+  /** True once the destination has accepted a request with this revision of the entry. */
+  #hasDelivered = false;
 
   /** `earlier` is the feed whose position this one continues. */
   constructor(entry: E, earlier: Feed<E, I> | undefined, limits: Limits, random: () => number, now: number) {
@@ -149,6 +154,11 @@ export class Feed<E extends Entry, I extends Item> {
     return (this.batch.at(0) ?? this.#unread).time;
   }
 
+  /** False if events go at once. A bucket's first do, so that a mistake in its entry shows. */
+  get collects(): boolean {
+    return this.entry.pace === 'bucket' && this.#hasDelivered;
+  }
+
   /** Where a separate read may end, because the next attempt needs no more. */
   get readEnd(): number {
     return this.#goal > this.read! ? this.#goal : Infinity;
@@ -167,8 +177,14 @@ export class Feed<E extends Entry, I extends Item> {
   }
 
   /** Whether a separate read would bring the next request nearer. */
-  needsRead(now: number): boolean {
+  needsRead(budget: Budget, now: number): boolean {
+    if (this.#lacksRoom(budget)) return false;
     return this.mayRead(now) && this.state !== 'sending' && !this.#isBatchDue(now);
+  }
+
+  /** The room that the feed needs, if nothing else keeps it from continuing. */
+  waitAt(now: number): Wait | undefined {
+    return this.batch.length === 0 && this.mayRead(now) ? this.#unread.wait : undefined;
   }
 
   place(version: number, save: number): void {
@@ -185,9 +201,11 @@ export class Feed<E extends Entry, I extends Item> {
     if (state.name === 'sending' && now - state.since > SLOW_MS) this.#enter('slow');
     const sending = state.name === 'sending' ? state.count : 0;
     if (this.#isStale(this.batch.readAt(sending), now) || !this.#moveBatch(budget)) this.#dropFrom(sending);
+    // Sending makes room, for this feed or for another of its customer.
+    if (this.#lacksRoom(budget) || budget.isExhausted(this.batch.account)) this.flushAt(this.read!);
   }
 
-  /** Adds as much of the slice as the budget allows. An empty batch takes an event of any size. */
+  /** Adds as much of the slice as the budget allows. */
   take(
     slice: Slice<I> & { readonly readAt: number },
     time: number | undefined,
@@ -201,15 +219,16 @@ export class Feed<E extends Entry, I extends Item> {
     let left: I | undefined;
     for (const item of slice.items) {
       if (item.version < this.read!) continue;
-      if (batch.length > 0 && !budget.allows(batch.account, batch.bytes, item.bytes)) {
+      if (!budget.admitsEvent(batch, item.bytes)) {
         left = item;
-        this.#goal = item.version;
+        if (batch.length > 0) this.#goal = item.version;
         break;
       }
       batch.add(item, readAt);
       budget.charge(batch.account, item.bytes);
     }
-    this.#unread = { version: left?.version ?? end, time: left?.time ?? time ?? this.#unread.time };
+    if (left) this.#waitFor(left, now);
+    else this.#unread = { version: end, time: time ?? this.#unread.time };
     this.unreadable = error && !left ? nextTrouble(this.unreadable, error, now, this.#random) : undefined;
     this.#forgetSettledRefusal();
     // The same read would be too slow again, so the next one is shorter.
@@ -260,8 +279,20 @@ export class Feed<E extends Entry, I extends Item> {
       this.#enter(this.entry.pace === 'bucket' ? 'bucket' : 'prompt');
     if (sent === 0) return;
     this.refused = undefined;
+    this.#hasDelivered = true;
     this.history = { ...this.history, deliveredAt: now };
     this.#state = { name: 'saving', save };
+  }
+
+  #lacksRoom(budget: Budget): boolean {
+    const { wait } = this.#unread;
+    return wait !== undefined && !budget.admitsEvent(this.batch, wait.bytes);
+  }
+
+  /** A further read of the same event does not cost the feed its place among those that wait. */
+  #waitFor({ version, time, bytes }: I, now: number): void {
+    const earlier = version === this.read ? this.#unread.wait : undefined;
+    this.#unread = { version, time, wait: { batch: this.batch, bytes, since: earlier?.since ?? now } };
   }
 
   #isBatchDue(now: number): boolean {
@@ -318,7 +349,7 @@ export class Feed<E extends Entry, I extends Item> {
   #moveBatch(budget: Budget): boolean {
     const { batch, account } = this;
     if (batch.account.lane === account.lane) return true;
-    if (!budget.allows(account, 0, batch.bytes)) return false;
+    if (batch.length > 0 && !budget.hasRoom(account, batch, batch.bytes)) return false;
     budget.charge(account, batch.bytes);
     batch.account = account;
     return true;
