@@ -38,13 +38,14 @@ const shortest: Replace = (secret) => (typeof secret === 'string' ? '' : 0);
 
 /** Returns the fields without secrets. Masking never takes their canonical JSON past `bytesMax`. */
 export function maskSecrets(fields: Fields, bytesMax: number): Fields {
-  let hasSecret = false;
+  let secrets = 0;
   const masked = maskFields(fields, false, () => {
-    hasSecret = true;
+    secrets++;
     return REDACTED;
   });
-  if (!hasSecret) return fields;
-  // As in the other implementations, a value that JSON cannot keep is an error even if it is secret.
+  if (secrets === 0) return fields;
+  // As in the other implementations, a value that JSON cannot keep is an error even if it is
+  // secret.
   encode(fields);
   return encode(masked).length <= bytesMax ? masked : maskFields(fields, false, shortest);
 }
