@@ -104,6 +104,9 @@ it("reads a tenant's retention, and its system events but not the log's", async 
     (await collect(log.search('', { tenant, system: true }))).map(({ kind }) => kind);
   expect(await kindsIn('acme')).toEqual([KIND.retention]);
   expect(await kindsIn(null)).toEqual([KIND.retention, KIND.rules]);
+  await expect(log.search('label:qed:credential', { tenant: null }).count()).rejects.toMatchObject({
+    code: 'forbidden',
+  });
 });
 
 it('never takes the default tenant for all tenants', async () => {

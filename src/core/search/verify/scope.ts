@@ -34,10 +34,13 @@ export function isWholeLog(session: VerifierSession, { tenant }: Pick<SearchRequ
 export async function resolveScope(session: VerifierSession, request: SearchRequest): Promise<Scope> {
   const label = session.token?.label;
   const tenant = await session.resolveTenant(request.tenant);
-  const readsVersions = !session.isBound && !session.isApplication;
-  const isReadable = (kind: number) => isTenantKind(kind) || (!tenant && readsVersions && listsPayload(kind));
+  // An application's key still requests a kind that the query names: "no match" would be false.
+  const isRequested = (kind: number) => !session.isApplication || namedKinds(request.query).includes(kind);
+  const isReadable = (kind: number) =>
+    isTenantKind(kind) || (!tenant && !session.token && listsPayload(kind) && isRequested(kind));
   const system = label === undefined ? request.kinds.filter(isReadable).map((kind) => ({ kind })) : [];
   const isAll = isWholeLog(session, request);
+  const readsVersions = !session.isBound && !session.isApplication;
   const scansByVersion = readsVersions && (isAll || request.scan || !isBrowsing(request));
   // A strict search selects events for an erasure, which must not miss what the index omits.
   const allowsShortcut = !isAll && !request.scan && !request.strict;
