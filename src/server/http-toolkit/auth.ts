@@ -125,7 +125,7 @@ export const INVALID = rejected(() => new QedError('unauthorized', 'invalid API 
 
 const UNBOUND_ONLY: readonly Permission[] = ['admin', 'retention', 'read-private', 'tenant-secret'];
 
-/** All that the scope `application` grants. None of it lists tenants, or reads several at once. */
+/** The permissions of the scope `application`. None lists tenants, or reads several at once. */
 const FOR_APPLICATIONS: readonly Permission[] = [
   'any-key',
   'append',
