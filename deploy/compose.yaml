@@ -54,7 +54,7 @@ services:
     <<: *qed
     build: *build
     command: >-
-      start --http-addr :8800 --gossip-addr off
+      start --http-addr :8800 --gossip-addr off --log-access
       --private-key /etc/qed/node/log_key.pem --api-keys-file /etc/qed/node/api_keys
     env_file: [*archive, { path: '/etc/${COMPOSE_PROJECT_NAME}/node.env', required: false }]
     environment:

@@ -1,6 +1,6 @@
 // How commands show events: a line for each, as text or as JSON.
 import { encodeBase64, encodeHex } from '../../src/core/crypto/encoding.ts';
-import { type LoggedEvent } from '../../src/core/verify/logged-event.ts';
+import { policyTenantId, type LoggedEvent } from '../../src/core/verify/logged-event.ts';
 import { lacksLabels } from '../../src/core/protocol/proofs/payloads.ts';
 import { KIND, kindName } from '../../src/core/protocol/entry-kinds.ts';
 
@@ -12,7 +12,8 @@ export function eventLine(event: LoggedEvent): string {
 
 /** Printed before the payload, and quoted, so that a writer cannot imitate them. */
 function attributesOf(event: LoggedEvent): string {
-  const { kind, labels = [], tenant, tenantId, writer } = event;
+  const { kind, labels = [], tenant, writer } = event;
+  const tenantId = policyTenantId(event);
   const parts = kind === KIND.client ? labels.map(quoted) : [`qed:${kindName(kind) ?? kind}`];
   if (lacksLabels(event)) parts.push('(label names missing)');
   if (tenant !== undefined) parts.push(`tenant=${quoted(tenant)}`);

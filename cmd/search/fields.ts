@@ -11,6 +11,7 @@ const ATTRIBUTES = new Map<string, (match: Match) => string | number | undefined
   [CSV_TIMES.event, ({ eventTime }) => new Date(eventTime).toJSON()],
   [CSV_TIMES.log, ({ time }) => new Date(time).toJSON()],
   ['tenant', shownTenant],
+  ['logTenantId', ({ tenantId }) => tenantId],
   ['writer', ({ writer }) => writer],
 ]);
 

@@ -4,6 +4,7 @@ import { defaultColumns, payloadFields, textOf, titleOf } from '../../src/client
 import { excerpt, isProse, messageOf, type Highlighter } from '../../src/client/display/message.ts';
 import { revealControls } from '../../src/client/display/reveal-controls.ts';
 import { type Match } from '../../src/core/search/verify/match.ts';
+import { policyTenantId } from '../../src/core/verify/logged-event.ts';
 import { KIND, kindName } from '../../src/core/protocol/entry-kinds.ts';
 import { pad, truncate, widthOf } from '../cli/text-width.ts';
 import { contentOf, visible } from '../client/print-events.ts';
@@ -171,8 +172,8 @@ function contentColumns(sample: readonly Match[], options: TableOptions): readon
 function messageCell(match: Match, columns: readonly string[], { highlight, width }: TableOptions): string {
   const { kind, text } = match;
   if (kind !== KIND.client) {
-    const id =
-      match.tenant === undefined && match.tenantId !== undefined ? ` tenantId=${match.tenantId}` : '';
+    const tenantId = match.tenant === undefined ? policyTenantId(match) : undefined;
+    const id = tenantId === undefined ? '' : ` tenantId=${tenantId}`;
     return `[qed:${kindName(kind) ?? kind}${id}] ${contentOf(match)}`;
   }
   if (text === undefined) return `[${contentOf(match)}]`;

@@ -147,7 +147,7 @@ export const startOptions = {
     'tenant-rate-limit': { type: 'number', describe: 'Maximum events per second per tenant on this node' },
     'log-access': {
       type: 'boolean',
-      describe: 'Log reads, exports and denied requests per credential and minute',
+      describe: 'Log reads, exports and denied requests per credential, tenant and minute',
     },
     'log-requests': {
       type: 'boolean',

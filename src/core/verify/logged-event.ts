@@ -46,7 +46,10 @@ export interface LoggedEvent {
    * names the tenant.
    */
   readonly tenant: string | undefined;
-  /** For a retention policy of one tenant, which does not log its name: the tenant ID, in hex. */
+  /**
+   * The tenant ID, in hex, by which retention policies and access events identify a tenant.
+   * Undefined for the default tenant, and without a header. In JSON, only a policy has it.
+   */
   readonly tenantId?: string | undefined;
   /** The credential name, according to the log. Undefined without a header. */
   readonly writer: string | undefined;
@@ -82,10 +85,7 @@ export function asLogged(event: VerifiedEvent, isTrusted: boolean): LoggedEvent 
         ? labelLinksOf(header).map(({ labelDigest }) => labelDigest.slice())
         : undefined,
     tenant: event.tenant?.name,
-    tenantId:
-      header && kind === KIND.retention && !isDefaultTenant(header.tenantId)
-        ? encodeHex(header.tenantId)
-        : undefined,
+    tenantId: header && !isDefaultTenant(header.tenantId) ? encodeHex(header.tenantId) : undefined,
     givenLabelCount: header?.given.length,
     writer: header?.writer,
     expiresAt: header?.expiresAt,
@@ -127,14 +127,23 @@ export function eventJson({
     labels,
     ...(lacksLabels({ payloadStatus, labels }) && { labelsMissing: true }),
     tenant,
-    tenantId,
+    tenantId: policyTenantId({ kind, tenantId }),
     writer,
   };
 }
 
+/** The tenant ID of one tenant's retention policy. Without it, the policy would look log-wide. */
+export function policyTenantId({
+  kind,
+  tenantId,
+}: Pick<LoggedEvent, 'kind' | 'tenantId'>): string | undefined {
+  return kind === KIND.retention ? tenantId : undefined;
+}
+
 /** An event's tenant in tables and headings: its name, or else the ID that a policy has. */
-export function shownTenant({ tenant, tenantId }: LoggedEvent): string | undefined {
-  return tenant ?? (tenantId && `ID ${tenantId}`);
+export function shownTenant(event: LoggedEvent): string | undefined {
+  const id = policyTenantId(event);
+  return event.tenant ?? (id && `ID ${id}`);
 }
 
 export function countsCheck(counts: PayloadCounts): Check {

@@ -1,5 +1,6 @@
 // Routes that return pruned trees: label queries and bulk membership proofs.
 import { z } from 'zod';
+import { KIND } from '../../core/protocol/entry-kinds.ts';
 import { MEMBERSHIPS_MAX } from '../../core/protocol/proofs/multiproof.ts';
 import { decodeHex } from '../../core/crypto/encoding.ts';
 import { DIGEST_BYTES } from '../../core/crypto/hash.ts';
@@ -155,7 +156,13 @@ export function labelRoutes(
         await authorizeGapProof(request.credential, query, (name, rule) =>
           node.reader.hasEventsWithoutRule(name, rule, app.turns.pauseFor(request)),
         );
-        app.countRead?.(request, 'reads', proof.events);
+        const isTrail = (query.chains ?? [query]).some(({ kind = KIND.client }) => kind === KIND.client);
+        await app.countRead?.(
+          request,
+          'reads',
+          proof.events,
+          isTrail ? { tenant: query.tenant } : 'system-events',
+        );
         return chainJson(proof, signed, query.encoding);
       };
       return sendJson(reply, await schedule(reply, read, { tenant: query.tenant }));

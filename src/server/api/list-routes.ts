@@ -141,7 +141,7 @@ export function listRoutes(
       const end = at === undefined ? undefined : (await reader.covering(at)).signedSnapshot.snapshot.version;
       const { proof, signed } = await reader.list(query, end);
       if (detail !== 'entries' && proof.entries.length > 0)
-        app.countRead?.(request, limit === 1 ? 'reads' : 'exports', proof.entries);
+        await app.countRead?.(request, limit === 1 ? 'reads' : 'exports', proof.entries, proof);
       return format(proof, signed);
     });
   }

@@ -25,7 +25,7 @@ export function privateRoutes(app: App, { reader }: Node, schedule: ScheduleRead
       const bytes = await schedule(reply, () => readPrivateFile(reader, path));
       if (!bytes) throw new QedError('not-found', 'invalid chunk path');
       // Without the slot, which every access event advances.
-      app.countRead?.(request, 'exports', path.slice(0, path.lastIndexOf('/')));
+      await app.countRead?.(request, 'exports', path.slice(0, path.lastIndexOf('/')), 'all-tenants');
       return reply.header('content-type', OCTETS).send(bytes);
     },
   );

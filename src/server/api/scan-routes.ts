@@ -46,7 +46,7 @@ export function scanRoutes(app: App, node: Pick<Node, 'reader'>, schedule: Sched
       const bytes = await schedule(reply, async () => {
         const range = await node.reader.storedRange(query);
         // Without the end, which every access event advances.
-        app.countRead?.(request, 'exports', `blocks ${range.first}`);
+        await app.countRead?.(request, 'exports', `blocks ${range.first}`, 'all-tenants');
         return encodeStoredRange(range);
       });
       return reply.header('content-type', OCTETS).send(bytes);
@@ -70,7 +70,7 @@ export function scanRoutes(app: App, node: Pick<Node, 'reader'>, schedule: Sched
       const query = jsonBody(selectBody, request, SELECT_LIMITS);
       const json = await schedule(reply, async () => {
         const { proof, signed } = await node.reader.select(query.versions, query.at, 'compact');
-        app.countRead?.(request, 'exports', proof.entries);
+        await app.countRead?.(request, 'exports', proof.entries, proof);
         return listJson(proof, signed, 'compact');
       });
       return sendJson(reply, json);

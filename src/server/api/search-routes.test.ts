@@ -414,11 +414,11 @@ it('cancels the work when the client disconnects', async () => {
 it('counts each search as a read, and never logs its query', async () => {
   await add('one');
   const counted: unknown[] = [];
-  api.app.countRead = (_request, ...read) => void counted.push(read);
+  api.app.countRead = (_request, ...read) => Promise.resolve(void counted.push(read));
   for (const path of ['/search', '/search/stats']) await get(`${path}?q=confidential`);
   expect(counted).toEqual([
-    ['reads', []],
-    ['reads', '/search/stats 0'],
+    ['reads', [], 'all-tenants'],
+    ['reads', '/search/stats 0', 'all-tenants'],
   ]);
   await get('/search?q=confidential|');
   replaceMethod(api.state.search, 'answer', () => Promise.reject(new QedError('store-failed', 'disk error')));

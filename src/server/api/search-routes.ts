@@ -137,7 +137,7 @@ async function respondWithPage(context: SearchContext, reply: FastifyReply): Pro
 
   const { events, next: after, unsearched, notes, proven } = found;
   // An empty page counts too: it tells that something is absent.
-  request.server.countRead?.(request, 'reads', events);
+  await request.server.countRead?.(request, 'reads', events, selection.owner ?? 'all-tenants');
   const next = after ? encodeCursor({ at, startedAt, after }, search) : null;
   const rest = JSON.stringify({
     next,
@@ -177,7 +177,12 @@ async function respondWithStats(context: SearchContext, reply: FastifyReply): Pr
       ? statsOf(aggregates)
       : context.reader.searchStats({ ...selection, query, at, aggregates }, control),
   );
-  request.server.countRead?.(request, 'reads', `${STATS_PATH} ${found.count}`);
+  await request.server.countRead?.(
+    request,
+    'reads',
+    `${STATS_PATH} ${found.count}`,
+    selection.owner ?? 'all-tenants',
+  );
   const onFields = Object.entries(found.by).flatMap(([field, { missing }]) =>
     countByNotes(field, found.count, missing),
   );

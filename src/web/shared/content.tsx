@@ -1,5 +1,5 @@
 // The payload of an event, or the reason why it is missing.
-import { shownTenant, type LoggedEvent } from '../../core/verify/logged-event.ts';
+import { policyTenantId, shownTenant, type LoggedEvent } from '../../core/verify/logged-event.ts';
 import { encodeHex } from '../../core/crypto/encoding.ts';
 import { KIND, kindName } from '../../core/protocol/entry-kinds.ts';
 import { revealControls } from '../../client/display/reveal-controls.ts';
@@ -13,11 +13,11 @@ export const MISSING: Partial<Record<LoggedEvent['payloadStatus'], PlainText>> =
 };
 
 export function Content({ event, chars }: { readonly event: LoggedEvent; readonly chars: number }) {
-  const { text, payloadStatus, kind, tenantId } = event;
+  const { text, payloadStatus, kind } = event;
   return (
     <span class={text ? 'event' : 'quiet'}>
       {kind !== KIND.client && <span class="badge system">qed:{kindName(kind) ?? kind}</span>}
-      {tenantId !== undefined && <bdi>{revealControls(`Tenant ${shownTenant(event)!}: `)}</bdi>}
+      {policyTenantId(event) !== undefined && <bdi>{revealControls(`Tenant ${shownTenant(event)!}: `)}</bdi>}
       {payloadStatus in MISSING && <span class={`badge ${payloadStatus}`}>{MISSING[payloadStatus]}</span>}
       {!text && ' '}
       <bdi>{revealControls(describe(event, chars))}</bdi>

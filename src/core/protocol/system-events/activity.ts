@@ -1,7 +1,18 @@
 // Events that record the log's own use. They change no configuration.
+import { encodeHex } from '../../crypto/encoding.ts';
 import { KIND } from '../entry-kinds.ts';
+import { TENANT_ID_BYTES } from '../tenant.ts';
 import { isOidcName, parseWriter } from '../writer-identity.ts';
-import { invalid, readFields, readList, readNumber, readString, saltedCodec, type Salted } from './codec.ts';
+import {
+  invalid,
+  readBytes,
+  readFields,
+  readList,
+  readNumber,
+  readString,
+  saltedCodec,
+  type Salted,
+} from './codec.ts';
 import { type SystemEvent } from './system-event.ts';
 
 const ACCESS_COUNTS_MAX = 1_000;
@@ -21,12 +32,20 @@ export const membershipEvent: SystemEvent<Salted<MembershipChange>> = {
   })),
 };
 
+/** The `tenantId` of reads that may have covered any tenant. */
+export const ALL_TENANTS = 'all';
+
 export interface AccessCount {
   /** The name of the caller's credential. Empty for unauthenticated callers. */
   readonly credential: string;
   readonly denied: number;
   readonly exports: number;
   readonly reads: number;
+  /**
+   * Whose events were read: a tenant ID in hex, or `ALL_TENANTS`. Absent for denials, for reads of
+   * no tenant's events, and in the counts of earlier builds.
+   */
+  readonly tenantId?: string | undefined;
 }
 
 export interface AccessSummary {
@@ -48,12 +67,22 @@ export const accessEvent: SystemEvent<Salted<AccessSummary>> = {
 
 function readCount(json: unknown): AccessCount {
   const fields = readFields(json, 'a count');
-  const { credential } = fields;
+  const { credential, tenantId } = fields;
   if (
     typeof credential !== 'string' ||
     !(isOidcName(credential) || parseWriter(credential)?.credential === credential)
   )
     throw invalid('credential', 'is not the name of a key');
   const count = (name: string) => readNumber(fields[name], name);
-  return { credential, denied: count('denied'), exports: count('exports'), reads: count('reads') };
+  return {
+    credential,
+    denied: count('denied'),
+    exports: count('exports'),
+    reads: count('reads'),
+    ...(tenantId !== undefined && { tenantId: readTenantId(tenantId) }),
+  };
+}
+
+function readTenantId(json: unknown): string {
+  return json === ALL_TENANTS ? json : encodeHex(readBytes(json, 'tenantId', TENANT_ID_BYTES));
 }

@@ -33,6 +33,8 @@ const create = (name: string) => ({
 });
 const erasure = (...ranges: number[][]) => ({ ranges, reason: 'request' });
 
+const readsOf = (tenantId: unknown) => ({ credential: 'sam', denied: 0, exports: 0, reads: 1, tenantId });
+
 class TestLog {
   view = EMPTY_VIEW;
   time = 0;
@@ -133,6 +135,12 @@ it.each<{ type: SystemEvent; value: object; invalid: object[] }>([
     value: { counts: [{ credential: '', denied: 1, exports: 0, reads: 2 }], minute: 60_000, nodeId: 'n1' },
     invalid: [{ counts: [{}] }, { counts: [{ credential: 'a b', denied: 1, exports: 0, reads: 2 }] }],
   },
+  {
+    type: accessEvent,
+    value: { counts: [readsOf('all'), readsOf('ab'.repeat(16))], minute: 60_000, nodeId: 'n1' },
+    invalid: ['acme', 'ab', null].map((tenantId) => ({ counts: [readsOf(tenantId)] })),
+  },
+  { type: retentionEvent, value: { hold: true, lifetimeMs: 1, minimumAgeMs: 0 }, invalid: [{ tenant: 1 }] },
 ])('$type.name has one canonical encoding', ({ type, value, invalid }) => {
   const text = decodeUtf8(type.encode({ ...value, salt }))!;
   expect(type.decode(encodeUtf8(text))).toEqual({ ...value, salt });

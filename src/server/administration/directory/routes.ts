@@ -62,7 +62,7 @@ export function directoryRoutes(app: App, node: Pick<Node, 'reader'>, schedule: 
         credential.label === undefined
           ? await schedule(reply, () => suggestions.labels(tenant, text, NAMES_MAX), { tenant })
           : [];
-      if (names.length > 0) app.countRead?.(request, 'reads', '/suggestions/labels');
+      if (names.length > 0) await app.countRead?.(request, 'reads', '/suggestions/labels', { tenant });
       return { names };
     },
   );
@@ -82,7 +82,7 @@ export function directoryRoutes(app: App, node: Pick<Node, 'reader'>, schedule: 
     async (request, reply) => {
       const { text, limit } = jsonBody(tenantsBody, request);
       const names = await schedule(reply, () => suggestions.tenants(text, limit));
-      if (names.length > 0) app.countRead?.(request, 'reads', '/suggestions/tenants');
+      if (names.length > 0) await app.countRead?.(request, 'reads', '/suggestions/tenants', 'all-tenants');
       return { names };
     },
   );

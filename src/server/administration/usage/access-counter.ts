@@ -1,13 +1,19 @@
-// Aggregates requests per credential and minute. Only authentic credentials have a name, so
-// callers cannot add rows at will.
+// Aggregates requests per credential, tenant and minute. Only authentic credentials have a name,
+// and each has a limited number of rows, so callers cannot add rows at will.
 //
 // An access event wakes every follower of the log, and their reads must not cause the next one. So
 // a read that returns nothing new to its credential is counted, but does not make the counts due.
-import { type AccessCount, type AccessSummary } from '../../../core/protocol/system-events/activity.ts';
+import {
+  ALL_TENANTS,
+  type AccessCount,
+  type AccessSummary,
+} from '../../../core/protocol/system-events/activity.ts';
 
 const MINUTE_MS = 60_000;
 export const MINUTES_MAX = 60;
 const RESULTS_MAX = 10_000;
+/** A credential's reads of further tenants in one minute count as reads of all tenants. */
+export const TENANTS_MAX = 1_000;
 /** Keeps an event below 64 KiB. */
 const COUNTS_PER_EVENT = 250;
 
@@ -15,11 +21,15 @@ export type ReadType = 'reads' | 'exports';
 export type MinuteCounts = Omit<AccessSummary, 'nodeId'>;
 
 interface Minute {
-  readonly counts: Map<string, AccessCount>;
+  /** The counts by credential, and then by `tenantId`. */
+  readonly counts: Map<string, Map<string | undefined, AccessCount>>;
   isDue: boolean;
 }
 
 const ZERO = { denied: 0, exports: 0, reads: 0 };
+
+const countsOf = ({ counts }: Minute): AccessCount[] =>
+  [...counts.values()].flatMap((rows) => [...rows.values()]);
 
 export class AccessCounter {
   readonly #minutes = new Map<number, Minute>();
@@ -30,12 +40,12 @@ export class AccessCounter {
   }
 
   /** `result` identifies what was returned, apart from access events. */
-  read(time: number, credential: string, type: ReadType, result: string): void {
-    const key = `${credential} ${type} ${result}`;
+  read(time: number, credential: string, type: ReadType, result: string, tenantId?: string): void {
+    const key = `${credential} ${type} ${tenantId ?? ''} ${result}`;
     const isNew = !this.#results.has(key);
     if (isNew && this.#results.size >= RESULTS_MAX) this.#results.clear();
     this.#results.add(key);
-    this.#add(time, [{ ...ZERO, credential, [type]: 1 }], isNew);
+    this.#add(time, [{ ...ZERO, credential, [type]: 1, tenantId }], isNew);
   }
 
   /** Removes and returns the minutes that have ended by `time`, if one is due or `isForced`. */
@@ -43,9 +53,9 @@ export class AccessCounter {
     const ended = this.#sorted().filter(([minute]) => minute + MINUTE_MS <= time);
     if (!isForced && !ended.some(([, { isDue }]) => isDue)) return [];
     const taken: MinuteCounts[] = [];
-    for (const [minute, { counts }] of ended) {
+    for (const [minute, counted] of ended) {
       this.#minutes.delete(minute);
-      const rest = [...counts.values()];
+      const rest = countsOf(counted);
       while (rest.length > 0) taken.push({ minute, counts: rest.splice(0, COUNTS_PER_EVENT) });
     }
     return taken;
@@ -57,13 +67,17 @@ export class AccessCounter {
 
   #add(time: number, added: Iterable<AccessCount>, isDue: boolean): void {
     const start = time - (time % MINUTE_MS);
-    const minute = this.#minutes.get(start) ?? { counts: new Map<string, AccessCount>(), isDue };
+    const minute: Minute = this.#minutes.get(start) ?? { counts: new Map(), isDue };
     this.#minutes.set(start, minute);
     minute.isDue ||= isDue;
-    for (const { credential, denied, exports, reads } of added) {
-      const sum = minute.counts.get(credential) ?? ZERO;
-      minute.counts.set(credential, {
+    for (const { credential, denied, exports, reads, tenantId: read } of added) {
+      const rows = minute.counts.get(credential) ?? new Map<string | undefined, AccessCount>();
+      minute.counts.set(credential, rows);
+      const tenantId = read === undefined || rows.has(read) || rows.size < TENANTS_MAX ? read : ALL_TENANTS;
+      const sum = rows.get(tenantId) ?? ZERO;
+      rows.set(tenantId, {
         credential,
+        ...(tenantId !== undefined && { tenantId }),
         denied: sum.denied + denied,
         exports: sum.exports + exports,
         reads: sum.reads + reads,
@@ -74,9 +88,9 @@ export class AccessCounter {
 
   #mergeOldest(): void {
     const sorted = this.#sorted();
-    const [second, { counts, isDue }] = sorted[1]!;
-    this.#minutes.delete(second);
-    this.#add(sorted[0]![0], counts.values(), isDue);
+    const [start, second] = sorted[1]!;
+    this.#minutes.delete(start);
+    this.#add(sorted[0]![0], countsOf(second), second.isDue);
   }
 
   #sorted(): [number, Minute][] {

@@ -9,14 +9,20 @@ import { KIND } from '../../../core/protocol/entry-kinds.ts';
 import { accessEvent } from '../../../core/protocol/system-events/activity.ts';
 import { randomSeed } from '../../state/request.ts';
 import { AccessCounter, type MinuteCounts, type ReadType } from './access-counter.ts';
+import { createSubjectResolver, type ReadSubject } from './read-subject.ts';
 
 /** The events of a response, or the path of a bundle of chunks. */
 type Result = readonly { readonly version: number; readonly kind: number }[] | string;
 
 declare module 'fastify' {
   interface FastifyInstance {
-    /** Routes call this for each response with headers or payloads. Set by --log-access. */
-    countRead?: (request: FastifyRequest, type: ReadType, result: Result) => void;
+    /** Routes await this for each response with headers or payloads. Set by --log-access. */
+    countRead?: (
+      request: FastifyRequest,
+      type: ReadType,
+      result: Result,
+      subject: ReadSubject,
+    ) => Promise<void>;
     /** Counts a denial that the status of the response does not show. */
     countDenied?: (request: FastifyRequest) => void;
   }
@@ -28,6 +34,7 @@ const CLOSE_MS = 3_000;
 export function startAccessLog(node: Node, now: () => number, logger: Pick<FastifyBaseLogger, 'warn'>) {
   const { identity, reader, writer } = node;
   const counter = new AccessCounter();
+  const tenantIdOf = createSubjectResolver(node);
   const inFlight = new Map<MinuteCounts, Promise<void>>();
   const timer = setInterval(() => void flush(), FLUSH_MS).unref();
   let isFailing = false;
@@ -75,8 +82,10 @@ export function startAccessLog(node: Node, now: () => number, logger: Pick<Fasti
   return {
     /** Call before the listener is ready. */
     watch: (app: App) => {
-      app.countRead = (request, type, result) =>
-        counter.read(now(), credentialName(request), type, identify(result));
+      app.countRead = async (request, type, result, subject) => {
+        const tenantId = await tenantIdOf(subject);
+        counter.read(now(), credentialName(request), type, identify(result), tenantId);
+      };
       app.countDenied = (request) => counter.denied(now(), credentialName(request));
       // Unlike onResponse, this also runs if the caller has disconnected.
       app.addHook('onSend', (request, { statusCode }, _payload, done) => {

@@ -2,6 +2,7 @@ import { administrators, postAs, withApi } from '../../../../testutils/fixtures/
 import { add, joining, OPERATOR_KEY, withTestCluster } from '../../../../testutils/fixtures/servers.ts';
 import { silent } from '../../../../testutils/fixtures/silent-logger.ts';
 import { until } from '../../../../testutils/fixtures/wait-until.ts';
+import { fieldOf, itemsOf } from '../../../core/base/json.ts';
 import { type Node } from '../../runtime/node.ts';
 import { KIND } from '../../../core/protocol/entry-kinds.ts';
 import { startAccessLog } from './access-log.ts';
@@ -37,7 +38,8 @@ it('logs access on both ports at shutdown, with all unauthenticated callers as o
         minute: time - (time % 60_000),
         nodeId: 'a',
         counts: [
-          { credential: 'local:default', denied: 0, exports: 2, reads: 2 },
+          { credential: 'local:default', tenantId: '0'.repeat(32), denied: 0, exports: 1, reads: 2 },
+          { credential: 'local:default', tenantId: 'all', denied: 0, exports: 1, reads: 0 },
           { credential: '', denied: 3, exports: 0, reads: 0 },
         ],
       },
@@ -78,9 +80,13 @@ it('stops growing under a follower, and logs its deferred reads after the next e
     expect(logged(api.node, KIND.access)).toHaveLength(2);
     await postAs(api, 'alice', '/events', { event: 'b' });
     await log.flush();
-    expect(logged(api.node, KIND.access)).toMatchObject(
-      Array.from({ length: 6 }, () => ({ counts: [{ exports: 3 }] })),
+    const exports = logged(api.node, KIND.access).map((event) =>
+      itemsOf(fieldOf(event, 'counts')).reduce<number>(
+        (sum, row) => sum + Number(fieldOf(row, 'exports')),
+        0,
+      ),
     );
+    expect(exports).toEqual(Array(6).fill(3));
     await log.close();
   }));
 

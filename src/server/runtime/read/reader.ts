@@ -98,7 +98,7 @@ export interface Reader {
   /** A page of the events with a label, tenant or kind. */
   readonly chain: (request: ChainRead) => Promise<Proven<ChainProof>>;
   /** True if the tenant has an event at or before this version. */
-  readonly hasEventsUpTo: (tenant: string, version: number) => Promise<boolean>;
+  readonly hasEventsUpTo: (tenant: string | undefined, version: number) => Promise<boolean>;
   /** True if the tenant has events that were logged without the current rules of this name. */
   readonly hasEventsWithoutRule: (tenant: string | undefined, rule: string, pause: Pause) => Promise<boolean>;
   /** False only if no event of these versions expires and follows the tenant's policy. */
@@ -258,8 +258,8 @@ export function createReader(
       signed: signed.at(added.snapshotVersion),
     })),
     chain: guardedAsync(async (request: ChainRead) => provenPage('label', await prover.chain(request))),
-    hasEventsUpTo: guardedAsync(async (tenant: string, to: number) => {
-      if (!state.view.tenantSecret) return false;
+    hasEventsUpTo: guardedAsync(async (tenant: string | undefined, to: number) => {
+      if (tenant !== undefined && !state.view.tenantSecret) return false;
       const { proof } = await prover.chain({ tenant, from: 0, to, limit: 0, payloads: false });
       return Boolean(proof.bounds?.first);
     }),
