@@ -65,7 +65,7 @@ it('says for each way to read whose events it has covered', () =>
       ['/search/stats', undefined, 'all'],
       ['/events', undefined, 'all'],
       ['/proofs/events', { versions: [1, 2], at: 2 }, 'all'],
-      ['/proofs/blocks', { from: 1, count: 2, at: 2 }, 'all'],
+      ['/proofs/blocks', { from: 1, limit: 2, at: 2 }, 'all'],
       ['/private/payloads/000/0', undefined, 'all'],
       ['/suggestions/tenants', { text: '' }, 'all'],
       ['/search?tenant=made-up', undefined, undefined],
