@@ -72,7 +72,7 @@ it('says for each way to read whose events it has covered', () =>
       ['/search?tenant=', undefined, undefined],
       ['/proofs/label', { tenant: 'made-up' }, undefined],
       ['/proofs/label', { tenant: 'acme', kind: KIND.retention }, undefined],
-      ['/events?from=3', undefined, undefined],
+      ['/events?from=3&limit=1', undefined, undefined],
     ];
     for (const [url, body, tenantId] of reads) {
       const response = await (body
