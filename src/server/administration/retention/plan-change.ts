@@ -2,7 +2,7 @@
 // which is that customer's plan. Its key may be stolen, so no change lets a logged event go sooner.
 import { QedError } from '../../../core/base/errors.ts';
 import { type RetentionPolicy } from '../../../core/protocol/system-events/log-view.ts';
-import { type RetentionChange } from './service.ts';
+import { type RetentionChange } from './change.ts';
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
