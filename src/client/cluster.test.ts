@@ -409,6 +409,25 @@ describe('discovered nodes', () => {
     expect(await client.add('event')).toMatchObject({ verified: true });
   });
 
+  it('are not fetched again from a proxy that does not serve them', async () => {
+    const cluster = stubCluster();
+    const clock = fakeClock();
+    const refusal = responding(jsonResponse(404, { code: 'not-found', message: 'not served' }));
+    let maps = 0;
+    cluster.fate = (_host, path) => {
+      if (path !== '/info/shards') return fates.well;
+      maps += 1;
+      return refusal;
+    };
+    const client = clientOf(cluster, { ...clock, endpoints: [A] });
+    for (let i = 0; i < 5; i++) {
+      await client.info();
+      await accepted();
+      await clock.sleep(60_000);
+    }
+    expect(maps).toBe(1);
+  });
+
   it('are not fetched by one-shot clients or when discovery is disabled', async () => {
     const cluster = stubCluster();
     let maps = 0;

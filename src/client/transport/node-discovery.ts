@@ -8,7 +8,10 @@ import { type KnownNode, type NodePool } from './node-pool.ts';
  */
 export type Discover = (when: 'when old' | 'soon') => void;
 
-/** Resolves with the JSON response, or undefined on failure. */
+/** The answer of a proxy that hides the members, such as the public address of a log. */
+export const HIDDEN = Symbol('hidden');
+
+/** Resolves with the JSON response, `HIDDEN`, or undefined on failure. */
 type FetchJson = (node: KnownNode, path: string, timeoutMs: number) => Promise<unknown>;
 
 const RETRY_INTERVAL_MS = 500;
@@ -28,8 +31,11 @@ export function createDiscovery(nodes: NodePool, fetchJson: FetchJson, now: () =
    */
   let refreshMs = RETRY_INTERVAL_MS;
 
+  const hiding = new Set<string>();
+
   async function probe(node: KnownNode): Promise<void> {
     const shards = await fetchJson(node, SHARDS, TIMEOUT_MS);
+    if (shards === HIDDEN) return void hiding.add(node.url);
     if (shards !== undefined) refreshMs = REFRESH_INTERVAL_MS;
     nodes.update(node, shards);
   }
@@ -42,7 +48,9 @@ export function createDiscovery(nodes: NodePool, fetchJson: FetchJson, now: () =
     lastRunAt = now();
     refreshMs = Math.min(2 * refreshMs, REFRESH_INTERVAL_MS);
     // A URL with a path points to a proxy, which does its own routing.
-    const candidates = nodes.round('write').filter(({ url }) => new URL(url).pathname === '/');
+    const candidates = nodes
+      .round('write')
+      .filter(({ url }) => new URL(url).pathname === '/' && !hiding.has(url));
     const probes = candidates.slice(0, PROBES_MAX).map(probe);
     void Promise.allSettled(probes).then(() => (isInFlight = false));
   };

@@ -6,7 +6,7 @@
 import { backoffMs } from '../../core/base/retry.ts';
 import type { Clock } from '../../core/base/clock.ts';
 import { QedError } from '../../core/base/errors.ts';
-import { createDiscovery } from './node-discovery.ts';
+import { createDiscovery, HIDDEN } from './node-discovery.ts';
 import { createNodePool, type KnownNode, type ReadFrom } from './node-pool.ts';
 import { type Transport, type TransportResponse } from './transport.ts';
 import {
@@ -164,7 +164,7 @@ export function createCaller(options: CallerOptions): Caller {
     const result = await attempt(node, { method: 'GET', path }, timeoutMs, true);
     if (result.kind === 'success') return result.json;
     if (result.kind === 'lost') nodes.failed(node);
-    return undefined;
+    return result.error.code === 'not-found' ? HIDDEN : undefined;
   }
 
   async function attempt(
