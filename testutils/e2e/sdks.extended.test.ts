@@ -63,6 +63,7 @@ describe('the Go and Python SDKs', () => {
       QED_TENANTS: await tenantsLog(),
       QED_RECOVERED: await recoveredLog(openLog),
       QED_BOUND: await boundLog(),
+      QED_APPLICATION: await applicationLog(),
       QED_SEARCH: await searchLog(),
       QED_NO_TENANTS: await logWithoutTenants(),
       QED_GATEWAY: await logWithGateway(),
@@ -198,6 +199,12 @@ describe('the Go and Python SDKs', () => {
   async function boundLog(): Promise<string> {
     const api = await openLog({ api: { access: administrators('admin') } });
     return `${await serve(api)} ${await createBoundKey(api, 'acme', ['append', 'read'])}`;
+  }
+
+  async function applicationLog(): Promise<string> {
+    const api = await openLog({ api: { access: administrators('admin') } });
+    const { key } = await clientOf(api, { apiKey: 'admin' }).createApiKey('app', { scopes: ['application'] });
+    return `${await serve(api)} ${key}`;
   }
 
   async function openLog(options: Parameters<typeof openTestApi>[0] = {}): Promise<TestApi> {

@@ -3,11 +3,20 @@ import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 
+/** A part of the names of a subject's tests, in each language. */
+const SUBJECTS = {
+  'many events': { go: 'ManyEvents', python: 'many_events' },
+  'application key': { go: 'ApplicationKey', python: 'application_key' },
+};
+
 export interface Sdk {
   readonly name: 'go' | 'python';
   readonly folder: string;
-  /** Runs all tests, or only the one that adds many events. Rejects if one is skipped. */
-  readonly test: (environment: Readonly<Record<string, string>>, only?: 'many events') => Promise<string>;
+  /** Runs all tests, or only those of one subject. Rejects if one is skipped. */
+  readonly test: (
+    environment: Readonly<Record<string, string>>,
+    only?: keyof typeof SUBJECTS,
+  ) => Promise<string>;
   /** The reason why this machine cannot run it. */
   readonly missing: string | undefined;
 }
@@ -33,7 +42,7 @@ export const sdks: readonly Sdk[] = [
     test: (environment, only) =>
       runTests(
         'go',
-        ['test', '-count=1', '-v', ...(only ? ['-run', 'ManyEvents'] : []), '.'],
+        ['test', '-count=1', '-v', ...(only ? ['-run', SUBJECTS[only].go] : []), '.'],
         'go',
         environment,
       ),
@@ -49,7 +58,7 @@ export const sdks: readonly Sdk[] = [
     test: (environment, only) =>
       runTests(
         'python3',
-        ['-m', 'unittest', '-v', ...(only ? ['-k', 'many_events'] : [])],
+        ['-m', 'unittest', '-v', ...(only ? ['-k', SUBJECTS[only].python] : [])],
         'python',
         environment,
       ),
