@@ -3,7 +3,8 @@ import { randomBytes, randomUUID } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { createClient } from 'qed-client';
 
-const { QED_ENDPOINT = 'http://127.0.0.1:8800', QED_TRUST, QED_API_KEY } = process.env;
+export const { QED_ENDPOINT = 'http://127.0.0.1:8800' } = process.env;
+const { QED_TRUST, QED_API_KEY } = process.env;
 // As for the qed command, QED_TRUST is the path of a trust file, or else the public key itself.
 const trust = QED_TRUST && existsSync(QED_TRUST) ? readFileSync(QED_TRUST, 'utf8') : QED_TRUST;
 
@@ -31,7 +32,7 @@ export const customers = table({
 });
 
 export const connect = (options) =>
-  createClient({ endpoints: [QED_ENDPOINT], trust, timeoutMs: 4_000, ...options });
+  createClient({ endpoints: [QED_ENDPOINT], trust, apiKey: QED_API_KEY, timeoutMs: 4_000, ...options });
 
 // Each customer is a tenant of the log. Its name is random, so that it does not identify a customer
 // who has left. A real application draws the name at sign-up, and stores it.
@@ -39,7 +40,7 @@ for (const [id, customer] of customers) {
   const tenant = `t_${randomBytes(16).toString('hex')}`;
   // An API key that is bound to a tenant brings that tenant's name with it.
   const boundKey = process.env[`QED_API_KEY_${id.toUpperCase()}`];
-  customer.log = connect(boundKey ? { apiKey: boundKey } : { apiKey: QED_API_KEY, tenant });
+  customer.log = connect(boundKey ? { apiKey: boundKey } : { tenant });
   customer.tenant = customer.log.tenant;
   // The customer's AWS role requires this ID, so that no other customer can name that role.
   customer.externalId = randomUUID();

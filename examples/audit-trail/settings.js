@@ -1,13 +1,15 @@
 // What a customer sets for their own trail: a stream to their SIEM or bucket, and a plan. It also
 // lists who has read the trail. Restrict the routes below /api to the customer's administrators.
 import { createHash, randomUUID, timingSafeEqual } from 'node:crypto';
-import { connect, customerOf, customers, find, httpError } from './customers.js';
+import { connect, customerOf, customers, find, httpError, QED_ENDPOINT } from './customers.js';
 
-const { ADMIN_KEY, QED_FEED_SECRET, FEED_URL = 'http://127.0.0.1:18500' } = process.env;
+// In production, the log's public address also serves the status of a feed.
+const { QED_FEED_SECRET, FEED_URL = QED_ENDPOINT } = process.env;
 /** The AWS identity of `qed feed`, which a customer's role has to trust. */
 const { FEED_ROLE_ARN = 'arn:aws:iam::111122223333:role/qed-feed' } = process.env;
 
 const DAY_MS = 86_400_000;
+/** The application cannot go below the log's default lifetime, so make that the shortest plan. */
 const PLAN_DAYS = new Map([
   ['Starter', 90],
   ['Business', 365],
@@ -103,8 +105,8 @@ async function statusOf({ name }) {
 }
 
 export function planRoutes(app) {
-  // Only a change of plan gets the API key with the scope admin.
-  const operator = ADMIN_KEY && connect({ apiKey: ADMIN_KEY });
+  // A customer's client may have a bound API key, which cannot change a plan.
+  const application = connect();
 
   app.get('/api/:customer/plan', async (request) => {
     const plans = [...PLAN_DAYS].map(([name, days]) => ({ name, days }));
@@ -113,17 +115,10 @@ export function planRoutes(app) {
   });
 
   app.put('/api/:customer/plan', async (request) => {
-    if (!operator) throw httpError(501, 'A change of plan needs ADMIN_KEY. See the README.');
     const { log, tenant, admin } = customerOf(request);
     const plan = request.body?.plan;
-    const confirmDeletion = request.body?.confirm === 'on';
-    try {
-      // This throws unless the verified log has the new policy.
-      await operator.setRetention({ tenant, lifetimeMs: find(PLAN_DAYS, plan) * DAY_MS, confirmDeletion });
-    } catch (error) {
-      if (error.code !== 'confirmation-required') throw error;
-      throw httpError(409, 'This plan can delete your older events at once. Confirm that, and try again.');
-    }
+    // This throws unless the verified log has the new policy. A shorter plan applies to new events.
+    await application.setRetention({ tenant, lifetimeMs: find(PLAN_DAYS, plan) * DAY_MS });
     await log.record({ action: 'plan.changed', actor: { id: admin }, metadata: { plan } });
     return { message: `Your plan is now ${plan}.` };
   });

@@ -1,5 +1,5 @@
-// Runs examples/audit-trail in a browser. Acme has an API key that is bound to it, and Globex an
-// unbound one.
+// Runs examples/audit-trail in a browser. Acme has an API key that is bound to it, and Globex the
+// application's.
 import { join } from 'node:path';
 import { type Page } from 'playwright-core';
 import { singleKey } from '../../../src/server/http-toolkit/auth.ts';
@@ -62,13 +62,12 @@ function withExample(browserPath: string, test: (example: Example) => Promise<vo
       await qed('retention set --lifetime 90d');
       const feedAddress = `127.0.0.1:${await freePort()}`;
       const env = {
-        ADMIN_KEY: API_KEY,
         FEED_URL: `http://${feedAddress}`,
         QED_FEED_SECRET: FEED_SECRET,
         PORT: String(appPort),
         QED_ENDPOINT: logUrl,
         QED_TRUST: writeTrustFile(directory, vkey),
-        QED_API_KEY: await qed('key create app --scope append,read'),
+        QED_API_KEY: await qed('key create app --scope application'),
         QED_API_KEY_ACME: await qed('key create own-app --scope append,read --tenant acme'),
       };
       const example = copyExample('audit-trail', directory);
@@ -204,9 +203,6 @@ describeInBrowser((browserPath) => {
       await press(page, 'Change plan');
       await waitForText(page, 'kept for 2557 days');
       await page.getByLabel('Plan').selectOption('Business');
-      await press(page, 'Change plan');
-      await waitForText(page, 'Confirm that, and try again');
-      await page.getByLabel('Older events may be deleted').check();
       await press(page, 'Change plan');
       await waitForText(page, 'kept for 365 days');
       expect(await findA11yViolations(page)).toEqual([]);
