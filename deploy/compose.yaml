@@ -1,7 +1,7 @@
 # qed in production, on one machine. docs/guides/production.md has the commands, and /etc/qed the
 # keys and settings. An optional file .env, beside this one, can set:
 #   COMPOSE_PROFILES=relay,feed         the optional services to run
-#   PRIVATE_IP=10.0.0.5                 where the application reaches the node; the default is 127.0.0.1
+#   PRIVATE_IP=10.0.0.5                 where the node and the feed listen without TLS; the default is 127.0.0.1
 #   PUBLIC_IP=203.0.113.7               where the proxy listens; the default is all addresses
 #   PUBLIC_PORT, NODE_PORT, FEED_PORT   instead of 443, 8800 and 18500; the first must match --domain
 #   COMPOSE_PROJECT_NAME=qed-staging    another log on this machine

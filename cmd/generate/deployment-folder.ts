@@ -7,6 +7,7 @@ import { chownSync } from 'node:fs';
 import { publicKeyOf } from '../../src/core/crypto/ed25519-node.ts';
 import { formatPrivateKey } from '../../src/core/crypto/keys.ts';
 import { createVerifier, formatVkey, LOG_KEY, type Verifier } from '../../src/core/crypto/vkey.ts';
+import { formatApiKey, KEY_RANDOM_BYTES } from '../../src/core/protocol/api-key.ts';
 import { parseTrust } from '../../src/core/verify/trust.ts';
 import { usage } from '../cli/flags.ts';
 
@@ -30,7 +31,7 @@ export const PUBLIC_MODE = 0o644;
 const IMAGE_USER = 1000;
 
 /** The least that each part needs. Backups and audits read the bucket, and so need no API key. */
-const SCOPES = { admin: 'admin', application: 'append,read', relay: 'append,read', feed: 'read' } as const;
+const SCOPES = { admin: 'admin', application: 'application', relay: 'append,read', feed: 'read' } as const;
 
 export type Variables = Readonly<Record<string, string | undefined>>;
 
@@ -69,12 +70,13 @@ export interface SigningKey {
 /** All files of a new deployment, with new secrets. */
 export function newDeployment(settings: DeploymentSettings): readonly FolderFile[] {
   const { folder, domain, archive, reader, log, passphrase } = settings;
-  const keys = { admin: secret(), application: secret(), relay: secret(), feed: secret() };
+  const application = formatApiKey({ scopes: [SCOPES.application] }, randomBytes(KEY_RANDOM_BYTES));
+  const keys = { admin: secret(), application, relay: secret(), feed: secret() };
   const [feedSecret, healthSecret] = [secret(), secret()];
   const hashes = (Object.keys(SCOPES) as (keyof typeof SCOPES)[]).map(
     (name) => `${name} ${SCOPES[name]} ${createHash('sha256').update(keys[name]).digest('hex')}\n`,
   );
-  const addresses = { QED_ENDPOINT: 'http://127.0.0.1:8800', QED_CONSOLE_URL: `https://${domain}` };
+  const publicAddress = `https://${domain}`;
   return [
     ...('key' in log ? keysOfNewLog(log.key, passphrase) : keysToContinue(log.trust, passphrase)),
     { path: API_KEYS, content: hashes.join(''), mode: PUBLIC_MODE },
@@ -113,12 +115,13 @@ export function newDeployment(settings: DeploymentSettings): readonly FolderFile
       QED_FEED_SECRET: feedSecret,
     }),
     settingsFile('application.env', `For your application, together with ${TRUST_FILE}.`, {
-      ...addresses,
+      QED_ENDPOINT: publicAddress,
       QED_API_KEY: keys.application,
       QED_FEED_SECRET: feedSecret,
     }),
     settingsFile('admin.env', "For the administrator's commands. No service gets this API key.", {
-      ...addresses,
+      QED_ENDPOINT: 'http://127.0.0.1:8800',
+      QED_CONSOLE_URL: publicAddress,
       QED_MGMT_ENDPOINT: 'http://127.0.0.1:8700',
       QED_API_KEY: keys.admin,
       QED_TRUST: `${folder}/${TRUST_FILE}`,

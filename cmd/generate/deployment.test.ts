@@ -3,6 +3,7 @@ import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { MANIFEST } from '../../src/server/archive/object-names.ts';
 import { readManifest } from '../../src/server/archive/read/layout.ts';
+import { isApplicationKey } from '../../src/core/protocol/api-key.ts';
 import { parseTrust } from '../../src/core/verify/trust.ts';
 import { openStore } from '../../src/server/archive/store/open-store.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
@@ -26,7 +27,7 @@ it('gives each part only its own secrets, with the least scopes', () =>
     expect(exitCode).toBe(0);
     const files = filesIn(folder);
     const holders = (secret = '') => Object.keys(files).filter((name) => files[name]!.includes(secret));
-    const scopes = { admin: 'admin', application: 'append,read', relay: 'append,read', feed: 'read' };
+    const scopes = { admin: 'admin', application: 'application', relay: 'append,read', feed: 'read' };
     for (const [part, scope] of Object.entries(scopes)) {
       const key = settingsOf(folder, part)['QED_API_KEY']!;
       expect(holders(key)).toEqual([`${part}.env`]);
@@ -45,6 +46,15 @@ it('gives each part only its own secrets, with the least scopes', () =>
       QED_MINIMUM_AGE: '90d',
       AWS_SECRET_ACCESS_KEY: 'writer-$ecret #1',
     });
+  }));
+
+it('gives the application the public address, and a key that clients recognise as its own', () =>
+  withFolder(async (folder) => {
+    await generate(folder);
+    const { QED_ENDPOINT, QED_API_KEY, ...others } = settingsOf(folder, 'application');
+    expect(QED_ENDPOINT).toBe('https://audit.example.org');
+    expect(isApplicationKey(QED_API_KEY!)).toBe(true);
+    expect(Object.keys(others)).toEqual(['QED_FEED_SECRET']);
   }));
 
 it('closes a folder that Docker has created, and keeps only the public files readable', () =>

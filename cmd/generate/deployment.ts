@@ -33,7 +33,7 @@ const options = {
   domain: {
     type: 'string',
     demandOption: true,
-    describe: "Public host name of this machine, for your customers' browsers",
+    describe: 'Public host name of this machine, for your application and your customers',
   },
   archive: { type: 'string', demandOption: true, describe: 'Empty location, as s3://bucket/prefix' },
   lifetime: {

@@ -73,6 +73,8 @@ try {
   await follow(PAGE, 'Add the relay and the feed');
   application.listen(3000, OUTSIDE);
   await check('Start the log');
+  await follow(PAGE, "Replace the application's secrets");
+  await check("Replace the application's secrets");
   await checkIsolation();
   await checkFiles();
   await checkStaging();
@@ -255,7 +257,7 @@ async function checkStaging(): Promise<void> {
   await store.send('example-staging');
   await follow(README, 'Run a staging log');
   const found = await run(`cd /opt/qed-staging/deploy; . /etc/qed-staging/application.env
-    curl -sS --fail-with-body $QED_ENDPOINT/audit-events -H "Authorization: Bearer $QED_API_KEY" \\
+    curl -sSk --retry 5 --retry-all-errors --fail-with-body $QED_ENDPOINT/audit-events -H "Authorization: Bearer $QED_API_KEY" \\
       -H 'Content-Type: application/json' -d '{"tenant":"acme","action":"trial","actor":{"id":"usr_0"}}'
     docker compose run --rm qed search --tenant acme --save trail.ndjson 2>&1
     test -f /root/qed-staging-files/trail.ndjson`);

@@ -196,14 +196,14 @@ export function expectPage(machine: Machine, service: Service, problem: RegExp):
   });
 }
 
-/** Searches the log with the application's API key and the current trust file. */
+/** Searches the log with the application's settings and the current trust file. */
 export async function loggedInvoices({ compose, setting }: Machine): Promise<number[]> {
   const { exitCode, out, err } = await runQed([
     ...`search action:invoice.paid --tenant ${TENANT} --limit 100000 --format ndjson --no-discover`.split(
       ' ',
     ),
     ...['-e', setting('application.env', 'QED_ENDPOINT'), '-k', setting('application.env', 'QED_API_KEY')],
-    ...['--trust', compose.place('/etc/qed/trust/trust.txt')],
+    ...['--trust', compose.place('/etc/qed/trust/trust.txt'), '--tls-ca', compose.caddy.caPath],
   ]);
   expect([exitCode, err]).toEqual([0, expect.stringContaining('Verify: OK')]);
   return invoicesIn(out).sort((a, b) => a - b);

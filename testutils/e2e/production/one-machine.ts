@@ -71,7 +71,7 @@ export async function startOneMachine(site: Site, application: Application): Pro
     async expectToWork() {
       await application.expectToWork(connection);
       await site.run(
-        `token create --tenant ${application.tenant} --link --console-url ${settingsOf('application')['QED_CONSOLE_URL']}
+        `token create --tenant ${application.tenant} --link --console-url ${settingsOf('admin')['QED_CONSOLE_URL']}
           -e ${connection.endpoints.at(-1)} ${TRUST} -k ${keyOf('admin')}`,
       );
     },

@@ -38,7 +38,7 @@ describeMachine('the health URLs', (step) => {
     const { compose, setting } = machine;
     const headers = { authorization: `Bearer ${setting('application.env', 'QED_FEED_SECRET')}` };
     const statusOf = async (name: string) =>
-      (await fetch(compose.place(`http://feed:18500/feeds/${name}`), { headers })).json();
+      JSON.parse((await compose.caddy.send(`/feeds/${name}`, { headers })).text) as unknown;
     await eventually(async () => expect(await statusOf('broken')).toMatchObject({ state: 'retrying' }));
     compose.simulate('feed', { dateShiftMs: 60 * MINUTE_MS });
     await expectAllDelivered(machine);

@@ -6,6 +6,7 @@ import { createS3Client } from '../../../src/server/archive/store/s3-client.ts';
 import { repeat, sleep } from '../../../src/core/base/sleep.ts';
 import { startBrowser } from '../browser.ts';
 import { describeInBrowser } from '../pages.ts';
+import { expectExampleWorks } from './example-application.ts';
 import { DEADLINE_MS } from './local-compose.ts';
 import {
   describeMachine,
@@ -90,6 +91,25 @@ describeInBrowser((browserPath) =>
     step('adds the relay and the feed', async (machine) => {
       await machine.follow('Add the relay and the feed');
       await expectAllDelivered(machine);
+    });
+
+    step('runs the example application with only the public address and the generated key', (machine) =>
+      expectExampleWorks(browserPath, machine),
+    );
+
+    step("replaces the application's secrets", async (machine) => {
+      const { compose, follow, setting } = machine;
+      const requests = { QED_API_KEY: `/search?tenant=${TENANT}`, QED_FEED_SECRET: '/feeds/working' };
+      const currentSecrets = () =>
+        Object.entries(requests).map(([name, path]) => ({ path, secret: setting('application.env', name) }));
+      async function statusOf({ path, secret }: { path: string; secret: string }): Promise<number> {
+        return (await compose.caddy.send(path, { headers: { authorization: `Bearer ${secret}` } })).status;
+      }
+      const stolen = currentSecrets();
+      expect(await Promise.all(stolen.map(statusOf))).toEqual([200, 200]);
+      await follow("Replace the application's secrets");
+      await expectAllDelivered(machine);
+      expect(await Promise.all([...stolen, ...currentSecrets()].map(statusOf))).toEqual([401, 401, 200, 200]);
     });
 
     step('upgrades without the standby key', async (machine) => {

@@ -89,7 +89,7 @@ describeMachine('the other procedures', (step) => {
   step('replace a generated API key', async (machine) => {
     const { application, run, setting } = machine;
     edit(machine, 'node/api_keys', /^application .*\n/m, '');
-    const [key] = /^[\da-f]{64}$/m.exec(await run(commandsUnder('Replace a generated API key')))!;
+    const [key] = /^qed_\S+$/m.exec(await run(commandsUnder('Replace a generated API key')))!;
     await run('docker compose up --detach --wait');
     await expect(loggedInvoices(machine)).rejects.toThrow(/API key/);
     edit(machine, 'application.env', setting('application.env', 'QED_API_KEY'), key);

@@ -41,6 +41,11 @@ export function withProxiedLog(
   );
 }
 
+/** Creates an API key with the scope `application`. */
+export async function createApplicationKey({ admin }: PrivateNode): Promise<string> {
+  return (await admin.createApiKey('app', { scopes: ['application'] })).key;
+}
+
 async function startNode(cluster: TestCluster, options: Partial<ServerOptions>): Promise<PrivateNode> {
   const apps: FastifyInstance[] = [];
   const collect = (message: unknown) => void apps.push((message as { fastify: FastifyInstance }).fastify);

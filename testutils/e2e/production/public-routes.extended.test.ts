@@ -1,16 +1,24 @@
 // What the public address passes, and to whom. A route that is not listed here must be private.
 import { once } from 'node:events';
 import { createServer } from 'node:http';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { describeUnless } from '../../fixtures/prerequisites.ts';
 import { OPERATOR_KEY } from '../../fixtures/servers.ts';
 import { freePort } from '../../fixtures/temp.ts';
 import { withProcesses } from '../harness/processes.ts';
 import { noCaddy, startCaddy, type ProxyResponse } from './caddy.ts';
-import { withProxiedLog } from './proxied-log.ts';
+import { createApplicationKey, withProxiedLog } from './proxied-log.ts';
 
-/** The weakest credential that each route accepts once the log has a tenant. GET includes HEAD. */
-const PUBLIC: Readonly<Record<string, 'none' | 'viewer' | 'admin'>> = {
+/** The credentials that are served by each kind of route. The bound key appends and reads. */
+const SERVED = {
+  none: ['none', 'bogus', 'admin', 'viewer', 'bound', 'application'],
+  viewer: ['viewer', 'bound', 'application'],
+  key: ['bound', 'application'],
+  application: ['application'],
+  refused: [] as string[],
+};
+
+/** What each route needs. GET includes HEAD. */
+const PUBLIC: Readonly<Record<string, keyof typeof SERVED>> = {
   'GET /': 'none',
   'GET /console.js': 'none',
   'GET /console.css': 'none',
@@ -35,12 +43,17 @@ const PUBLIC: Readonly<Record<string, 'none' | 'viewer' | 'admin'>> = {
   'POST /search/stats': 'viewer',
   'POST /proofs/label': 'viewer',
   'POST /suggestions/labels': 'viewer',
-  'GET /events': 'admin',
-  'GET /events/:version': 'admin',
-  'POST /proofs/membership': 'admin',
-  'POST /proofs/membership/bulk': 'admin',
-  'POST /proofs/blocks': 'admin',
-  'POST /proofs/events': 'admin',
+  'POST /proofs/membership': 'key',
+  'POST /proofs/membership/bulk': 'key',
+  'POST /audit-events': 'key',
+  'POST /events': 'key',
+  'POST /events/bulk': 'key',
+  'POST /events/bulk/digests': 'key',
+  'POST /events/multi': 'key',
+  'POST /tokens': 'key',
+  'POST /retention': 'application',
+  'GET /events': 'refused',
+  'GET /events/:version': 'refused',
 };
 const EVENT = { action: 'user.login', actor: { id: 'usr_81' } };
 const JSON_TYPE = { 'content-type': 'application/json' };
@@ -53,19 +66,22 @@ const errorIn = (text: string) => JSON.parse(text) as { code: string; hint: stri
 /** Only the node sends a content security policy. It validates a body after the credential. */
 function outcomeOf({ status, headers }: ProxyResponse): string {
   if (!headers['content-security-policy']) return status === 404 ? 'private' : `proxy ${status}`;
-  return status === 200 || status === 400 ? 'served' : String(status);
+  return [200, 201, 400, 415].includes(status) ? 'served' : String(status);
 }
 
 function expectedOutcome(route: string, who: string): string {
-  const weakest = PUBLIC[route.replace('HEAD', 'GET')];
-  if (weakest === undefined) return 'private';
-  if (weakest === 'none' || weakest === who || who === 'admin') return 'served';
-  return who === 'viewer' ? '403' : '401';
+  const need = PUBLIC[route.replace('HEAD', 'GET')];
+  if (need === undefined) return 'private';
+  // Only pages and /info ignore a key that does not belong here.
+  if (who === 'admin' && /snapshots|proofs/.test(route)) return '403';
+  if (SERVED[need].includes(who)) return 'served';
+  return who === 'none' || who === 'bogus' ? '401' : '403';
 }
 
 describeUnless(noCaddy)('the public address', () => {
   it('passes only the listed routes, before and after the first tenant', () =>
-    withProxiedLog({}, async ({ caddy, admin, routes }) => {
+    withProxiedLog({}, async (log) => {
+      const { caddy, admin, routes } = log;
       const all = [...routes, 'GET /snapshots/0'];
       expect(all).toEqual(expect.arrayContaining([...Object.keys(PUBLIC), 'GET /metrics', 'POST /join']));
       async function walk(keys: Readonly<Record<string, string | undefined>>): Promise<void> {
@@ -83,7 +99,12 @@ describeUnless(noCaddy)('the public address', () => {
       for (let i = 0; i < 2; i++) await admin.record(EVENT);
       const keys = { none: undefined, bogus: 'made-up', admin: OPERATOR_KEY };
       await walk(keys);
-      await walk({ ...keys, viewer: (await admin.createViewerToken({ tenant: 'acme' })).token });
+      await walk({
+        ...keys,
+        viewer: (await admin.createViewerToken({ tenant: 'acme' })).token,
+        bound: (await admin.createApiKey('own', { tenant: 'acme', scopes: ['append', 'read'] })).key,
+        application: await createApplicationKey(log),
+      });
     }));
 
   it('gives a stranger no history and no address, however the request is written', () =>
@@ -95,7 +116,7 @@ describeUnless(noCaddy)('the public address', () => {
       for (const path of disguised.split(/\s+/))
         expect([path, outcomeOf(await caddy.send(path, { headers: ADMIN }))]).toEqual([path, 'private']);
       const history = `/snapshots/01 /snapshots/1?version=0 /snapshots?from=0&limit=1&limit=9
-        /snapshots?%66rom=1 /snapshots/1?stale=true /events?from=99&wait=30`;
+        /snapshots?%66rom=1 /snapshots/1?stale=true /search?limit=1`;
       const tricks = [
         {},
         { connection: 'qed-public-client' },
@@ -112,19 +133,59 @@ describeUnless(noCaddy)('the public address', () => {
       expect(hint).toContain('private address');
     }));
 
-  it('compresses responses, holds a long poll, and bounds bodies', () =>
+  it('compresses responses, and bounds bodies', () =>
     withProxiedLog({}, async ({ caddy, admin }) => {
-      await admin.record(EVENT);
-      const poll = caddy.send('/events?from=1&wait=30', { headers: ADMIN });
-      expect(await Promise.race([poll, sleep(300, 'waiting')])).toBe('waiting');
-      await admin.record({ ...EVENT, action: 'user.logout' });
-      expect((await poll).text).toContain('user.logout');
-      const page = await caddy.send('/events', { headers: { ...ADMIN, 'accept-encoding': 'gzip' } });
+      const { key } = await admin.createApiKey('own', { tenant: 'acme', scopes: ['append', 'read'] });
+      const bound = { 'api-key': key };
+      await admin.record({ ...EVENT, tenant: 'acme', metadata: { text: 'x'.repeat(2_000) } });
+      const page = await caddy.send('/search', { headers: { ...bound, 'accept-encoding': 'gzip' } });
       expect(page.headers['content-encoding']).toBe('gzip');
-      const headers = { ...ADMIN, ...JSON_TYPE, 'transfer-encoding': 'chunked' };
-      const body = ' '.repeat(256 * 1024 + 1);
-      const large = await caddy.send('/proofs/label', { method: 'POST', headers, body });
-      expect([outcomeOf(large), errorIn(large.text).code]).toEqual(['proxy 413', 'body-too-large']);
+      const headers = { ...bound, ...JSON_TYPE, 'transfer-encoding': 'chunked' };
+      for (const [path, bytesMax] of Object.entries({ '/proofs/label': 2 ** 18, '/events/bulk': 2 ** 22 })) {
+        const post = (bytes: number) =>
+          caddy.send(path, { method: 'POST', headers, body: ' '.repeat(bytes) });
+        expect(outcomeOf(await post(bytesMax))).toBe('served');
+        const large = await post(bytesMax + 1);
+        expect([outcomeOf(large), errorIn(large.text).code]).toEqual(['proxy 413', 'body-too-large']);
+      }
+    }));
+
+  it('says that a write may have been accepted, unless it never reached the node', () =>
+    withProcesses(async (processes, directory) => {
+      const port = await freePort();
+      const caddy = await startCaddy(processes, directory, { NODE_ADDR: `127.0.0.1:${port}` });
+      async function codeOf(path: string): Promise<string> {
+        return errorIn((await caddy.send(path, { method: 'POST', body: '{}' })).text).code;
+      }
+      const codes = () => Promise.all(['/audit-events', '/retention', '/search'].map(codeOf));
+      expect(await codes()).toEqual(['unreachable', 'unreachable', 'unreachable']);
+      const crashing = createServer((request, response) =>
+        request.resume().on('end', () => response.destroy()),
+      );
+      await once(crashing.listen(port, '127.0.0.1'), 'listening');
+      const found = await codes().finally(() => crashing.close());
+      expect(found).toEqual(['outcome-unknown', 'outcome-unknown', 'unreachable']);
+    }));
+
+  it("passes nothing to the feed but the request for one feed's status", () =>
+    withProcesses(async (processes, directory) => {
+      const port = await freePort();
+      const caddy = await startCaddy(processes, directory, { FEED_ADDR: `127.0.0.1:${port}` });
+      expect((await caddy.send('/feeds/a')).text).toContain('the feed is not responding');
+      const feed = createServer(({ url }, response) => response.end(url));
+      await once(feed.listen(port, '127.0.0.1'), 'listening');
+      try {
+        for (const path of ['/feeds/a', '/feeds/_A.b-1', '/feeds/..a', '/feeds/...'])
+          expect(await caddy.send(path)).toMatchObject({ status: 200, text: path });
+        const others =
+          '/feeds /feeds/ /feeds/. /feeds/.. /feeds/%2e%2e /feeds/a/ /feeds/../metrics /feeds?/a';
+        for (const path of others.split(' '))
+          expect([path, outcomeOf(await caddy.send(path))]).toEqual([path, 'private']);
+        for (const method of ['HEAD', 'POST', 'DELETE'])
+          expect(outcomeOf(await caddy.send('/feeds/a', { method }))).toBe('private');
+      } finally {
+        feed.close().closeAllConnections();
+      }
     }));
 
   it('passes health checks with their secret, names the remedy of an outage, and logs no secret', () =>

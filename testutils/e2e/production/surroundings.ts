@@ -75,6 +75,8 @@ export interface Application {
   readonly pay: () => Promise<void>;
   readonly paid: () => Promise<number[]>;
   list: 'working' | 'failing';
+  /** The address of a running examples/audit-trail, which then serves all other requests. */
+  example?: string | undefined;
 }
 
 const PAY = `WITH paid AS (INSERT INTO invoices DEFAULT VALUES RETURNING id)
@@ -83,6 +85,13 @@ const PAY = `WITH paid AS (INSERT INTO invoices DEFAULT VALUES RETURNING id)
 
 export function invoicesIn(events: string): number[] {
   return Array.from(events.matchAll(/"invoice": ?(\d+)/g), ([, id]) => Number(id));
+}
+
+async function forward({ method, url, headers }: IncomingMessage, body: string, origin: string) {
+  const sent = request(origin + url!, { method, headers, agent: false }).end(body);
+  const [answer] = (await once(sent, 'response')) as [IncomingMessage];
+  const type = answer.headers['content-type'] ?? 'text/plain';
+  return { status: answer.statusCode!, type, body: await text(answer) };
 }
 
 export async function startApplication(cleanup: Cleanup, feedSecret: () => string): Promise<Application> {
@@ -98,6 +107,9 @@ export async function startApplication(cleanup: Cleanup, feedSecret: () => strin
       for (const id of invoicesIn(body)) streamed.add(id);
       return response.end();
     }
+    const forwarded = application.example && (await forward(incoming, body, application.example));
+    if (incoming.url !== '/internal/feeds' && forwarded)
+      return response.writeHead(forwarded.status, { 'content-type': forwarded.type }).end(forwarded.body);
     if (incoming.url !== '/internal/feeds' || application.list === 'failing')
       return response.writeHead(500).end();
     if (incoming.headers.authorization !== `Bearer ${feedSecret()}`) return response.writeHead(401).end();
@@ -107,6 +119,7 @@ export async function startApplication(cleanup: Cleanup, feedSecret: () => strin
       start: 'beginning',
       url: `${url}/${name}`,
     }));
+    if (forwarded) feeds.push(...(JSON.parse(forwarded.body) as { feeds: typeof feeds }).feeds);
     return response.setHeader('content-type', 'application/json').end(JSON.stringify({ feeds }));
   });
   const application: Application = {
