@@ -15,16 +15,16 @@ func TestApplicationKey(t *testing.T) {
 	for _, tenant := range []Tenant{{Name: "go-a"}, {Name: "go-b"}, DefaultTenant} {
 		actor := Entity{ID: randomKey()}
 		event, key := AuditEvent{Tenant: tenant, Action: "user.login", Actor: actor}, WithIdempotencyKey(actor.ID)
-		added, err := client.Record(ctx, event, key, WithLabels(actor.ID))
+		added, err := client.Record(ctx, event, key)
 		must(t, err)
 		_, err = added.Save(ctx)
 		must(t, err)
-		repeated, err := connect(t, config).Record(ctx, event, key, WithLabels(actor.ID))
+		repeated, err := connect(t, config).Record(ctx, event, key)
 		must(t, err)
 		equal(t, repeated.Version, added.Version)
 
 		largest := bytes.Repeat([]byte{0xff}, 1<<20)
-		_, err = client.AddBulk(ctx, []Event{{Payload: largest}, {Payload: []byte("small")}}, WithTenant(tenant))
+		_, err = client.AddBulk(ctx, []Event{{Payload: largest}, {Payload: []byte("small"), Labels: []string{actor.ID}}}, WithTenant(tenant))
 		must(t, err)
 		member := config
 		member.Tenant = tenant

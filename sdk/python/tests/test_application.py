@@ -3,7 +3,6 @@
 import os
 import secrets
 import unittest
-from functools import partial
 
 from qed_client import DEFAULT_TENANT, Client, Event, QedError
 
@@ -12,13 +11,14 @@ from qed_client import DEFAULT_TENANT, Client, Event, QedError
 class ApplicationTest(unittest.TestCase):
     def test_application_key_records_searches_and_links(self) -> None:
         endpoint, vkey, key = os.environ["QED_APPLICATION"].split()
-        connect = partial(Client, endpoint, trust=vkey, api_key=key)
-        log = connect()
+        log, restarted = (
+            self.enterContext(Client(endpoint, trust=vkey, api_key=key)) for _ in range(2)
+        )
         for name in ("python-a", "python-b", None):
             tenant, actor = name or DEFAULT_TENANT, secrets.token_hex(16)
             first, repeated = (
-                client.record(action="login", actor={"id": actor}, tenant=name, idempotency_key=actor)
-                for client in (log, connect())
+                client.record(action="in", actor={"id": actor}, tenant=name, idempotency_key=actor)
+                for client in (log, restarted)
             )
             self.assertEqual(repeated.version, first.version)
 

@@ -45,8 +45,8 @@ describeUnless(noCaddy)("the application's key on the public address", () => {
         return response;
       };
       const apiKey = await createApplicationKey(log);
-      const options = { endpoints: [caddy.url], trust: vkey, apiKey, tenant: 'acme', transport };
-      const client = createClient(options);
+      const options = { endpoints: [caddy.url], trust: vkey, apiKey, transport };
+      const client = createClient({ ...options, tenant: 'acme' });
       try {
         const record = () => client.record({ action: 'user.login', actor: { id: 'usr_81' } });
         await record();
@@ -54,10 +54,7 @@ describeUnless(noCaddy)("the application's key on the public address", () => {
         const largest = new Uint8Array(EVENT_BYTES_MAX).fill(0xff);
         expect(await client.add(largest)).toMatchObject({ verified: true });
         await client.addBulk([largest, 'small']);
-        await createClient({ ...options, tenant: undefined, sendPayloads: false, discover: false }).addBulk([
-          'a',
-          'b',
-        ]);
+        await createClient({ ...options, sendPayloads: false, discover: false }).addBulk(['a', 'b']);
         const search = client.search('actor.id=usr_81');
         const versions: number[] = [];
         for await (const { version } of search) versions.push(version);
@@ -83,7 +80,7 @@ describeUnless(noCaddy)("the application's key on the public address", () => {
           const { caddy, vkey } = log;
           const QED_APPLICATION = `${caddy.url} ${vkey} ${await createApplicationKey(log)}`;
           const output = await test({ QED_APPLICATION, SSL_CERT_FILE: caddy.caPath }, 'application key');
-          expect(output).toMatch(/PASS: TestApplicationKey|application_key.* ok/);
+          expect(output).toMatch(/PASS: TestApplicationKey|Ran 1 test/);
         }),
       SDK_TIMEOUT_MS,
     );

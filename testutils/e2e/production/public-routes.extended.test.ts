@@ -90,7 +90,7 @@ describeUnless(noCaddy)('the public address', () => {
           const found: string[] = [];
           for (const route of all) {
             const [method = '', path = ''] = route.replace(/:\w+|\*/g, '1').split(' ');
-            const body = method === 'POST' ? '{}' : undefined;
+            const body = method === 'POST' ? '[]' : undefined;
             found.push(`${who} ${route}: ${outcomeOf(await caddy.send(path, { method, headers, body }))}`);
           }
           expect(found).toEqual(all.map((route) => `${who} ${route}: ${expectedOutcome(route, who)}`));
