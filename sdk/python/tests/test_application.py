@@ -11,9 +11,7 @@ from qed_client import DEFAULT_TENANT, Client, Event, QedError
 class ApplicationTest(unittest.TestCase):
     def test_application_key_records_searches_and_links(self) -> None:
         endpoint, vkey, key = os.environ["QED_APPLICATION"].split()
-        log, restarted = (
-            self.enterContext(Client(endpoint, trust=vkey, api_key=key)) for _ in range(2)
-        )
+        log, restarted = (Client(endpoint, trust=vkey, api_key=key) for _ in range(2))
         for name in ("python-a", "python-b", None):
             tenant, actor = name or DEFAULT_TENANT, secrets.token_hex(16)
             first, repeated = (
