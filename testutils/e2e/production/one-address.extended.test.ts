@@ -54,7 +54,9 @@ describeUnless(noCaddy)("the application's key on the public address", () => {
         const largest = new Uint8Array(EVENT_BYTES_MAX).fill(0xff);
         expect(await client.add(largest)).toMatchObject({ verified: true });
         await client.addBulk([largest, 'small']);
-        await createClient({ ...options, sendPayloads: false, discover: false }).addBulk(['a', 'b']);
+        const digestsOnly = createClient({ ...options, sendPayloads: false, discover: false });
+await digestsOnly.add('one');
+await digestsOnly.addBulk(['a', 'b']);
         const search = client.search('actor.id=usr_81');
         const versions: number[] = [];
         for await (const { version } of search) versions.push(version);
