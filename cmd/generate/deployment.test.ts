@@ -53,7 +53,7 @@ it('gives the application the public address, and a key that clients recognise a
     await generate(folder);
     const { QED_ENDPOINT, QED_API_KEY, ...others } = settingsOf(folder, 'application');
     expect(QED_ENDPOINT).toBe('https://audit.example.org');
-    expect(isApplicationKey(QED_API_KEY!)).toBe(true);
+    expect(isApplicationKey(QED_API_KEY)).toBe(true);
     expect(Object.keys(others)).toEqual(['QED_FEED_SECRET']);
   }));
 

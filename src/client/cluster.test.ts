@@ -419,6 +419,7 @@ describe('discovered nodes', () => {
       maps += 1;
       return refusal;
     };
+    cluster.log.log('before');
     const client = clientOf(cluster, { ...clock, endpoints: [A] });
     for (let i = 0; i < 5; i++) {
       await client.info();

@@ -55,12 +55,12 @@ describeUnless(noCaddy)("the application's key on the public address", () => {
         expect(await client.add(largest)).toMatchObject({ verified: true });
         await client.addBulk([largest, 'small']);
         const digestsOnly = createClient({ ...options, sendPayloads: false, discover: false });
-await digestsOnly.add('one');
-await digestsOnly.addBulk(['a', 'b']);
+        await createClient({ ...options, discover: false }).add('one');
+        await digestsOnly.addBulk(['a', 'b']);
         const search = client.search('actor.id=usr_81');
         const versions: number[] = [];
         for await (const { version } of search) versions.push(version);
-        expect([versions.length, search.status.verdict?.status]).toEqual([11, 'verified']);
+        expect([versions.length, search.status.verdict.status]).toEqual([11, 'verified']);
         expect((await client.createViewerToken()).link).toContain(`${caddy.url}/#token=`);
         await client.setRetention({ lifetimeMs: 365 * DAY_MS });
         expect((await client.getRetention()).policy).toMatchObject({ lifetimeMs: 365 * DAY_MS });
