@@ -1,7 +1,8 @@
 // A log with its signing key leaves a legal hold, or a change of rules, out of its index.
 import { jsonResponse } from '../../testutils/fakes/log-transport.ts';
-import { ReferenceLog, SEED, START } from '../../testutils/reference/log.ts';
+import { ReferenceLog, SEED, START, tenantId } from '../../testutils/reference/log.ts';
 import { KIND } from '../core/protocol/entry-kinds.ts';
+import { type ChainRequest } from '../core/protocol/proofs/chain-query.ts';
 import { createClient, type Client, type SearchOptions } from './index.ts';
 import { type Transport } from './transport/transport.ts';
 
@@ -20,7 +21,9 @@ function clientOf(log: ReferenceLog): Client {
       const limit = Number(query.get('limit'));
       return log.list(from, limit, 'payloads');
     }
-    const request = JSON.parse(Buffer.from(body!).toString()) as { among?: number };
+    const request = JSON.parse(Buffer.from(body!).toString()) as ChainRequest;
+    // The reference log selects a tenant only by name.
+    if (request.chains?.[0]?.tenantId === tenantId('acme')) return log.chain({ ...request, tenant: 'acme' });
     return log.chain(request.among === 1 ? { ...request, read: 0 } : request);
   }
   const transport: Transport = (_method, url, _headers, body) =>
@@ -60,6 +63,33 @@ it.each<[string, (client: Client) => Promise<unknown>]>([
   ['a saved range', (client) => drain(client.search('', { allTenants: true }).save())],
 ])('%s fails at a hold that the index lacks', async (_name, read) => {
   await expect(read(logWith({ hold: true, isHidden: true }))).rejects.toMatchObject(MISSING);
+});
+
+/** Version 1, of the tenant acme, has expired, and version 2 is a hold that does not name it. */
+function tenantLogWith(forge: (log: ReferenceLog) => void, payload?: string): Client {
+  const log = new ReferenceLog();
+  const tenant = 'acme';
+  const hold = JSON.stringify({ hold: true, lifetimeMs: 60_000, minimumAgeMs: 0, salt: SEED });
+  log.append([{ payload: 'other' }]);
+  log.append([{ payload: 'kickback', lifetime: 60_000, tenant }]);
+  log.append([{ payload: payload ?? hold, tenant }], { kind: KIND.retention });
+  log.rows[1]!.isDeleted = true;
+  forge(log);
+  log.append([{ payload: 'later' }]);
+  return clientOf(log);
+}
+
+it.each<[string, object, Parameters<typeof tenantLogWith>]>([
+  ['in the index', { code: 'payload-withheld' }, [() => undefined]],
+  ['missing from the index', MISSING, [(log) => Object.assign(log.rows[2]!, { keys: [] })]],
+  [
+    'withheld',
+    { message: 'the log withheld the retention policy of version 2' },
+    [(log) => (log.rows[2]!.isDeleted = true)],
+  ],
+  ['malformed', { message: 'the retention policy of version 2 is malformed' }, [() => undefined, '{}']],
+])("finds a tenant's hold by its header, and fails if it is %s", async (_name, error, forgery) => {
+  await expect(drain(tenantLogWith(...forgery).list({ allTenants: true }))).rejects.toMatchObject(error);
 });
 
 it('relies on the index for an expired payload, unless it has scanned the whole log', async () => {

@@ -6,7 +6,13 @@ import { systemRequest } from '../../../src/server/state/request.ts';
 import { trustKey } from '../../../src/core/verify/trust.ts';
 import { filesOfLog } from '../../../testutils/fakes/memory-files.ts';
 import { payloadRequest } from '../../../testutils/fixtures/records.ts';
-import { erasureOf, retention, salt } from '../../../testutils/fixtures/replay-inputs.ts';
+import {
+  erasureOf,
+  namedRetention,
+  retention,
+  salt,
+  secret,
+} from '../../../testutils/fixtures/replay-inputs.ts';
 import { signedLog } from '../../../testutils/fixtures/signed-log.ts';
 import { withTempDir } from '../../../testutils/fixtures/temp.ts';
 import { audit, type AuditOptions } from './audit.ts';
@@ -35,8 +41,8 @@ const requests = [
   }),
 ];
 
-async function changesAt(size: number, options: Partial<AuditOptions> = {}) {
-  const log = signedLog(requests.slice(0, size));
+async function changesAt(size: number, options: Partial<AuditOptions> = {}, batches = requests) {
+  const log = signedLog(batches.slice(0, size));
   const audited = await audit({
     files: filesOfLog(log),
     trust: trustKey(log.trust.log),
@@ -65,6 +71,19 @@ it('lists the same changes in a resumed audit, whatever the earlier scopes', () 
     for (const skipsPayloads of [true, false, false])
       expect(await changesAt(6, { statePath, skipsPayloads })).toEqual(full);
   }));
+
+it("shows a tenant's hold with its ID, or with the name that an earlier policy has logged", async () => {
+  const holds = ['acme', 'globex', null].map((tenant) => retention({ tenant, hold: true }));
+  const log = [secret, namedRetention('acme'), ...holds, retention({ tenant: 'globex' })];
+  const events = (await changesAt(log.length, {}, log))?.events ?? [];
+  expect(events.map(({ description }) => description.split('.')[0]!.replace(/[0-9a-f]{32}/, '…'))).toEqual([
+    'Retention set for tenant “acme”',
+    'Legal hold placed for tenant “acme”',
+    'Legal hold placed for tenant ID …',
+    'Legal hold placed for the log',
+    'Legal hold lifted for tenant ID …',
+  ]);
+});
 
 it('limits each type separately, and reports the overflow', () => {
   const index: ChangeIndex = { versions: {}, omitted: 0 };
