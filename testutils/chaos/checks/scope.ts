@@ -15,6 +15,7 @@ export const SECURITY_CODE = [
   'src/client',
   'src/core/crypto',
   'src/server/administration/credentials',
+  'src/server/administration/retention/plan-change.ts',
   'src/server/administration/single-sign-on',
   'src/server/administration/viewer-tokens',
   'src/delivery/feed/address-guard.ts',
