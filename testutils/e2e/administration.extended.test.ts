@@ -130,7 +130,7 @@ async function submitEach(page: Page, afterEach: () => Promise<void>): Promise<v
   ] as const) {
     await goTo(page, name);
     await (open ? press(page, open) : prepareErasure(page));
-    if (submit === 'Create') await page.getByLabel('Name').fill('other');
+    if (submit === 'Create') await page.getByLabel('Name', { exact: true }).fill('other');
     await press(page, submit);
     await afterEach();
   }
@@ -153,7 +153,7 @@ describeInBrowser((browserPath) => {
       await log.visit('keys');
       await press(page, 'Create API key');
       await page.keyboard.type('app');
-      await pressKeys(page, 'Tab', 'Tab', 'Space', 'Tab', 'Tab', 'Tab');
+      await pressKeys(page, 'Tab', 'Tab', 'Space', 'Tab', 'Tab', 'Tab', 'Tab');
       await page.keyboard.type('acme');
       await expectAccessible(page);
       await pressKeys(page, 'Tab', 'ArrowDown', 'Tab', 'Tab', 'Enter');
@@ -204,7 +204,7 @@ describeInBrowser((browserPath) => {
       async ({ page, visit }) => {
         await visit('keys', '');
         await press(page, 'Create API key');
-        await page.getByLabel('Name').fill('operator');
+        await page.getByLabel('Name', { exact: true }).fill('operator');
         await confirm(page, 'Create');
         await press(page, 'Rotate operator');
         await confirm(page, 'Rotate');
