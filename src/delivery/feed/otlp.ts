@@ -7,6 +7,7 @@ import { readJson } from '../../server/ingest/otlp/json.ts';
 import { MESSAGES } from '../../server/ingest/otlp/messages.ts';
 import { readProtobuf } from '../../server/ingest/otlp/protobuf.ts';
 import { lacksLabels } from '../../core/protocol/proofs/payloads.ts';
+import { policyTenantId } from '../../core/verify/logged-event.ts';
 import { type Names } from './names/parties.ts';
 import { type Acknowledgement, type Protocol } from './protocol.ts';
 import { parseStructured, type JsonValue } from './structured-payload.ts';
@@ -48,6 +49,7 @@ function logRecord(match: Match, checkpoint?: string, names?: Names): readonly U
     version: integer(version),
     digest: encodeHex(match.eventDigest),
     tenant: match.tenant,
+    tenant_id: policyTenantId(match),
     labels: labels && [...labels],
     labels_missing: lacksLabels(match) || undefined,
     writer: match.writer,
