@@ -83,6 +83,16 @@ describeInBrowser((browserPath) => {
     await waitForVerdict(frame, 'verified', /^1 event for zeppelin, all verified/);
   });
 
+  it('advises other words only once the check has found no match', async () => {
+    const frame = await open();
+    await page.route('**/proofs/label', (route) => route.fulfill({ status: 503 }));
+    await search(frame, 'dirigible');
+    expect(await frame.locator('.nothing p').innerText()).toMatch(/^This result has not been checked/);
+    await page.unrouteAll();
+    await frame.getByText('Try other words').waitFor();
+    await waitForVerdict(frame, 'verified', /dirigible/);
+  });
+
   it('stops at its limit if the node inflates the responses after the first ones', async () => {
     const frame = await open();
     let bytes = 0;

@@ -106,7 +106,7 @@ describeInBrowser((browserPath) => {
     }));
 
   it.each([
-    ['de', ['Geprüft', 'Ergebnis unbekannt', 'Gelöscht', 'Verweigert']],
+    ['de', ['Geprüft', 'Ergebnis unbekannt', 'Inhalt gelöscht', 'Verweigert']],
     ['it', ['Verified', 'Outcome unknown', 'Erased', 'Denied']],
   ])('takes labels from a host in %s, but no verdict or outcome', (language, fixed) =>
     withPage(async (page) => {

@@ -19,6 +19,8 @@ interface TrailRow
   extends
     Pick<Activity, 'actor' | 'onBehalfOf' | 'targets'>,
     Pick<Match, 'eventTime' | 'payloadStatus' | 'labelDigests' | 'givenLabelCount' | 'expiresAt'> {
+  /** False without a payload, where `eventTime` is only the time of recording. */
+  readonly hasOwnTime: boolean;
   readonly action: string | undefined;
   /** The cells of `LOGGED_COLUMNS`, formatted as the end of a line. */
   readonly logged: string;
@@ -60,17 +62,28 @@ export async function readTrailRows(
 
 function rowOf(event: Match): TrailRow {
   const { version, time, eventTime, labelDigests, givenLabelCount, expiresAt, payloadStatus, text } = event;
-  const { actor, onBehalfOf, action, targets, failure, isOutcomeUnknown, origin, changes, details } =
-    activityOf(event);
+  const {
+    actor,
+    onBehalfOf,
+    action,
+    targets,
+    failure,
+    otherOutcome,
+    isOutcomeUnknown,
+    origin,
+    changes,
+    details,
+  } = activityOf(event);
   // A failed attempt must not read like a success.
-  const outcome = failure ?? details.find(({ name }) => OUTCOME_FIELDS.includes(name))?.value;
+  const outcome =
+    failure ?? otherOutcome?.value ?? details.find(({ name }) => OUTCOME_FIELDS.includes(name))?.value;
   const facts = [...details, ...origin]
     .filter(({ name }) => name !== 'outcome')
     .map(({ name, value }) => `${labelOf(name)}: ${value}`);
   const logged = formatCsvRow([
     isOutcomeUnknown ? 'Unknown' : outcome && inWords(outcome),
     [...changes.map(formatChange), ...facts].join('; '),
-    new Date(eventTime).toJSON(),
+    event.payload && new Date(eventTime).toJSON(),
     new Date(time).toJSON(),
     version,
     payloadStatus,
@@ -78,6 +91,7 @@ function rowOf(event: Match): TrailRow {
   ]);
   return {
     eventTime,
+    hasOwnTime: Boolean(event.payload),
     actor,
     onBehalfOf,
     action: action?.value,

@@ -15,6 +15,8 @@ export const ON_BEHALF_FIELD = 'onBehalfOf.id';
 export const PERSON_FIELDS = ['actor.id', TARGET_FIELD, ON_BEHALF_FIELD];
 
 const PERSON_TYPE = /^(?:user|person|member|employee)$/i;
+const STANDARD_OUTCOME = /^outcome(?:\.|$)/;
+const SUCCESS = /^(?:success|succeeded|ok|true|null|)$/i;
 const ORIGIN = /^(?:context\.|(?:ip|sourceIPs|sourceIPAddress|userAgent)$)/;
 /** Fields that are left out of the details, because an activity shows them elsewhere. */
 const SUMMARIZED = /^(?:salt|occurredAt|(?:actor|targets)\.(?:id|name|type))$/;
@@ -39,6 +41,8 @@ export interface Activity {
   readonly outcome: Field | undefined;
   /** The outcome, if it says that the action did not succeed. */
   readonly failure: string | undefined;
+  /** An outcome that is neither a known failure nor a success, such as `false` or an object. */
+  readonly otherOutcome: Field | undefined;
   /** True without a payload, where a denied attempt looks like an action that succeeded. */
   readonly isOutcomeUnknown: boolean;
   /** Where the request came from. The user agent is last, because a row has little room. */
@@ -76,6 +80,7 @@ export function activityOf(event: LoggedEvent): Activity {
     targets: partiesOf(json, 'targets'),
     outcome,
     failure: failure?.value,
+    otherOutcome: failure ? undefined : otherOutcomeOf(fields),
     isOutcomeUnknown: !event.payload && !failure,
     origin: rest
       .filter(({ name }) => ORIGIN.test(name))
@@ -83,6 +88,11 @@ export function activityOf(event: LoggedEvent): Activity {
     changes,
     details: rest.filter(({ name }) => !ORIGIN.test(name)),
   };
+}
+
+function otherOutcomeOf(fields: readonly Field[]): Field | undefined {
+  const stated = fields.filter(({ name }) => STANDARD_OUTCOME.test(name));
+  return stated.find(isFailure) ?? (stated.some(({ value }) => SUCCESS.test(value)) ? undefined : stated[0]);
 }
 
 export const isUserAgent = ({ name }: Field): boolean => /user_?agent$/i.test(name);

@@ -238,6 +238,7 @@ export const CODES = [
   'note:dated-outside',
   'note:similar',
   'error:query',
+  'outcome:success',
   'outcome:denied',
   'outcome:failure',
   'outcome:error',

@@ -1,6 +1,8 @@
 // Finds the people and actions that typed text may mean, by the host's names and titles.
+import { revealControls } from '../../../client/display/reveal-controls.ts';
 import { fieldTerm } from '../../../core/search/print.ts';
 import { personTerm } from '../trail/filters.ts';
+import { shortId } from './identifiers.ts';
 import { type Names } from './names.ts';
 
 const PEOPLE_MAX = 5;
@@ -10,7 +12,8 @@ const SYNTAX = /^-|[:=<>()"*]|^(?:and|or|not)$/i;
 
 /** A person or action that the last words of a query may mean. */
 export interface Suggestion {
-  readonly id: string;
+  /** What stands beside the caption: the end of a person's identifier, or the whole action. */
+  readonly brief: string;
   readonly caption: string;
   /** The query, with a search for the identifier in place of those words. */
   readonly query: string;
@@ -19,15 +22,21 @@ export interface Suggestion {
 export async function suggestByName(names: Names, query: string): Promise<readonly Suggestion[]> {
   const { before, words } = splitLastWords(query);
   if (words.length < TYPED_CHARS_MIN) return [];
-  const people = (await names.findPeople(words)).slice(0, PEOPLE_MAX).map(([id, caption]) => ({
-    id,
+  const found = (await names.findPeople(words)).slice(0, PEOPLE_MAX);
+  const namesakesOf = (name: string) => found.flatMap(([id, caption]) => (caption === name ? id : []));
+  const people = found.map(([id, caption]) => ({
+    brief: shortId(id, namesakesOf(caption)),
     caption,
     query: before + personTerm({ name: 'actor.id', value: id }),
   }));
   const actions = [...names.titles()]
     .filter(([, title]) => title.toLowerCase().includes(words.toLowerCase()))
     .slice(0, ACTIONS_MAX)
-    .map(([id, caption]) => ({ id, caption, query: before + fieldTerm('action', id) }));
+    .map(([id, caption]) => ({
+      brief: revealControls(id),
+      caption,
+      query: before + fieldTerm('action', id),
+    }));
   return [...people, ...actions];
 }
 

@@ -14,12 +14,13 @@ it.each([
 it.each([
   ['actor.id', undefined, true],
   ['actor.id', 'pilot', true],
-  ['actor.id', 'agent', false],
+  ['actor.id', 'agent', true],
+  ['targets.id', 'service', true],
   ['onBehalfOf.id', 'user', true],
   ['targets.id', 'team_member', true],
   ['targets.id', undefined, true],
   ['targets.id', 'document', false],
-])('keeps the identifier of whoever may be a person: %s of type %s', (name, type, isKept) => {
+])('keeps the identifier of whoever can act: %s of type %s', (name, type, isKept) => {
   expect(keepsId({ name, value: LONG, type })).toBe(isKept);
 });
 

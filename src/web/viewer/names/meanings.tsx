@@ -2,7 +2,6 @@
 // covers the query with exactly these, and never that no one else has such a name.
 import { useState } from 'preact/hooks';
 import { revealControls } from '../../../client/display/reveal-controls.ts';
-import { shortId } from './identifiers.ts';
 import { type Meaning } from './name-search.ts';
 import { Named, useNames } from './named.tsx';
 import { t, tParts } from '../../shared/texts/texts.ts';
@@ -43,6 +42,7 @@ function MeaningsOfWords({
   readonly typed: string;
   readonly meanings: readonly Meaning[];
 }) {
+  const names = useNames();
   const [showsAll, setShowsAll] = useState(false);
   const shown = showsAll ? meanings : meanings.slice(0, SHOWN_MAX);
   const hidden = meanings.length - shown.length;
@@ -52,7 +52,7 @@ function MeaningsOfWords({
       {shown.map(({ value, caption, isParty }) => (
         <>
           {' '}
-          <Named caption={caption} brief={isParty ? shortId(value) : undefined}>
+          <Named caption={caption} brief={isParty ? names?.shortIdOf(value) : undefined}>
             {revealControls(value)}
           </Named>
         </>

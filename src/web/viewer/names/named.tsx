@@ -5,7 +5,6 @@ import { sleep } from '../../../core/base/sleep.ts';
 import { useQuery } from '../../shared/hooks.tsx';
 import { useExplorer } from '../../explorer/context.tsx';
 import { suggestByName, type Suggestion } from './captions.ts';
-import { shortId } from './identifiers.ts';
 import { hasWords } from './name-search.ts';
 import { type Names } from './names.ts';
 import { type Choice } from '../../explorer/search-bar.tsx';
@@ -76,8 +75,8 @@ function useSuggestions(text: string): readonly Suggestion[] {
 
 /** The people and actions that the host knows by this name, as choices of the search bar. */
 export function useNamedChoices(typed: string): readonly Choice[] {
-  return useSuggestions(typed).map(({ id, caption, query }) => ({
-    label: <Named caption={caption}>{shortId(id)}</Named>,
+  return useSuggestions(typed).map(({ brief, caption, query }) => ({
+    label: <Named caption={caption}>{brief}</Named>,
     query,
   }));
 }
@@ -95,9 +94,9 @@ export function SearchByName({
   return (
     <p class="by-name">
       {t('Did you mean')}
-      {suggestions.map(({ id, caption, query }) => (
+      {suggestions.map(({ brief, caption, query }) => (
         <button key={query} type="button" onClick={() => onSubmit(query)}>
-          <Named caption={caption}>{shortId(id)}</Named>
+          <Named caption={caption}>{brief}</Named>
         </button>
       ))}
     </p>

@@ -27,6 +27,13 @@ async function shown<Value>(read: () => Value): Promise<Value> {
   return read();
 }
 
+it('shows more of identifiers that have one name and the same end', async () => {
+  const ids = ['staff_berlin_000042', 'staff_munich_000042', 'staff_munich_000043', 'staff_vienna_000042'];
+  const { names } = open({ names: ids.map((id, i) => [id, i < 3 ? 'Anna Berg' : 'Jo Lind']) });
+  const read = () => ids.map((id) => names.nameOf(id) && names.shortIdOf(id));
+  expect(await shown(read)).toEqual(['…erlin_000042', '…unich_000042', '…000043', '…000042']);
+});
+
 it('asks once for each identifier, in batches, until it forgets them', async () => {
   const { names, questions } = open({ names: [['u149', 'Ann']] });
   const read = () => Array.from({ length: 150 }, (_, i) => names.nameOf(`u${i}`)).filter(Boolean);
@@ -76,7 +83,7 @@ it.each([
 ])('replaces the name in %j with the identifier', async (typed, before) => {
   const { names, questions } = open({ people: [['u1', 'Ann Lee']] });
   expect(await suggestByName(names, typed)).toEqual([
-    { id: 'u1', caption: 'Ann Lee', query: `${before}(actor.id=u1 OR targets.id=u1 OR onBehalfOf.id=u1)` },
+    { brief: 'u1', caption: 'Ann Lee', query: `${before}(actor.id=u1 OR targets.id=u1 OR onBehalfOf.id=u1)` },
   ]);
   expect(questions[0]).toEqual({ about: 'people', text: 'Ann L' });
 });

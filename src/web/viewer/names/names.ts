@@ -9,6 +9,7 @@ import { type TenantKey } from '../../../core/protocol/tenant.ts';
 import { type LoggedEvent } from '../../../core/verify/logged-event.ts';
 import { revealControls } from '../../../client/display/reveal-controls.ts';
 import { isAskable } from './askable.ts';
+import { shortId } from './identifiers.ts';
 import { findActors, mayNameActors, readActors, type ListedActors, type Remains } from './erased-actors.ts';
 
 const CAPTION_CHARS = 100;
@@ -52,6 +53,8 @@ export class Names {
   readonly #options: NamesOptions;
   /** The answers so far, oldest first. Undefined for an identifier without a name. */
   readonly #names = new Map<string, string | undefined>();
+  /** The identifiers in `#names`, by name. */
+  readonly #namesakes = new Map<string | undefined, string[]>();
   /** The identifiers of the next question. Those that do not fit are read again after it. */
   readonly #wanted = new Set<string>();
   #isAsking = false;
@@ -88,6 +91,11 @@ export class Names {
       if (!this.#isAsking) void this.#askForNames();
     }
     return this.#names.get(id);
+  }
+
+  /** The end of an identifier, long enough to tell it from the known others with its name. */
+  shortIdOf(id: string): string {
+    return shortId(id, this.#namesakes.get(this.#names.get(id)));
   }
 
   /** The names of any number of identifiers, up to the first question that gets no answer. */
@@ -158,6 +166,7 @@ export class Names {
   /** Drops the names and actors, because people may have been renamed or deleted since. */
   forget(): void {
     this.#names.clear();
+    this.#namesakes.clear();
     this.#actors = undefined;
     this.#options.onChange();
   }
@@ -177,6 +186,12 @@ export class Names {
     this.#hasCaptions ||= answer.size > 0;
     for (const id of ids) this.#names.set(id, answer.get(id));
     for (const id of this.#names.keys()) if (this.#names.size > NAMES_MAX) this.#names.delete(id);
+    this.#namesakes.clear();
+    for (const [id, name] of this.#names) {
+      if (name === undefined) continue;
+      if (!this.#namesakes.has(name)) this.#namesakes.set(name, []);
+      this.#namesakes.get(name)!.push(id);
+    }
   }
 
   async #askForTitles(): Promise<void> {

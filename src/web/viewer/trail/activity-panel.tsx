@@ -23,12 +23,12 @@ import { hasRange } from '../../explorer/query.ts';
 import { isProgram } from '../names/identifiers.ts';
 import { NamesNote, useNames } from '../names/named.tsx';
 import { isGap } from '../../explorer/results.ts';
-import { ActionName, ActivityLine, Failure, fieldLabel, PartyLink, useActivity } from './activity-row.tsx';
+import { ActionName, ActivityLine, fieldLabel, Outcome, PartyLink, useActivity } from './activity-row.tsx';
 import { type Party } from '../../shared/activity/activity.ts';
 import { formatLocal } from '../../shared/time.ts';
 import { ChangeTable } from './change-views.tsx';
 import { ValueLink } from './pivot.tsx';
-import { localNumber, t } from '../../shared/texts/texts.ts';
+import { localNumber, t, tCode } from '../../shared/texts/texts.ts';
 
 /** Minimum delay between an event's own time and its recording that the panel points out. */
 const LATE_MS = 60_000;
@@ -93,8 +93,9 @@ function EventBadge({ proof, error }: Omit<ReturnType<typeof useProof>, 'event'>
 function Description({ event }: { readonly event: Match }) {
   const { utc } = useExplorer();
   const names = useNames();
+  const activity = useActivity(event);
   const { actor, onBehalfOf, action, targets, failure, isOutcomeUnknown, origin, changes, details } =
-    useActivity(event);
+    activity;
   const { time, eventTime } = event;
   function describe(party: Party) {
     const { value, displayName } = party;
@@ -121,11 +122,8 @@ function Description({ event }: { readonly event: Match }) {
       ),
     ],
     [t('Target'), targets.length > 0 && targets.slice(0, FIELDS_MAX).map(describe)],
-    [
-      t('Outcome'),
-      isOutcomeUnknown ? t('Unknown') : failure && <Failure failure={failure} isOutcomeUnknown={false} />,
-    ],
-    [t('Time'), event.payload && formatLocal(eventTime, 'full', utc)],
+    [t('Outcome'), isOutcomeUnknown ? t('Unknown') : failure && <Outcome activity={activity} />],
+    [t('Time'), event.payload ? formatLocal(eventTime, 'full', utc) : t('Unknown')],
     [t('Recorded'), (!event.payload || time - eventTime > LATE_MS) && formatLocal(time, 'full', utc)],
   ] as const;
   return (
@@ -169,7 +167,9 @@ function Fields({ title, fields }: { readonly title: string; readonly fields: re
         {fields.slice(0, FIELDS_MAX).map((field) => [
           <dt title={revealControls(field.name)}>{fieldLabel(field.name)}</dt>,
           <dd class="event">
-            <ValueLink field={field} />
+            <ValueLink field={field}>
+              {field.name === 'outcome' ? tCode(`outcome:${field.value}`) : undefined}
+            </ValueLink>
           </dd>,
         ])}
       </dl>

@@ -47,11 +47,13 @@ interface PartyProps {
 function PartyName({ party, isWhole = false }: PartyProps) {
   const { name, value, displayName, type = '' } = party;
   const { highlight } = useExplorer();
-  const hosted = useNames()?.nameOf(value);
+  const names = useNames();
+  const hosted = names?.nameOf(value);
   const own = displayName && (
     <Marked name={name.replace(/id$/, 'name')} value={displayName} chars={VALUE_CHARS} />
   );
-  const short = highlight(value, name).length > 0 ? <mark>{shortId(value)}</mark> : shortId(value);
+  const end = names?.shortIdOf(value) ?? shortId(value);
+  const short = highlight(value, name).length > 0 ? <mark>{end}</mark> : end;
   return (
     <>
       {isProgram(party) && <span class="program">{inWords(type)} </span>}
@@ -102,8 +104,17 @@ export function ActionName({
   );
 }
 
-export function Failure({ failure, isOutcomeUnknown }: Pick<Activity, 'failure' | 'isOutcomeUnknown'>) {
+/** The tag of every action that is not known to have succeeded. */
+export function Outcome({ activity }: { readonly activity: Activity }) {
+  const { failure, otherOutcome, isOutcomeUnknown } = activity;
   if (isOutcomeUnknown) return <span class="unknown-outcome">{t('Outcome unknown')}</span>;
+  if (otherOutcome) {
+    return (
+      <span class="other-outcome ellipsis">
+        {t('Outcome')}: <Marked {...otherOutcome} chars={VALUE_CHARS} />
+      </span>
+    );
+  }
   return failure === undefined ? null : (
     <bdi class="failure ellipsis">
       {tCode(`outcome:${failure}`) ?? inWords(failure.slice(0, VALUE_CHARS))}
@@ -116,7 +127,7 @@ function Description({ event }: { readonly event: Match }) {
   return event.payload ? (
     <MessageLine event={event} />
   ) : (
-    <span class="quiet">{t('Details are not available')}</span>
+    <span class="quiet ellipsis">{t('Details are not available')}</span>
   );
 }
 
@@ -125,6 +136,9 @@ export function fieldLabel(name: string): string {
   const label = labelOf(name);
   return label === 'IP address' || label === 'Device' || label === 'Outcome' ? t(label) : label;
 }
+
+/** An event's own time is in its payload. Without that, the time is that of recording. */
+const timeMarkOf = ({ payload }: Match): string => (payload ? '' : `${t('Recorded')} `);
 
 export const ActivityHead = () => (
   <>
@@ -137,11 +151,11 @@ export const ActivityHead = () => (
 
 export function ActivityCells({ event, tabIndex }: CellsProps) {
   const { utc, highlight } = useExplorer();
-  const { actor, onBehalfOf, action, targets, failure, isOutcomeUnknown, origin, changes, details } =
-    useActivity(event);
+  const activity = useActivity(event);
+  const { actor, onBehalfOf, action, targets, otherOutcome, origin, changes, details } = activity;
   const { version, eventTime, payloadStatus } = event;
   const extra = useMemo(() => {
-    const fields = [...details, ...origin].filter(
+    const fields = [...details.filter((field) => field !== otherOutcome), ...origin].filter(
       (field) =>
         highlight(field.value, field.name).length > 0 || (field.value !== 'success' && !isUserAgent(field)),
     );
@@ -151,10 +165,12 @@ export function ActivityCells({ event, tabIndex }: CellsProps) {
   const missing = absence && <span class={`badge ${payloadStatus}`}>{t(absence)}</span>;
   const date = formatLocal(eventTime, 'date', utc);
   const time = formatLocal(eventTime, 'time', utc);
+  const mark = timeMarkOf(event);
   return (
     <>
       <td class="when">
-        <OpenButton version={version} time={`${date} ${time}`} tabIndex={tabIndex}>
+        <OpenButton version={version} time={`${mark}${date} ${time}`} tabIndex={tabIndex}>
+          {mark && <span class="recorded quiet">{mark}</span>}
           <span>{date}</span> <span class="quiet">{time}</span>
         </OpenButton>
       </td>
@@ -165,7 +181,7 @@ export function ActivityCells({ event, tabIndex }: CellsProps) {
       <td class="what" colSpan={action ? 1 : 2}>
         <div>
           {action ? <ActionName action={action} /> : <Description event={event} />}
-          <Failure failure={failure} isOutcomeUnknown={isOutcomeUnknown} />
+          <Outcome activity={activity} />
           {actor && !action && missing}
         </div>
       </td>
@@ -210,12 +226,13 @@ export function ActivityCells({ event, tabIndex }: CellsProps) {
 export function ActivityLine({ event }: { readonly event: Match }) {
   const { utc } = useExplorer();
   const absence = MISSING[event.payloadStatus];
-  const { actor, onBehalfOf, action, targets, failure, isOutcomeUnknown } = useActivity(event);
+  const activity = useActivity(event);
+  const { actor, onBehalfOf, action, targets } = activity;
   return (
     <>
       <small class="quiet">
-        {formatLocal(event.eventTime, 'full', utc)}{' '}
-        <Failure failure={failure} isOutcomeUnknown={isOutcomeUnknown} />
+        {timeMarkOf(event)}
+        {formatLocal(event.eventTime, 'full', utc)} <Outcome activity={activity} />
       </small>
       <span class="activity-line">
         <span>{actor ? <PartyName party={actor} /> : absence && t(absence)}</span>

@@ -210,7 +210,12 @@ function ChoiceList({ subject, inRows, chosen, onChoose }: ChoiceListProps) {
           key={`${one.name}=${one.value}`}
           title={one.title}
           note={
-            subject === 'person' && one.title !== one.value ? shortId(one.value) : revealControls(one.value)
+            subject === 'person' && one.title !== one.value
+              ? shortId(
+                  one.value,
+                  choices.flatMap(({ title, value }) => (title === one.title ? value : [])),
+                )
+              : revealControls(one.value)
           }
           isChosen={one.value === chosen?.value}
           onClick={() => onChoose(one)}

@@ -5,7 +5,7 @@ import { Distrust, NoMatch, NotLoaded, type NoRowsProps } from '../../explorer/r
 import { t } from '../../shared/texts/texts.ts';
 
 export function NoRows({ reason, ...exploration }: NoRowsProps) {
-  const { log, state, isFirstVisit, hasVerifiedHead } = exploration;
+  const { log, state, isFirstVisit, hasVerifiedHead, unfinished, summary } = exploration;
   if (reason === 'failed') {
     return (
       <Distrust advice={t('Report this to your provider and to your auditor.')}>
@@ -20,8 +20,13 @@ export function NoRows({ reason, ...exploration }: NoRowsProps) {
       </NotLoaded>
     );
   }
+  // The node's word that nothing matches is no reason to give up a search.
+  const advice =
+    unfinished && summary.status !== 'verified'
+      ? t('This result has not been checked against all events yet.')
+      : t('Try other words, or fewer filters.');
   return (
-    <NoMatch {...exploration} advice={t('Try other words, or fewer filters.')}>
+    <NoMatch {...exploration} advice={advice}>
       {state.query.text !== '' && (
         <button type="button" onClick={() => state.search(UNFILTERED)}>
           {t('Show all events')}

@@ -62,6 +62,12 @@ it('names the listed actors and no target, and says that the outcome is unknown'
   });
 });
 
+it('does not pass the time of recording off as the time of the event', async () => {
+  const { line } = await exportWith([]);
+  expect(line).toMatch(/^"[^"]+ \(recorded\)",/);
+  expect(line).toMatch(/"Unknown","",,"\d{4}-/);
+});
+
 it('says that it lacks names if the host does not list its actors in time', async () => {
   const line = expect.stringContaining(',,,,,"deleted a buyer"') as string;
   expect(await exportWith([])).toEqual({ line, lacksNames: false });

@@ -37,10 +37,10 @@ export async function trailCsv(
   );
   const nameOf = ({ value, displayName }: Party) => hosted?.names.get(value) ?? displayName ?? value;
   const lines = rows.map((row) => {
-    const { eventTime, actor, onBehalfOf, targets, logged } = row;
+    const { eventTime, hasOwnTime, actor, onBehalfOf, targets, logged } = row;
     const action = names?.actionOf(row) ?? row.action;
     const named = formatCsvRow([
-      formatTimestamp(eventTime, utc),
+      formatTimestamp(eventTime, utc) + (hasOwnTime ? '' : ' (recorded)'),
       actor && nameOf(actor),
       actor?.value,
       onBehalfOf && nameOf(onBehalfOf),
