@@ -66,7 +66,6 @@ describeInBrowser((browserPath) => {
     [1440, 'de'],
   ])('keeps outcomes, states, targets and changes at %i px in %s', async (width, language) => {
     const frame = await open(width, `language: '${language}'`);
-    await page.screenshot({ path: `/tmp/w/viewfix-${width}${language}.png` }); // SHOT
     expect(await frame.evaluate(CUT_PARTS)).toEqual([]);
     expect(await frame.locator('.other-outcome').allInnerTexts()).toEqual([
       expect.stringMatching(/: (?:denied|Verweigert)$/),
@@ -87,7 +86,6 @@ describeInBrowser((browserPath) => {
     const frame = await open(1000, `language: 'de'`);
     await frame.locator('.open').first().click();
     const { height } = (await frame.locator('.changes').getByRole('button', { name: RANGE }).boundingBox())!;
-    await page.screenshot({ path: `/tmp/w/viewfix-open.png` }); // SHOT
     expect([height < 30, await frame.locator('.detail').innerText()]).toEqual([
       true,
       expect.stringContaining('Erfolgreich'),

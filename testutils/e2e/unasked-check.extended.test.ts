@@ -85,10 +85,17 @@ describeInBrowser((browserPath) => {
 
   it('advises other words only once the check has found no match', async () => {
     const frame = await open();
-    await page.route('**/proofs/label', (route) => route.fulfill({ status: 503 }));
+    let bytes = 0;
+    let isDown = true;
+    await page.route('**/proofs/label', async (route) => {
+      if (isDown && bytes > 3_000_000) return route.fulfill({ status: 503 });
+      const body = await (await route.fetch()).text();
+      bytes += body.length;
+      return route.fulfill({ body, contentType: 'application/json' });
+    });
     await search(frame, 'dirigible');
     expect(await frame.locator('.nothing p').innerText()).toMatch(/^This result has not been checked/);
-    await page.unrouteAll();
+    isDown = false;
     await frame.getByText('Try other words').waitFor();
     await waitForVerdict(frame, 'verified', /dirigible/);
   });
