@@ -6,13 +6,13 @@ import { describeInBrowser, findA11yViolations } from './pages.ts';
 import { startHostedTrail, type HostedTrail } from './trail-host.ts';
 
 const ACTION = 'organization.sso_connection.certificate_rotation.requested';
-const RANGE = '172.16.0.0/12';
+const RANGE = '192.168.100.0/24';
 const HOST = `actors: () => ${JSON.stringify([ASSISTANT.id, USERS.maximiliane.id])},
   actions: { '${ACTION}': 'asked to rotate the certificate of a connection' }`;
 
 /** Lists the parts that are outside their row, and the parts that must be whole but are not. */
 const CUT_PARTS = `[...document.querySelectorAll('tr[data-version]')].flatMap((row) => {
-  const whole = '.failure, .unknown-outcome, .other-outcome, .badge, .further, .open';
+  const whole = '.failure, .unknown-outcome, .other-outcome, .badge, .further, .open > span';
   return [...row.querySelectorAll(whole + ', .party, .on-behalf, .extra > p:first-child')].filter((part) => {
     const box = part.getBoundingClientRect();
     const edges = [row, part.closest('td')].map((one) => one.getBoundingClientRect());
@@ -38,7 +38,7 @@ describeInBrowser((browserPath) => {
     await trail.client.record({ ...crowded, targets: [{ id: 'buyer_1' }] });
     await (await trail.client.previewErasure('buyer_1')).run({ reason: 'request 17' });
     for (const outcome of [false, { result: 'denied' }, 'failure'])
-      await trail.client.record({ ...crowded, outcome: outcome as string });
+      await trail.client.add(JSON.stringify({ ...crowded, outcome }));
     await trail.client.record({ ...crowded, onBehalfOf: undefined, outcome: 'success' });
     browser = await startBrowser(browserPath);
   });
