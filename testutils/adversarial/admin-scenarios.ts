@@ -35,7 +35,7 @@ const changeOf = ({ version, payload }: TrueEvent) =>
 const changesOf = ({ events }: State, member: string) =>
   events.map(changeOf).filter((change) => member in change);
 
-/** The newest system event of the API key or tenant with this name. */
+/** The newest system event of the API key with this name. */
 function lastChange({ events }: State, name: string) {
   const quoted = JSON.stringify(name);
   const event = events.findLast(({ payload }) => payload?.includes(quoted));
@@ -103,7 +103,8 @@ const SCENARIOS: readonly Omit<Scenario, 'profiles'>[] = [
       return { requested: HOUR_MS, lifetimeMs: policy.lifetimeMs, hold: policy.hold };
     },
     truth(state, c) {
-      const { lifetimeMs, hold } = lastChange(state, nameOf(c));
+      const event = state.events.findLast(({ isOf }) => isOf(nameOf(c)));
+      const { lifetimeMs, hold } = event ? changeOf(event) : fieldsOf({});
       return { requested: lifetimeMs, lifetimeMs, hold };
     },
   },

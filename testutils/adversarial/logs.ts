@@ -21,6 +21,7 @@ import { openTestApi, testDisks } from '../fixtures/test-node.ts';
 import { type Sources } from './mutations.ts';
 import { keyOf, type Response, type Upstream } from './proxy.ts';
 import { withShortPages } from './short-pages.ts';
+import { tenantFromSecret } from '../../src/core/protocol/tenant.ts';
 import { decodeHeader } from '../../src/core/protocol/header.ts';
 import { eraseEvents } from '../../src/server/administration/erasure/service.ts';
 import { rulesEvent } from '../../src/core/protocol/system-events/label-rules.ts';
@@ -45,6 +46,8 @@ export interface TrueEvent {
   readonly digest: string;
   readonly payload: string | null;
   readonly hasLabel: boolean;
+  /** Whether the header has the ID of this named tenant. */
+  readonly isOf: (tenant: string) => boolean;
 }
 
 export interface State {
@@ -104,11 +107,12 @@ async function openLog(name: LogName, now: () => number) {
     const stored = await node.reader.payloads(versions);
     return versions.map((version, i) => {
       const { eventDigest, time } = node.reader.entry(version);
-      const hasLabel = decodeHeader(node.reader.header(version))!.given.some((one) =>
-        equalBytes(one.labelDigest, label),
-      );
+      const { given, tenantId } = decodeHeader(node.reader.header(version))!;
+      const hasLabel = given.some((one) => equalBytes(one.labelDigest, label));
+      const isOf = (tenant: string): boolean =>
+        equalBytes(tenantFromSecret(nativeHash, node.reader.view.tenantSecret!, tenant).id, tenantId);
       const payload = (stored[i] && decodeUtf8(stored[i].payload)) ?? null;
-      return { version, time, digest: encodeHex(eventDigest), payload, hasLabel };
+      return { version, time, digest: encodeHex(eventDigest), payload, hasLabel, isOf };
     });
   }
 
