@@ -58,6 +58,10 @@ func (r replacement) mask(value any, isSecret bool) any {
 		}
 		return items
 	case map[string]any:
+		// Node encodes bytes as such an object.
+		if _, hasList := value["data"].([]any); isSecret && hasList && value["type"] == "Buffer" {
+			return r.text
+		}
 		fields := make(map[string]any, len(value))
 		for name, field := range value {
 			folded := foldName(name)

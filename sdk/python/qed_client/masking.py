@@ -46,6 +46,9 @@ def _mask(value: object, is_secret: bool, text: str, number: str | int) -> objec
             return number
         case list():
             return [_mask(item, is_secret, text, number) for item in value]
+        # Node encodes bytes as such an object.
+        case {"type": "Buffer", "data": list()} if is_secret:
+            return text
         case dict():
             return {
                 name: _mask(field, _holds_secret(name, is_secret), text, number)

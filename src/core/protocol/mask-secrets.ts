@@ -55,8 +55,12 @@ const encode = (fields: Fields): Uint8Array => encodeUtf8(canonicalJson(toJsonVa
 function mask(value: unknown, isSecret: boolean, replace: Replace): unknown {
   if (typeof value === 'string' || typeof value === 'number') return isSecret ? replace(value) : value;
   if (Array.isArray(value)) return value.map((item) => mask(item, isSecret, replace));
-  return isPlainObject(value) ? maskFields(value, isSecret, replace) : value;
+  if (!isPlainObject(value)) return value;
+  return isSecret && isBuffer(value) ? replace('') : maskFields(value, isSecret, replace);
 }
+
+/** True for the JSON of Node's bytes, such as a binary column. Other languages encode a string. */
+const isBuffer = ({ type, data }: Fields): boolean => type === 'Buffer' && Array.isArray(data);
 
 function maskFields(fields: Fields, isSecret: boolean, replace: Replace): Fields {
   const holdsSecret = (name: string) => SECRETS.has(name) || (isSecret && SIDE_NAMES.includes(name));

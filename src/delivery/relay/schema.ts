@@ -89,7 +89,10 @@ $$;
 -- each of the two types.
 CREATE OR REPLACE FUNCTION qed.mask(node jsonb, is_secret boolean, masks jsonb) RETURNS jsonb LANGUAGE plpgsql AS $$
 BEGIN
-  IF jsonb_typeof(node) = 'object' THEN
+  -- Node encodes bytes as such an object.
+  IF is_secret AND node -> 'type' = '"Buffer"' AND jsonb_typeof(node -> 'data') = 'array' THEN
+    RETURN masks -> 'string';
+  ELSIF jsonb_typeof(node) = 'object' THEN
     RETURN (SELECT coalesce(jsonb_object_agg(key, qed.mask(value,
       qed.fold_name(key) = ANY ('{${SECRETS.join(',')}}')
         OR is_secret AND qed.fold_name(key) = ANY ('{${SIDE_NAMES.join(',')}}'), masks)), '{}')

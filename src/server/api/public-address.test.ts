@@ -48,6 +48,8 @@ it('accepts the secret of a service that has no other credential', async () => {
   const status = async (key: string) =>
     (await app.inject({ url: '/state', headers: { ...CUSTOMER, 'api-key': key } })).statusCode;
   expect([await status('secret'), await status('bogus')]).toEqual([200, 401]);
+  for (const headers of [CUSTOMER, { ...CUSTOMER, 'api-key': 'bogus' }])
+    expect((await app.inject({ url: '/state', headers })).json()).toMatchObject({ hint: 'Pass the secret.' });
   await app.close();
 });
 

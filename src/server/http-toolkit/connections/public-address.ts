@@ -36,9 +36,12 @@ export function isFromPublicAddress({ headers }: Pick<FastifyRequest, 'headers'>
 export function checkPublicAccess(access: Access, request: FastifyRequest, permission: Permission): void {
   const { credential, url } = request;
   if (!isFromPublicAddress(request) || permission === 'anyone' || isConfined(credential)) return;
+  // A service with a secret of its own, such as the feed, has no other kind of credential.
+  if (access.keyHint !== undefined) {
+    if (hasValidKey(credential)) return;
+    throw new QedError('unauthorized', 'missing or invalid API key', { hint: access.keyHint });
+  }
   if (hasValidKey(credential)) {
-    // A service with a secret of its own, such as the feed, has no other kind of credential.
-    if (access.keyHint !== undefined) return;
     throw new QedError(
       'forbidden',
       "the public address accepts only an application's key, a bound key or a viewer token",
