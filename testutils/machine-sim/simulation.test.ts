@@ -33,6 +33,10 @@ test.each<[limit: string, steps: Step[]]>([
 test.each<[name: string, steps: Step[]]>([
   ['an empty disk meets the objects of an upload to a wiped bucket', ['wipe-bucket', 'append', 'wipe-disk']],
   ['a copy uploads to a wiped bucket', ['clone', 'wait', 'wipe-bucket']],
+  [
+    'a node that has met another writer finds the archive damaged',
+    ['clone', 'append', 'wipe-bucket', 'refuse'],
+  ],
 ])('has a way out if %s', async (_, steps) => {
   expect((await simulateChoices(steps)).violation).toBeUndefined();
 });

@@ -38,7 +38,9 @@ export function obstacleOf(situation: Situation): Obstacle | undefined {
     case 'moved':
       return found.kind;
     case 'damaged':
-      return disk.kind === 'empty' ? 'empty-disk' : 'damaged';
+      if (disk.kind === 'empty') return 'empty-disk';
+      // A node that has met another writer cannot skip its check, and so must not advise that.
+      return situation.standing === undefined ? 'damaged' : 'damaged-by-other';
     case 'nothing':
       if (disk.kind !== 'log') return 'no-log';
       return (disk.writes?.location ?? location) === location ? 'empty-location' : 'other-location';
@@ -139,6 +141,11 @@ const OBSTACLES = {
     code: 'archive-in-use',
     message: 'another machine has taken the archive, which lacks the last events of this disk',
     remedy: (recover) => `Stop the other machine before it accepts events. Then ${recover}`,
+  },
+  'damaged-by-other': {
+    code: 'archive-in-use',
+    message: 'another machine has taken the archive, which is now damaged',
+    remedy: (recover) => `Stop the machine that is a copy. If that is not this one, ${recover}`,
   },
   forked: {
     code: 'two-histories',
