@@ -18,6 +18,7 @@ const commands = (...names: string[]): string[] => names.map((name) => `qed ${na
 const MANAGEMENT = [
   'status',
   'archive repair',
+  'archive skip-check',
   'member policy',
   'member remove',
   'member transfer-leadership',
