@@ -36,7 +36,7 @@ describe('the Go and Python SDKs', () => {
   const { start, killAll } = qedProcesses();
   let folder: string;
   let vkey: string;
-  let endpoint: string;
+  const endpoints = new Map<Sdk, string>();
   const opened: TestApi[] = [];
   /** The suites run concurrently, because they are I/O-bound. */
   const tests = new Map<Sdk, Promise<string>>();
@@ -46,19 +46,13 @@ describe('the Go and Python SDKs', () => {
     folder = mkdtempSync(join(tmpdir(), 'qed-test-'));
     createKeyFiles(join(folder, 'log_key.pem'), { name: 'example.org/sdks', type: LOG_KEY });
     // Two logs with one key form a split view, which the clients must detect.
-    const [log, fork] = await Promise.all([startNode('log'), startNode('fork')]);
-    await add(log.url, 'one');
+    const fork = await startNode('fork');
     await add(fork.url, 'another');
     await add(fork.url, 'and one more');
-    ({ vkey, url: endpoint } = log);
-    const info = (await (await fetch(`${endpoint}/info`)).json()) as { nodeVkey: string };
-    const policy = join(folder, 'policy');
-    writeFileSync(policy, `log ${vkey}\nwitness node ${info.nodeVkey}\nquorum node\n`);
+    ({ vkey } = fork);
     const environment = {
-      QED_ENDPOINTS: endpoint,
       QED_TRUST: vkey,
       QED_FORK: fork.url,
-      QED_POLICY: policy,
       QED_SAVE: folder,
       QED_TENANTS: await tenantsLog(),
       QED_RECOVERED: await recoveredLog(openLog),
@@ -71,7 +65,7 @@ describe('the Go and Python SDKs', () => {
     };
     for (const sdk of sdks) {
       if (sdk.missing !== undefined) continue;
-      const done = sdk.test(environment);
+      const done = sdk.test({ ...environment, ...(await ownLog(sdk)) });
       done.catch(() => undefined);
       tests.set(sdk, done);
     }
@@ -103,7 +97,7 @@ describe('the Go and Python SDKs', () => {
           (await verifyFile(saved(what), request, trust)).content;
         expect(await contentOf('head')).toMatchObject({ kind: 'snapshot' });
         expect(await contentOf('membership')).toMatchObject({ exists: true });
-        const policy = readFileSync(join(folder, 'policy'), 'utf8');
+        const policy = readFileSync(join(folder, `${name}-policy`), 'utf8');
         for (const kind of ['membership', 'incremental', 'receipt', 'label']) {
           expect(await contentOf(kind)).toMatchObject({ kind });
           expect(await contentOf(`policy-${kind}`, policy)).toMatchObject({ kind });
@@ -122,12 +116,26 @@ describe('the Go and Python SDKs', () => {
         name === 'go' ? /^```go\n(package main\n.*?)^```$/gms : /^```python\n(.*?)^```$/gms,
       );
       const programs = Array.from(blocks, ([, program]) =>
-        program!.replaceAll('http://127.0.0.1:8800', endpoint).replaceAll('qed.local/…', vkey),
+        program!.replaceAll('http://127.0.0.1:8800', endpoints.get(sdk)!).replaceAll('qed.local/…', vkey),
       );
       expect(programs.length).toBeGreaterThan(0);
       for (const program of programs)
         expect(await runProgram(sdk, program)).toMatch(/^logged as version \d+\n/);
     });
+  }
+
+  /**
+   * A log that only this SDK appends to. After another suite's append, the next cosigned checkpoint
+   * could be larger than a saved proof's snapshot, and could not prove its age.
+   */
+  async function ownLog(sdk: Sdk): Promise<{ QED_ENDPOINTS: string; QED_POLICY: string }> {
+    const { url } = await startNode(`${sdk.name}-log`);
+    await add(url, 'one');
+    endpoints.set(sdk, url);
+    const info = (await (await fetch(`${url}/info`)).json()) as { nodeVkey: string };
+    const policy = join(folder, `${sdk.name}-policy`);
+    writeFileSync(policy, `log ${vkey}\nwitness node ${info.nodeVkey}\nquorum node\n`);
+    return { QED_ENDPOINTS: url, QED_POLICY: policy };
   }
 
   /** Named tenants require an API key. Also saves queries for the SDKs to verify and replay. */
