@@ -29,11 +29,16 @@ export interface Attack {
   readonly connections?: number;
   /** For a route that a tenant's key may not use. */
   readonly isUnbound?: boolean;
+  /** For a route that needs the scope `application`. */
+  readonly isApplication?: boolean;
   /** The status of a request that is meant to be refused. Otherwise it must succeed. */
   readonly refusal?: number;
 }
 
 type Options = Omit<Attack, 'route' | 'name' | 'request'>;
+
+/** The log's default, which is the shortest plan that an application may set. */
+export const DEFAULT_LIFETIME_MS = 30 * 86_400_000;
 
 let serial = 0;
 export const times = <Item>(length: number, item: (at: number) => Item): Item[] =>
@@ -314,4 +319,11 @@ export const ATTACKS: readonly Attack[] = [
   same('POST /erasures', 'scattered', (version) => ({
     body: { ranges: scattered(version).map((first) => [first, first + 8]), reason: 'test' },
   })),
+  // Each downgrade searches the tenant's events under its earlier plans.
+  fresh(
+    'POST /retention',
+    'upgrades and downgrades',
+    () => ({ body: { tenant: 'flooding', lifetimeMs: (2 + (serial++ % 64)) * DEFAULT_LIFETIME_MS } }),
+    { isApplication: true },
+  ),
 ];

@@ -26,7 +26,15 @@ import { BUSY_ATTACKS, checkBusyConnections } from './busy-connections.ts';
 import { checkConnections, SETUPS } from './connections.ts';
 import { unknownRoutes } from './coverage.ts';
 import { PREPARED, type Scenario } from './prepared.ts';
-import { ATTACKS, encodeBody, preparations, wideLines, type Attack, type HttpRequest } from './requests.ts';
+import {
+  ATTACKS,
+  DEFAULT_LIFETIME_MS,
+  encodeBody,
+  preparations,
+  wideLines,
+  type Attack,
+  type HttpRequest,
+} from './requests.ts';
 
 const { values } = parseArgs({
   options: {
@@ -44,6 +52,7 @@ const WIDE_LINES = 'POST /events/bulk: lines with thousands of fields';
 interface Keys {
   readonly flooding: string;
   readonly other: string;
+  readonly application: string;
 }
 
 const titleOf = ({ route, name }: Attack): string => `${route}: ${name}`;
@@ -87,12 +96,16 @@ async function post(leader: Qed, key: string, request: HttpRequest): Promise<str
 }
 
 async function prepare(leader: Qed): Promise<Keys> {
-  async function createKey(tenant: string): Promise<string> {
-    const body = { name: tenant, tenant, scopes: ['append', 'read', 'erase'] };
-    return (JSON.parse(await post(leader, API_KEY, { path: '/keys', body })) as { key: string }).key;
-  }
+  const createKey = async (body: object): Promise<string> =>
+    (JSON.parse(await post(leader, API_KEY, { path: '/keys', body })) as { key: string }).key;
+  const keyOf = (tenant: string) => createKey({ name: tenant, tenant, scopes: ['append', 'read', 'erase'] });
   await post(leader, API_KEY, { path: '/rules', body: { rules: PRESETS.audit } });
-  const keys = { flooding: await createKey('flooding'), other: await createKey('other') };
+  await post(leader, API_KEY, { path: '/retention', body: { lifetimeMs: DEFAULT_LIFETIME_MS } });
+  const keys = {
+    flooding: await keyOf('flooding'),
+    other: await keyOf('other'),
+    application: await createKey({ name: 'application', scopes: ['application'] }),
+  };
   for (const request of preparations()) await post(leader, keys.flooding, request);
   return keys;
 }
@@ -140,7 +153,7 @@ async function flood(leader: Qed, key: string, attack: Attack, version: number, 
       const request = { path: attack.route.split(' ')[1]!, ...attack.request(version) };
       const { ok, status, text } = await send(leader, key, request);
       if ((attack.refusal ? status === attack.refusal : ok) || text.includes('"search-timeout"')) served += 1;
-      else if (status === 503) await pause(200);
+      else if (status === 503 || status === 429 || text.includes('changed concurrently')) await pause(200);
       else problems.add(`status ${status}: ${text.slice(0, 200)}`);
     } while (performance.now() < end);
   }
@@ -176,7 +189,8 @@ async function runAttack(nodes: readonly Qed[], keys: Keys, attack: Attack) {
   for (const key of [keys.other, keys.flooding]) await appendWith(key)();
   // Building a large body must not count as a wait.
   attack.request(version);
-  const flooding = flood(leader, attack.isUnbound ? API_KEY : keys.flooding, attack, version, problems);
+  const floodingKey = attack.isApplication ? keys.application : attack.isUnbound ? API_KEY : keys.flooding;
+  const flooding = flood(leader, floodingKey, attack, version, problems);
   const [served, other, own] = await Promise.all([
     flooding,
     longestWait(flooding, appendWith(keys.other)),
