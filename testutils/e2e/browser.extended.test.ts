@@ -109,7 +109,8 @@ describe('the client library, bundled for a browser', () => {
 
   it('contains no Node or server code', () => {
     expect(made.imports).toEqual([{ path: './ml-dsa.js', kind: 'dynamic-import', external: true }]);
-    expect(made.code).not.toMatch(/["']node:|\bBuffer\b|\bprocess\./);
+    // Masking compares with the string "Buffer", which needs no Node.
+    expect(made.code).not.toMatch(/["']node:|(?<!")\bBuffer\b|\bprocess\./);
     const server = /-node\.ts$|^src\/server\//;
     expect(made.inputs.filter((path) => server.test(path))).toEqual([]);
     expect(gzipSync(made.code).length).toBeLessThan(141 * 1024);

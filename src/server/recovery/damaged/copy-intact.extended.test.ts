@@ -144,7 +144,9 @@ it('loses nothing with the database, not even system events or those that only t
     cpSync(flushed, at(cluster, 'segments'), { recursive: true });
 
     const report = await recoverIn(cluster, 'a', { head });
-    expect(report).toMatchObject({ cut: SIZE + 3, warnings: [] });
+    // The copy has no trusted time, and this recovery has no bucket to ask.
+    const warnings = [expect.stringMatching(/^no bucket has confirmed the time/)];
+    expect(report).toMatchObject({ cut: SIZE + 3, warnings });
     expect(report.notes!.join()).toMatch(
       /and 2 from its WAL.*The first 128 entries match a checkpoint of --head/,
     );
