@@ -24,7 +24,7 @@ describe.each(SHELLS)('%s', (shell) => {
 
   (isMissing ? it.skip : it).each([
     ['qed ar', 'archive'],
-    ['qed archive ', 'copy serve restore repair'],
+    ['qed archive ', 'copy serve restore repair skip-check'],
     ['qed key c', 'create confirm'],
     ['qed archive copy --tru', '--trust'],
     ['qed status --m', '--mgmt-endpoint'],

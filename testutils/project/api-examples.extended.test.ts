@@ -14,9 +14,9 @@ const PRELUDE = `
   import { createGateway, openLog } from ${built('index.js')};
   import { createClient, createGatewayClient, describeNotChecked, verifyFile } from ${built('client/index.js')};
   import type { Client, ClientVerdict } from ${built('client/index.js')};
-  import { mountViewer, type ViewerOptions } from ${built('client/viewer/mount.js')};
+  import { mountViewer, type MountedViewer, type ViewerOptions } from ${built('client/viewer/mount.js')};
   declare const log: Client, verdict: ClientVerdict, result: { verdict: ClientVerdict };
-  declare const apiKey: string, url: string, vkey: string, element: HTMLElement;`;
+  declare const apiKey: string, url: string, vkey: string, element: HTMLElement, viewer: MountedViewer;`;
 
 /** An example ends with its comment. */
 function examplesIn(source: string): string[] {
