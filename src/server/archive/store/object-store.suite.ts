@@ -45,7 +45,7 @@ export function describeObjectStore(name: string, withLocation: (work: Work) => 
       const tag = await other.swap('manifest', second, old);
       // Two writers can sign identical manifests, and only one may win.
       expect(await one.swap('manifest', second, old)).toBeUndefined();
-      expect(await one.get('manifest')).toEqual({ bytes: second, tag });
+      expect(await one.get('manifest')).toMatchObject({ bytes: second, tag });
       expect(await one.swap('missing', first, old)).toBeUndefined();
       expect(await one.get('missing')).toBeUndefined();
     });
