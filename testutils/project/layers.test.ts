@@ -33,7 +33,7 @@ const valid = {
   'testutils/demo.ts': from('./fake.ts'),
   'testutils/fake.ts': from('../src/server/api/serve.ts'),
   'testutils/notifierstore.ts': '',
-  [HASH]: 'new ArrayBuffer(8);',
+  [HASH]: "new ArrayBuffer(8); type === 'Buffer';",
   [LEVEL]: from('node:buffer'),
 };
 

@@ -60,7 +60,7 @@ const NONDETERMINISM =
 
 /** These files, pure code, and their transitive imports must load in a browser. */
 const BROWSER = /^src\/(client\/(?!.*-node\.ts$)|web\/[^/]+\/main\.tsx$)/;
-const NODE_GLOBAL = /\b(Buffer\b|setImmediate\b|process\.|__dirname\b)/;
+const NODE_GLOBAL = /\b((?<!')Buffer\b|setImmediate\b|process\.|__dirname\b)/;
 const BROWSER_PACKAGE = /^(?:@noble|preact|zod)(?:\/|$)/;
 
 const OPEN_HEAD = 'src/core/verify/head.ts';
