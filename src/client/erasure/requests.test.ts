@@ -18,6 +18,7 @@ it.each([
   // Neither value is false, so the archive would not be reported as behind.
   { archived: undefined },
   { archived: 'false' },
+  { oldData: [7] },
   { locked: { objects: '1', until: null } },
   { locked: { objects: 1, until: Number.MAX_SAFE_INTEGER } },
 ])('rejects a response with %o', async (members) => {

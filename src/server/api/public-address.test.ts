@@ -53,6 +53,17 @@ it('accepts the secret of a service that has no other credential', async () => {
   await app.close();
 });
 
+it('requires the secret of such a service for a read that is open on its private address', async () => {
+  const access = () => ({ keys: [singleKey('secret')], keyHint: 'Pass the secret.', readsNeedKey: false });
+  await open();
+  const app = await createApp({ access, logger: silent });
+  app.get('/state', { config: { scope: 'read' } }, () => ({}));
+  const status = async (headers: Record<string, string>) =>
+    (await app.inject({ url: '/state', headers })).statusCode;
+  expect([await status({}), await status(STRANGER)]).toEqual([200, 401]);
+  await app.close();
+});
+
 it('lets anyone compare a file with the log, and describes the log but not the node', async () => {
   await open();
   for (const url of ['/snapshots/0', '/snapshots/latest?stale=true'])

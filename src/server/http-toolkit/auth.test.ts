@@ -172,6 +172,7 @@ describe('API key file', () => {
     `name append ${digest} more`,
     `name write ${digest}`,
     `name append, ${digest}`,
+    `name application,admin ${digest}`,
     `name append ${digest.toUpperCase().replace(/\d/g, 'A')}`,
     `name append ${digest.slice(1)}`,
     `a read ${digest}\na append ${digest}`,
