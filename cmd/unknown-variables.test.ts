@@ -34,6 +34,7 @@ it('warns of a misspelt variable, without its value, and loads no other command'
 it.each([
   ['QED_ARCHIV', 'ignored. Did you mean QED_ARCHIVE?'],
   ['QED_KEY_PASSPRASE', 'ignored. Did you mean QED_KEY_PASSPHRASE?'],
+  ['QED_API_KEY_FIEL', 'ignored. Did you mean QED_API_KEYS_FILE?'],
   ['QED_NOTHING_LIKE_IT', 'ignored.'],
 ])('names the nearest variable, if there is one: %s', (name, end) => {
   expect(describeUnknownVariables({ [name]: 'x' })).toEqual([`${name} is not a setting, and is ${end}`]);
@@ -63,7 +64,8 @@ it('accepts the variables of the deployment files, examples, SDKs and documentat
   // The tests of commands have wrong names on purpose.
   const sources = [...readSources()].filter(([path]) => !/^cmd\/.*test\.ts$/.test(path));
   const texts = [...files.map((path) => readFileSync(path, 'utf8')), ...sources.map(([, text]) => text)];
-  const names = texts.flatMap((text) => text.match(/\bQED_[A-Z]\w*/g) ?? []);
+  // What ends in an underscore is the start of a template.
+  const names = texts.flatMap((text) => text.match(/\bQED_[A-Z]\w*\b(?<!_)/g) ?? []);
   expect(names).toContain('QED_SEED');
   expect(describeUnknownVariables(Object.fromEntries(names.map((name) => [name, 'x'])))).toEqual([]);
 });

@@ -36,12 +36,9 @@ const SETTINGS = [
 
 /** The variables of the deployment files, the examples and the tests, which may also run qed. */
 const OTHER_USES = words(`
-  application auditor-key bound coalescing drops-payloads events fork gateway no-tenants policy
-  recovered search seed seed-factor tenants test-image vectors
+  api-key-acme api-key-globex application auditor-key bound coalescing drops-payloads events fork
+  gateway no-tenants policy recovered search seed seed-factor tenants test-image vectors
 `);
-
-/** The example application has a variable for each tenant's API key. */
-const TENANT_API_KEY = /^api-key-(?!file$)/;
 
 /** Returns a warning for each unknown variable. None has a value, which may be a secret. */
 export function describeUnknownVariables(env: NodeJS.ProcessEnv): string[] {
@@ -59,9 +56,7 @@ export function describeUnknownVariables(env: NodeJS.ProcessEnv): string[] {
 
 function isKnown(name: string): boolean {
   // The parser refuses a negated switch. Suggesting the switch would reverse what was meant.
-  return (
-    SETTINGS.includes(name.replace(/^no-/, '')) || OTHER_USES.includes(name) || TENANT_API_KEY.test(name)
-  );
+  return SETTINGS.includes(name.replace(/^no-/, '')) || OTHER_USES.includes(name);
 }
 
 /** Kubernetes sets these in each pod, for every service with a name such as qed or qed-store. */
