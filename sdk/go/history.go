@@ -45,6 +45,27 @@ func areIncluded(entries []versionedHash, size int64, proof []Digest, root Diges
 	if size < 1 {
 		return false
 	}
+	value, ok := foldProof(entries, size, proof, func(_, _, _ int64, _, _ Digest) {})
+	return ok && value == root
+}
+
+// narrowProof turns a proof that areIncluded has verified into the proof of one of its entries.
+func narrowProof(entries []versionedHash, size int64, proof []Digest, version int64) []Digest {
+	narrow := []Digest{}
+	foldProof(entries, size, proof, func(first, middle, end int64, left, right Digest) {
+		if first <= version && version < middle {
+			narrow = append(narrow, right)
+		} else if middle <= version && version < end {
+			// The left sibling precedes the hashes that the right subtree has added.
+			narrow = append([]Digest{left}, narrow...)
+		}
+	})
+	return narrow
+}
+
+// foldProof returns the root that a multi-entry proof leads to, and whether the proof has the right
+// length. It calls visit for each node above an entry, children first, with the children's hashes.
+func foldProof(entries []versionedHash, size int64, proof []Digest, visit func(first, middle, end int64, left, right Digest)) (Digest, bool) {
 	ok := true
 	var valueOf func(first, n int64) Digest
 	valueOf = func(first, n int64) (value Digest) {
@@ -62,39 +83,12 @@ func areIncluded(entries []versionedHash, size int64, proof []Digest, root Diges
 		}
 		half := powerBelow(n)
 		left := valueOf(first, half)
-		return historyNode(left, valueOf(first+half, n-half))
-	}
-	value := valueOf(0, size)
-	return ok && len(proof) == 0 && value == root
-}
-
-// narrowProof turns a proof that areIncluded has verified into the proof of one of its entries.
-func narrowProof(entries []versionedHash, size int64, proof []Digest, version int64) []Digest {
-	narrow := []Digest{}
-	var valueOf func(first, n int64) Digest
-	valueOf = func(first, n int64) (value Digest) {
-		if len(entries) == 0 || entries[0].version >= first+n {
-			value, proof = proof[0], proof[1:]
-			return value
-		}
-		if n == 1 {
-			value, entries = entries[0].hash, entries[1:]
-			return value
-		}
-		half := powerBelow(n)
-		left := valueOf(first, half)
-		if first+half <= version && version < first+n {
-			// The left sibling precedes the hashes that the right subtree adds.
-			narrow = append(narrow, left)
-		}
 		right := valueOf(first+half, n-half)
-		if first <= version && version < first+half {
-			narrow = append(narrow, right)
-		}
+		visit(first, first+half, first+n, left, right)
 		return historyNode(left, right)
 	}
-	valueOf(0, size)
-	return narrow
+	root := valueOf(0, size)
+	return root, ok && len(proof) == 0
 }
 
 // isIncluded is for one entry, whose proof lists the siblings from the leaf to the root.
