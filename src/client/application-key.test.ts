@@ -80,7 +80,10 @@ it('creates a link without a tenant only while the log has none', async () => {
   expect(await versionsOf(connect(token).search(''))).toEqual([version]);
   // An application that forgot the tenant twice would show one customer another's event.
   await log.record({ ...LOGIN, tenant: 'acme' });
-  await expect(log.createViewerToken()).rejects.toMatchObject({ code: 'tenant-required' });
+  await expect(log.createViewerToken()).rejects.toMatchObject({
+    code: 'tenant-required',
+    hint: expect.stringMatching(/scope read.*private address/) as unknown,
+  });
 });
 
 it('does not advise to omit a tenant that is undefined by mistake', async () => {

@@ -89,7 +89,7 @@ export function tokenRoute(app: App, node: Node): void {
           'tenant-required',
           "a key with the scope application must name the token's tenant",
           {
-            hint: 'Pass a tenant. A link to the events without one needs an API key with the scope read.',
+            hint: 'Pass a tenant. A link to the events without one needs an API key with the scope read, on the private address.',
           },
         );
       if (tenant !== undefined) checkTenantName(tenant);

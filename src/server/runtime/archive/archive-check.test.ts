@@ -168,7 +168,7 @@ it('does not skip the check for a disk without events', () =>
   withMachines(async ({ store, launch }) => {
     store.onCall = () => 'lost';
     const node = await launch('a');
-    await node.problem('archive-unchecked');
+    expect(await node.problem('archive-unchecked')).toMatch(/Only if .*this disk has the log/);
     expect((await admin(node, 'archive skip-check')).err).toMatch('the disk is empty');
 
     // The node has now created its data directory, but has not claimed the log.

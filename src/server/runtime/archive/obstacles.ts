@@ -89,7 +89,7 @@ const OBSTACLES = {
     code: 'archive-unchecked',
     message: 'the node signs nothing until it has checked its archive, which it cannot read or write',
     remedy: () =>
-      "Restore its access to the bucket: the node's log has the error. It then continues by itself, or after a restart if you edit its settings. Only if you cannot wait, and this disk is neither a snapshot nor a copy, see deploy/README.md#start-without-the-bucket.",
+      "Restore its access to the bucket: the node's log has the error. It then continues by itself, or after a restart if you edit its settings. Only if you cannot wait, and this disk has the log and is neither a snapshot nor a copy, see deploy/README.md#start-without-the-bucket.",
   },
   'unreachable-after-other': {
     code: 'archive-unchecked',
