@@ -39,7 +39,7 @@ export function installProgram(directory: string): Program {
 
 export function withAllFeatures(program: Program): Program {
   const eviction = ['UNSAFE_QED_TEST_SEGMENT_LENGTH=256', 'QED_CACHE_SIZE=0M'];
-  return ['env', 'TEST_TREE_BYTES=350000', ...eviction, ...program];
+  return ['env', 'UNSAFE_QED_TEST_TREE_BYTES=350000', ...eviction, ...program];
 }
 
 export function withArchive(program: Program, { location, env }: FaultArchive): Program {

@@ -33,7 +33,7 @@ export function treesBudget(): Pick<
 > {
   const budget = memoryBudget(divideMemory(quarterOf(thisMachine().available)));
   // This variable lets tests with real processes make small trees evict leaves to disk.
-  const forTests = process.env['TEST_TREE_BYTES'];
+  const forTests = process.env['UNSAFE_QED_TEST_TREE_BYTES'];
   if (forTests === undefined) return budget;
   const trees = Number(forTests);
   return { ...budget, trees, auditTrees: trees, snapshotTrees: trees };
