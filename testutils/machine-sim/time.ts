@@ -1,6 +1,6 @@
 // Simulated time for nodes with real files. It skips ahead only while no file or database operation
 // is in progress, so that a slow machine causes no timeouts.
-import { createRequire } from 'node:module';
+import { createRequire, syncBuiltinESMExports } from 'node:module';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { isPromise } from 'node:util/types';
 import { Cleanup } from '../../src/core/base/cleanup.ts';
@@ -31,23 +31,9 @@ export function installTime(): Time {
   defer(restore);
   // A closed listener leaves timers behind, which must fire to end.
   defer(() => skip(WORK_MS_MAX));
-  // Node does not list the requests of an addon.
-  const level = createRequire(`${process.cwd()}/`)('classic-level/binding.js') as Binding;
-  let databaseCalls = 0;
-  const onEnd = (): void => void (databaseCalls -= 1);
-  for (const name of Object.keys(level))
-    defer(
-      replaceMethod(level, name, (call, ...args) => {
-        const result = call(...args);
-        if (isPromise(result)) {
-          databaseCalls += 1;
-          void result.then(onEnd, onEnd);
-        }
-        return result;
-      }),
-    );
+  const unlistedCalls = countUnlistedCalls(defer);
   const isBusy = (): boolean =>
-    databaseCalls > 0 || process.getActiveResourcesInfo().some((name) => name.includes('Req'));
+    unlistedCalls() > 0 || process.getActiveResourcesInfo().some((name) => name.includes('Req'));
 
   async function settle(): Promise<void> {
     for (let idleTurns = 0; idleTurns < 3;) {
@@ -83,4 +69,46 @@ export function installTime(): Time {
     },
     restore: close,
   };
+}
+
+/**
+ * Counts the pending calls that Node does not list as requests: those of an addon and, from Node
+ * 26, those that read or write a whole file.
+ */
+function countUnlistedCalls(defer: Cleanup['defer']): () => number {
+  const require = createRequire(`${process.cwd()}/`);
+  const level = require('classic-level/binding.js') as Binding;
+  const files = require('node:fs/promises') as Binding;
+  const callbackFiles = require('node:fs') as { readFile: (...args: unknown[]) => void };
+  let pending = 0;
+  const onEnd = (): void => void (pending -= 1);
+
+  function count(binding: Binding, name: string): void {
+    defer(
+      replaceMethod(binding, name, (call, ...args) => {
+        const result = call(...args);
+        if (isPromise(result)) {
+          pending += 1;
+          void result.then(onEnd, onEnd);
+        }
+        return result;
+      }),
+    );
+  }
+
+  defer(syncBuiltinESMExports);
+  for (const name of Object.keys(level)) count(level, name);
+  for (const name of ['readFile', 'writeFile', 'appendFile', 'cp']) count(files, name);
+  defer(
+    replaceMethod(callbackFiles, 'readFile', (read, ...args) => {
+      const callback = args.pop() as (...results: unknown[]) => void;
+      read(...args, (...results: unknown[]) => {
+        onEnd();
+        callback(...results);
+      });
+      pending += 1;
+    }),
+  );
+  syncBuiltinESMExports();
+  return () => pending;
 }
