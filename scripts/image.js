@@ -11,7 +11,7 @@ const IMAGE = join(ROOT, 'dist', 'image');
 const remove = (path) => rmSync(path, { recursive: true, force: true });
 
 remove(IMAGE);
-for (const name of ['dist/bin', 'dist/web', 'LICENSE', 'package-lock.json'])
+for (const name of ['dist/bin', 'dist/web', 'LICENSE', 'NOTICE', 'package-lock.json'])
   cpSync(join(ROOT, name), join(IMAGE, name), { recursive: true });
 const { name, version, license, type, overrides, dependencies } = JSON.parse(
   readFileSync(join(ROOT, 'package.json'), 'utf8'),

@@ -18,6 +18,7 @@ const FILES = [
   'CHANGELOG.md',
   'SECURITY.md',
   'LICENSE',
+  'NOTICE',
 ];
 /** Generated secrets, and compiled modules: the bundles replace them. */
 const EXCLUDED = /^deploy[\\/](?:cluster[\\/])?(?:keys$|\.env)|^dist[\\/]src[\\/].*\.(?:js|map)$/;

@@ -97,7 +97,13 @@ describeUnless(whyNoContainers())('the image', () => {
     });
     const run = (...args: string[]) => podman('run', '--rm', '--network=none', ...args);
     const files = (await run('--entrypoint=find', image, '/qed', '/usr/local/bin')).split('\n');
-    for (const name of ['LICENSE', 'dist/bin/LICENSES', 'dist/web/LICENSES', 'node_modules/pino/LICENSE'])
+    for (const name of [
+      'LICENSE',
+      'NOTICE',
+      'dist/bin/LICENSES',
+      'dist/web/LICENSES',
+      'node_modules/pino/LICENSE',
+    ])
       expect(files).toContain(`/qed/${name}`);
     const needless =
       /^\/qed\/(?:dist\/)?src$|\/node_modules\/(?:typescript|fastify)$|\.d\.ts$|\/bin\/npm$|win32-x64/;

@@ -27,10 +27,12 @@ it('generated keys are excluded from git, the npm package and the image', () =>
       'CHANGELOG.md',
       'SECURITY.md',
       'LICENSE',
+      'NOTICE',
     ])
       symlinkSync(join(ROOT, name), join(directory, name));
     list(process.execPath, 'scripts/package.js');
     const packed = list('npm', 'pack', './dist/qed', '--dry-run', '--json', '--ignore-scripts');
+    expect(packed).toMatch('"NOTICE"');
     for (const found of [added, packed]) {
       expect(found).toMatch('deploy/cluster/compose.yaml');
       expect(found).not.toMatch(/log_key|\.env/);
@@ -48,7 +50,7 @@ it('the Docker build context contains only sources and is sufficient to build', 
     expect(
       names.filter(
         (name) =>
-          !/^(?:agents|cmd|scripts|src|docs\/guides\/keep-evidence\.md|LICENSE|[\w-]+(?:\.build)?\.json)$/.test(
+          !/^(?:agents|cmd|scripts|src|docs\/guides\/keep-evidence\.md|LICENSE|NOTICE|[\w-]+(?:\.build)?\.json)$/.test(
             name,
           ),
       ),

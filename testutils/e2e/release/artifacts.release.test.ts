@@ -67,7 +67,7 @@ describeUnless(missing)('a release', () => {
   beforeAll(async () => {
     root = mkdtempSync(join(tmpdir(), 'qed-test-'));
     clone = emptyDirectory('qed');
-    const sources = '.gitignore package.json package-lock.json LICENSE README.md SECURITY.md';
+    const sources = '.gitignore package.json package-lock.json LICENSE NOTICE README.md SECURITY.md';
     for (const name of `${sources} scripts sdk examples/sdks docs deploy src/client/README.md dist/bin dist/src dist/web dist/qed-client`.split(
       ' ',
     ))
