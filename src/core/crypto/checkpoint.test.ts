@@ -23,6 +23,8 @@ const nodes = [2, 3].map((seed) => createCosigner(`example.org/log/node${seed}`,
 const untrusted = createCosigner('example.net/witness', seededKey(4));
 const cosigners = nodes.map(({ verifier }) => verifier);
 
+// The size and root are from the example of c2sp.org/tlog-checkpoint, and the time is from that of
+// c2sp.org/tlog-cosignature.
 const root = decodeBase64('CsUYapGGPo4dkMgIAUqom/Xajj7h2fB2MPA3j2jxq2I=')!;
 const checkpoint = { origin: 'example.org/log', size: 20_852_163, root };
 const text = `example.org/log\n20852163\n${encodeBase64(root)}\n`;
@@ -61,6 +63,8 @@ describe('a checkpoint', () => {
   });
 
   it('opens as published by a Certificate Transparency log, with a public witness', () => {
+    // A real checkpoint of transparency.dev's staging log Arche 2025h1, with the public keys of that
+    // log and of the witness remora.n621.de, as published in the tests of Python's tlog-scales.
     const published = `arche2025h1.staging.ct.transparency.dev
 1432088532
 U7WM79jrzyhGZ5/GUBTpM7NzwdyfFx61t3RovgcC4Ro=

@@ -1,4 +1,5 @@
 // Signed notes: what is accepted, and that corrupt, forged and oversized notes are rejected.
+import { createHash } from 'node:crypto';
 import fc from 'fast-check';
 import { codeOf } from '../../../testutils/fixtures/error-code.ts';
 import { QedError } from '../base/errors.ts';
@@ -19,8 +20,9 @@ import { seedCount } from '../../../testutils/fixtures/seeds.ts';
 function testKey(name: string, seed: number) {
   const privateKey = privateKeyFromSeed(new Uint8Array(32).fill(seed));
   const verifier = createVerifier(name, LOG_KEY, publicKeyOf(privateKey));
-  const signText = (text: string) => ({ ...verifier, signature: sign(privateKey, encodeUtf8(text)) });
-  return { verifier, line: (text: string) => formatSignature(signText(text)), signText };
+  const signBytes = (bytes: Uint8Array) => sign(privateKey, bytes);
+  const signText = (text: string) => ({ ...verifier, signature: signBytes(encodeUtf8(text)) });
+  return { verifier, line: (text: string) => formatSignature(signText(text)), signText, signBytes };
 }
 
 const alice = testKey('example.org/alice', 1);
@@ -35,22 +37,17 @@ const open = (candidate: string | Uint8Array, verifiers: readonly Verifier[] = t
 const code = (candidate: string | Uint8Array, verifiers?: readonly Verifier[]) =>
   codeOf(() => open(candidate, verifiers));
 
-// The example of golang.org/x/mod/sumdb/note, on which the standard is built.
-const neumannVkey = 'PeterNeumann+c74f20a3+ARpc2QcUPDhMQegwxbzhKqiBfsVkmqq/LDE4izWy10TW';
-const neumannText =
-  "If you think cryptography is the answer to your problem,\nthen you don't know what your problem is.\n";
-const neumannLine =
-  '— PeterNeumann x08go/ZJkuBS9UG/SffcvIAQxVBtiFupLLr8pAcElZInNIuGUgYN1FFYC2pZSNXgKvqfqdngotpRZb6KE6RyyBwJnAM=\n';
-
 describe('published notes', () => {
   it.each([
-    ['sumdb/note', neumannVkey, neumannText, neumannLine],
+    // The example of c2sp.org/signed-note.
     [
       'signed-note',
       'example.com/foo+530d903a+AekyeRrm56hApGFkyQR4ZCbV54Id2LKaANYcrnKv3U2k',
       'This is an example message.\n',
       '— example.com/foo Uw2QOkn8srV1yJGh2VYRlL1Tnagv1YEq6TfXppzi2ONncAlTgK7Ztg1ERYNZXsYjOBH3mFXmRKuwHjG1Yu72IneyaQM=\n',
     ],
+    // A checkpoint of the Go checksum database, with that log's public key. The example of
+    // c2sp.org/tlog-checkpoint has the same size, root and signature.
     [
       'sum.golang.org',
       'sum.golang.org+033de0ae+Ac4zctda0e5eza+HJyk9SxEdh+s3Ux18htTTAD8OuAn8',
@@ -68,18 +65,6 @@ describe('published notes', () => {
     expect(codeOf(() => openNote(`${published.replace('a', 'b')}\n${line}`, [verifier]))).toBe(
       'signature-invalid',
     );
-  });
-
-  it.each([
-    ['no signatures', neumannText],
-    ['only an empty line', `${neumannText}\n`],
-    ['a last line without newline', `${neumannText}\n${neumannLine.slice(0, -1)}`],
-    ['a control character', `\u0001${neumannText}\n${neumannLine}`],
-    ['not UTF-8', concat(Uint8Array.of(0xff), encodeUtf8(`${neumannText}\n${neumannLine}`))],
-    ['a name with a space', `${neumannText}\n${neumannLine.replace('PeterNeumann', 'Bad Name')}`],
-    ['a line after the signatures', `${neumannText}\n${neumannLine}Unexpected line.\n`],
-  ])('rejects what the reference rejects: %s', (_name, bad) => {
-    expect(codeOf(() => openNote(bad, [parseVkey(neumannVkey)]))).toBe('note-malformed');
   });
 });
 
@@ -187,6 +172,58 @@ describe('opening', () => {
 
   it('rejects duplicate trusted keys', () => {
     expect(code(note, [alice.verifier, bob.verifier, alice.verifier])).toBe('key-malformed');
+  });
+});
+
+// The rules are those of the section "Format" of c2sp.org/signed-note. Each note has a valid
+// signature of its own text, so only the rule can refuse it.
+describe('the format of a note', () => {
+  const signed = (anyText: string) => `${anyText}\n${alice.line(anyText)}`;
+
+  it('allows no character below U+0020 but the newline, in the text or in a name', () => {
+    const characters = Array.from({ length: 0x22 }, (_, point) => String.fromCodePoint(point));
+    const inText = characters.filter((one) => code(signed(`a${one}b\n`)) !== 'note-malformed');
+    expect(inText).toEqual(['\n', ' ', '!']);
+    const named = (one: string) =>
+      signed(text) + formatSignature({ ...eve.signText(text), name: `a${one}b` });
+    expect(characters.filter((one) => code(named(one)) !== 'note-malformed')).toEqual(['!']);
+  });
+
+  it.each([
+    ['a continuation byte without a start', [0x80]],
+    ['a character that is cut short', [0xe2, 0x80]],
+    ['an overlong newline', [0xc0, 0x8a]],
+    ['an encoded surrogate', [0xed, 0xa0, 0x80]],
+    ['a code point above U+10FFFF', [0xf4, 0x90, 0x80, 0x80]],
+  ])('requires UTF-8, and so rejects %s', (_name, bytes) => {
+    const body = Uint8Array.of(...bytes, 0x0a);
+    const line = formatSignature({ ...alice.verifier, signature: alice.signBytes(body) });
+    expect(() => open(concat(body, encodeUtf8(`\n${line}`)))).toThrow('it is not UTF-8');
+  });
+
+  it('accepts a note only if it is cut at the end of a signature line', () => {
+    const first = signed(text);
+    const whole = first + bob.line(text);
+    const prefixes = Array.from({ length: whole.length + 1 }, (_, length) => whole.slice(0, length));
+    expect(prefixes.filter((prefix) => code(prefix) !== 'note-malformed')).toEqual([first, whole]);
+  });
+
+  it('requires the form of a signature line at every position, also after a trusted signature', () => {
+    const [dash, name, base64] = eve.line(text).trimEnd().split(' ') as [string, string, string];
+    const wrongFields = [
+      [dash],
+      [dash, name],
+      [name, base64],
+      [dash, base64, name],
+      [dash, name, base64, base64],
+    ];
+    const lines = [alice.line(text), bob.line(text)];
+    for (const fields of wrongFields) {
+      for (const at of [0, 1, 2]) {
+        const block = lines.toSpliced(at, 0, `${fields.join(' ')}\n`).join('');
+        expect(() => open(`${text}\n${block}`)).toThrow('a line is not of the form');
+      }
+    }
   });
 });
 
@@ -372,7 +409,8 @@ describe('writing', () => {
 describe('vkeys', () => {
   const vkey = alice.verifier;
   const good = formatVkey(vkey);
-  const withKey = (bytes: Uint8Array) => `${vkey.name}+${good.split('+')[1]!}+${encodeBase64(bytes)}`;
+  const id = good.split('+')[1]!;
+  const withKey = (bytes: Uint8Array) => `${vkey.name}+${id}+${encodeBase64(bytes)}`;
   const typed = concat(Uint8Array.of(LOG_KEY), vkey.publicKey);
 
   it('of both types round-trip', () => {
@@ -380,6 +418,7 @@ describe('vkeys', () => {
     const cosigner = createVerifier(vkey.name, COSIGNER_KEY, vkey.publicKey);
     expect(cosigner.id).not.toBe(vkey.id);
     expect(parseVkey(formatVkey(cosigner))).toEqual(cosigner);
+    // The key of a public witness, whose cosignature checkpoint.test.ts verifies.
     expect(parseVkey('remora.n621.de+da77ade7+BOvN63jn/bLvkieywe8R6UYAtVtNbZpXh34x7onlmtw2').type).toBe(
       COSIGNER_KEY,
     );
@@ -397,12 +436,8 @@ describe('vkeys', () => {
     ['a long name', good.replace('alice', 'a'.repeat(300)), 'name-malformed'],
     ['another name', good.replace('alice', 'alicf'), 'key-malformed'],
     ['another id', good.replace(/\+[0-9a-f]{8}\+/, '+00000000+'), 'key-malformed'],
-    [
-      'an id in capitals',
-      'PeterNeumann+C74F20A3+ARpc2QcUPDhMQegwxbzhKqiBfsVkmqq/LDE4izWy10TW',
-      'key-malformed',
-    ],
-    ['a short id', 'PeterNeumann+c74f20a+ARpc2QcUPDhMQegwxbzhKqiBfsVkmqq/LDE4izWy10TW', 'key-malformed'],
+    ['an id in capitals', good.replace(id, id.toUpperCase()), 'key-malformed'],
+    ['a short id', good.replace(id, id.slice(1)), 'key-malformed'],
     ['no key', withKey(new Uint8Array()), 'key-malformed'],
     ['a type and no key', withKey(Uint8Array.of(1)), 'key-malformed'],
     ['a short key', withKey(typed.subarray(0, 32)), 'key-malformed'],
@@ -413,17 +448,27 @@ describe('vkeys', () => {
     ['base64url', 'sum.golang.org+033de0ae+Ac4zctda0e5eza-HJyk9SxEdh-s3Ux18htTTAD8OuAn8', 'key-malformed'],
     ['the zero key', withKey(concat(Uint8Array.of(1), new Uint8Array(32))), 'key-weak'],
     ['the identity', withKey(concat(Uint8Array.of(1, 1), new Uint8Array(31))), 'key-weak'],
-    [
-      'wrong length, right id',
-      'PeterNeumann+cc469956+ARpc2QcUPDhMQegwxbzhKqiBfsVkmqq/LDE4izWy10TWBADKEY==',
-      'key-malformed',
-    ],
-    [
-      'unknown type, right id',
-      'PeterNeumann+173116ae+ZRpc2QcUPDhMQegwxbzhKqiBfsVkmqq/LDE4izWy10TW',
-      'key-malformed',
-    ],
   ])('with %s are rejected', (_name, bad, expected) => {
     expect(codeOf(() => parseVkey(bad))).toBe(expected);
+  });
+
+  /** A vkey whose key ID is computed as the specification says, whatever the type and the key. */
+  function withMatchingId(type: number, publicKey: Uint8Array): string {
+    const key = concat(Uint8Array.of(type), publicKey);
+    const digest = createHash('sha256').update(`${vkey.name}\n`).update(key).digest('hex');
+    return `${vkey.name}+${digest.slice(0, 8)}+${encodeBase64(key)}`;
+  }
+
+  it('of 32 bytes are accepted with only two of the 256 types', () => {
+    const types = Array.from({ length: 256 }, (_, type) => type);
+    const codeFor = (type: number) => codeOf(() => parseVkey(withMatchingId(type, vkey.publicKey)));
+    expect(types.filter((type) => codeFor(type) !== 'key-malformed')).toEqual([LOG_KEY, COSIGNER_KEY]);
+  });
+
+  it.each([LOG_KEY, COSIGNER_KEY])('of type %d are accepted with only one length', (type) => {
+    const twice = concat(vkey.publicKey, vkey.publicKey);
+    const lengths = Array.from({ length: twice.length + 1 }, (_, length) => length);
+    const codeFor = (length: number) => codeOf(() => parseVkey(withMatchingId(type, twice.slice(0, length))));
+    expect(lengths.filter((length) => codeFor(length) !== 'key-malformed')).toEqual([32]);
   });
 });

@@ -27,6 +27,8 @@ const [x1, x2, x3, y1, y2] = [11, 12, 13, 21, 22].map((seed) => witness(seed)) a
 const checkpoint = { origin: log.verifier.name, size: 7, root: new Uint8Array(32).fill(7) };
 const note = log.signCheckpoint(checkpoint);
 
+// The example policy of c2sp.org/tlog-policy, with our keys, one witness fewer, and added URLs,
+// comments and white space.
 const EXAMPLE = `# two organisations
 log ${log.vkey} https://log.example.org/
 
