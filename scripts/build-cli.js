@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import process from 'node:process';
 import { buildId } from './build-id.js';
 import { bundlePrograms } from './bundle-programs.js';
-import { bundledLicenses } from './licenses.js';
+import { bundledLicenses } from './licenses/bundled.js';
 
 const ROOT = join(import.meta.dirname, '..');
 const PROGRAMS = join(ROOT, 'dist', 'bin');
@@ -34,7 +34,7 @@ const sources = [
   { in: 'src/client/index-node.ts', out: 'library-client' },
 ];
 const inputs = await bundlePrograms(PROGRAMS, sources, { BUILD_ID: JSON.stringify(buildId(ROOT)) });
-writeFileSync(join(PROGRAMS, 'LICENSES'), bundledLicenses(inputs).join('\n\n'));
+writeFileSync(join(PROGRAMS, 'LICENSES'), `${bundledLicenses(Object.keys(inputs))}\n`);
 writeFileSync(join(PROGRAMS, 'qed'), COMMAND, { mode: 0o755 });
 writeFileSync(join(PROGRAMS, 'library.cjs'), COMMONJS_ENTRY);
 

@@ -4,7 +4,7 @@ import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'no
 import { dirname, join, relative } from 'node:path';
 import { build } from 'esbuild';
 import { writeClientGuides } from './client-guides.js';
-import { bundledLicenses } from './licenses.js';
+import { bundledLicenses } from './licenses/bundled.js';
 
 const ROOT = join(import.meta.dirname, '..');
 const COMPILED = join(ROOT, 'dist/src');
@@ -55,10 +55,10 @@ const bundles = await Promise.all([
   build({ ...whole, entryPoints: ['@noble/post-quantum/ml-dsa.js'], outfile: join(PACKAGE, 'ml-dsa.js') }),
   build({ ...forNode, outfile: join(PACKAGE, 'node.js') }),
   build({ ...forNode, format: 'cjs', outfile: join(PACKAGE, 'node.cjs') }),
+  // For pages that mount the viewer, and need no client.
+  build({ ...options, entryPoints: ['src/client/viewer/mount.ts'], outfile: join(PACKAGE, 'viewer.js') }),
 ]);
-// For pages that mount the viewer, and need no client.
-await build({ ...options, entryPoints: ['src/client/viewer/mount.ts'], outfile: join(PACKAGE, 'viewer.js') });
-const licenses = bundledLicenses(Object.assign({}, ...bundles.map(({ metafile }) => metafile.inputs)));
+const licenses = bundledLicenses(bundles.flatMap(({ metafile }) => Object.keys(metafile.inputs)));
 
 const { version, license } = JSON.parse(read('package.json'));
 const manifest = {
@@ -87,9 +87,6 @@ const manifest = {
 };
 write('package.json', `${JSON.stringify(manifest, null, 2)}\n`);
 writeTypes();
-write(
-  'LICENSES',
-  ['The bundles contain these packages, under their own licences.\n', ...licenses].join('\n\n'),
-);
+write('LICENSES', `The bundles contain these packages, under their own licences.\n\n${licenses}\n`);
 copyFileSync(join(ROOT, 'LICENSE'), join(PACKAGE, 'LICENSE'));
 writeClientGuides(PACKAGE);

@@ -1,18 +1,18 @@
 // Part of `npm run build`: bundles the console, the API viewer and the lab into dist/web.
 // src/server/api/console-routes.ts serves them. watch.html and verifier.html need no server.
 import { createHash } from 'node:crypto';
-import { copyFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { appendFileSync, copyFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { build } from 'esbuild';
-import { bundledLicenses } from './licenses.js';
+import { bundledLicenses, joinNotices } from './licenses/bundled.js';
+import { SWAGGER, swaggerUiLicenses } from './licenses/swagger-ui.js';
 import { renderGuide } from './render-guide.js';
 
 const ROOT = join(import.meta.dirname, '..');
 const OUT = join(ROOT, 'dist/web');
 const COPIED = ['index.html', 'console.svg'];
 const WEB = join(ROOT, 'src/web');
-const SWAGGER = 'node_modules/swagger-ui-dist';
-const SWAGGER_FILES = ['swagger-ui.css', 'swagger-ui-bundle.js', 'swagger-ui-bundle.js.LICENSE.txt'];
+const SWAGGER_FILES = ['swagger-ui.css', 'swagger-ui-bundle.js'];
 const ML_DSA = '@noble/post-quantum/ml-dsa.js';
 const SCENARIOS = join(WEB, 'watch/scenarios');
 
@@ -27,13 +27,15 @@ const shared = {
   jsx: 'automatic',
   jsxImportSource: 'preact',
   logLevel: 'warning',
+  metafile: true,
 };
+/** The source files of all bundles so far. */
+const bundled = [];
 
 rmSync(OUT, { recursive: true, force: true });
 // The console imports ML-DSA only if a policy needs it. The offline verifier has to contain it.
-const mlDsa = await build({ ...shared, entryPoints: [{ in: ML_DSA, out: 'ml-dsa' }], metafile: true });
-const { metafile } = await build({
-  ...shared,
+await writeBundles({ entryPoints: [{ in: ML_DSA, out: 'ml-dsa' }] });
+await writeBundles({
   alias: { [ML_DSA]: './ml-dsa.js' },
   external: ['./ml-dsa.js'],
   entryPoints: [
@@ -43,19 +45,16 @@ const { metafile } = await build({
     { in: 'src/web/admin/admin.css', out: 'admin' },
     { in: 'src/web/docs/main.tsx', out: 'docs' },
   ],
-  metafile: true,
 });
 // Not minified, because applications copy and review it.
-await build({ ...shared, entryPoints: [{ in: 'src/client/viewer/mount.ts', out: 'viewer' }], minify: false });
-const lab = await build({
-  ...shared,
+await writeBundles({ entryPoints: [{ in: 'src/client/viewer/mount.ts', out: 'viewer' }], minify: false });
+await writeBundles({
   outdir: join(OUT, 'lab'),
   entryPoints: [
     { in: 'src/web/lab/main.tsx', out: 'lab' },
     { in: 'src/web/lab/lab.css', out: 'lab' },
     { in: 'src/web/lab/timer-worker.tsx', out: 'alarm' },
   ],
-  metafile: true,
 });
 
 await writeCatalogs();
@@ -69,9 +68,10 @@ const guide = readFileSync(join(ROOT, 'docs/guides/keep-evidence.md'), 'utf8');
 writeFileSync(join(OUT, 'keep-evidence.html'), renderGuide(guide));
 for (const name of SWAGGER_FILES) copyFileSync(join(ROOT, SWAGGER, name), join(OUT, name));
 
-const licenses = bundledLicenses({ ...metafile.inputs, ...mlDsa.metafile.inputs, ...lab.metafile.inputs });
-const swaggerLicenses = bundledLicenses({ [SWAGGER]: {} });
-writeFileSync(join(OUT, 'LICENSES'), [...licenses, ...swaggerLicenses].join('\n\n'));
+const swaggerLicenses = swaggerUiLicenses();
+// The first line of Swagger UI's bundle refers to this file.
+writeFileSync(join(OUT, 'swagger-ui-bundle.js.LICENSE.txt'), `${swaggerLicenses}\n`);
+
 const scenarios = readdirSync(SCENARIOS).map((name) => readFileSync(join(SCENARIOS, name), 'utf8'));
 await writeStandalone('watch/watch.html', {
   entryPoints: ['src/web/watch/standalone.tsx', 'src/web/watch/watch.css'],
@@ -82,6 +82,17 @@ await writeStandalone('verifier/verifier.html', {
   entryPoints: ['src/web/verifier/main.tsx', 'src/web/verifier/verifier.css'],
   rules: "require-trusted-types-for 'script'; trusted-types 'none'",
 });
+writeFileSync(join(OUT, 'LICENSES'), `${joinNotices([bundledLicenses(bundled), swaggerLicenses])}\n`);
+
+/** Ends each bundle with the notices of its packages, because a browser gets no LICENSES file. */
+async function writeBundles(options) {
+  const { metafile } = await build({ ...shared, ...options });
+  for (const [path, { inputs }] of Object.entries(metafile.outputs)) {
+    bundled.push(...Object.keys(inputs));
+    const licenses = bundledLicenses(Object.keys(inputs));
+    if (licenses !== '') appendFileSync(join(ROOT, path), `/*!\n${licenses.replaceAll('*/', '* /')}\n*/\n`);
+  }
+}
 
 /**
  * Writes the viewer's translations, one file each. Throws if one does not fit the English texts.
@@ -108,11 +119,9 @@ async function writeCatalogs() {
 
 /** Inlines code, styles and data, with a Content Security Policy that allows only those. */
 async function writeStandalone(template, { entryPoints, rules, data = [] }) {
-  const { outputFiles } = await build({
-    ...shared,
-    entryPoints,
-    write: false,
-  });
+  const { outputFiles, metafile } = await build({ ...shared, entryPoints, write: false });
+  const inputs = Object.values(metafile.outputs).flatMap((output) => Object.keys(output.inputs));
+  bundled.push(...inputs);
   const [script, style] = ['.js', '.css'].map((ending) => {
     const { text } = outputFiles.find(({ path }) => path.endsWith(ending));
     // Escape closing tags, which would end the inline element.
@@ -125,7 +134,7 @@ async function writeStandalone(template, { entryPoints, rules, data = [] }) {
     ...data.map((text) => `<script type="application/x-ndjson">${text.replaceAll('<', '\\u003c')}</script>`),
     `<script type="module">${script}</script>`,
     // The page may be distributed without the LICENSES file.
-    `<!--\n${licenses.join('\n\n').replaceAll('--', '- -')}\n-->`,
+    `<!--\n${bundledLicenses(inputs).replaceAll('--', '- -')}\n-->`,
   ].join('\n');
   const page = readFileSync(join(WEB, template), 'utf8')
     .replace('<title>', () => `${head}\n<title>`)

@@ -10,7 +10,7 @@ function component(name, version) {
   return { type: 'library', 'bom-ref': purl, name, version, purl };
 }
 
-/** Each notice in a LICENSES file starts with a line that names its package. */
+/** Each notice in a LICENSES file starts with one line for each of its packages. */
 function licenseLines(directory) {
   const files = readdirSync(directory, { recursive: true }).filter((path) => basename(path) === 'LICENSES');
   return new Set(files.flatMap((path) => readFileSync(join(directory, path), 'utf8').split('\n')));

@@ -45,6 +45,7 @@ export const FILES: readonly FileName[] = [
   [DOCS, 'docs.html', 'text/html; charset=utf-8'],
   ['/docs.js', 'docs.js', 'text/javascript; charset=utf-8'],
   ['/swagger-ui-bundle.js', 'swagger-ui-bundle.js', 'text/javascript; charset=utf-8'],
+  ['/swagger-ui-bundle.js.LICENSE.txt', 'swagger-ui-bundle.js.LICENSE.txt', 'text/plain; charset=utf-8'],
   ['/swagger-ui.css', 'swagger-ui.css', 'text/css; charset=utf-8'],
 ];
 
