@@ -10,7 +10,7 @@ const MIT = read('scripts/licenses/mit.txt');
 const APACHE = read('LICENSE');
 const COPYRIGHT = 'Copyright (c) 2020 Ada';
 
-/** Calls a function of the build in a process of its own. Returns the result, or throws the error. */
+/** Calls a function of the build in its own process. Returns the result, or throws the error. */
 function call(file: string, name: string, ...args: unknown[]): string {
   const program = `import { readFileSync } from 'node:fs';
     import { ${name} } from './scripts/licenses/${file}';

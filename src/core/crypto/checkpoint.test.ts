@@ -63,8 +63,8 @@ describe('a checkpoint', () => {
   });
 
   it('opens as published by a Certificate Transparency log, with a public witness', () => {
-    // A real checkpoint of transparency.dev's staging log Arche 2025h1, with the public keys of that
-    // log and of the witness remora.n621.de, as published in the tests of Python's tlog-scales.
+    // A real checkpoint of transparency.dev's staging log Arche 2025h1, with the public keys of
+    // that log and of the witness remora.n621.de, as published in Python's tlog-scales.
     const published = `arche2025h1.staging.ct.transparency.dev
 1432088532
 U7WM79jrzyhGZ5/GUBTpM7NzwdyfFx61t3RovgcC4Ro=
