@@ -27,9 +27,10 @@ it('generated keys are excluded from git, the npm package and the image', () =>
       'CHANGELOG.md',
       'SECURITY.md',
       'LICENSE',
-      'NOTICE',
     ])
       symlinkSync(join(ROOT, name), join(directory, name));
+    // npm packs no symbolic link.
+    cpSync(join(ROOT, 'NOTICE'), join(directory, 'NOTICE'));
     list(process.execPath, 'scripts/package.js');
     const packed = list('npm', 'pack', './dist/qed', '--dry-run', '--json', '--ignore-scripts');
     expect(packed).toMatch('"NOTICE"');
