@@ -1,6 +1,7 @@
 import { hash } from 'node:crypto';
-import { existsSync, mkdirSync } from 'node:fs';
+import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { rootCertificates } from 'node:tls';
 import { MANIFEST } from '../../src/server/archive/object-names.ts';
 import { readManifest } from '../../src/server/archive/read/layout.ts';
 import { isApplicationKey } from '../../src/core/protocol/api-key.ts';
@@ -23,8 +24,11 @@ const withFolder = (work: (folder: string, bucket: TestBucket) => Promise<void>)
 
 it('gives each part only its own secrets, with the least scopes', () =>
   withFolder(async (folder) => {
-    const { out, exitCode } = await generate(folder, { 'minimum-age': '90d' });
+    const bundle = (process.env['AWS_CA_BUNDLE'] = `${folder}-ca.pem`);
+    writeFileSync(bundle, rootCertificates[0]!);
+    const { out, exitCode } = await generate(folder, { 'minimum-age': '90d' }).finally(() => rmSync(bundle));
     expect(exitCode).toBe(0);
+    expect(settingsOf(folder, 'archive')['AWS_CA_BUNDLE']).toBe(bundle);
     const files = filesIn(folder);
     const holders = (secret = '') => Object.keys(files).filter((name) => files[name]!.includes(secret));
     const scopes = { admin: 'admin', application: 'application', relay: 'append,read', feed: 'read' };

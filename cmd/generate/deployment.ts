@@ -59,13 +59,14 @@ const options = {
   out: { alias: 'o', type: 'string', default: '/etc/qed', describe: 'Empty folder for the files' },
 } as const;
 
-/** The variables that say where the bucket is. */
+/** The variables that say where the bucket is, and which CA vouches for it. */
 const BUCKET_VARIABLES = [
   'AWS_REGION',
   'AWS_DEFAULT_REGION',
   'AWS_ENDPOINT_URL',
   'AWS_ENDPOINT_URL_S3',
   'AWS_ALLOW_HTTP',
+  'AWS_CA_BUNDLE',
 ];
 
 export const deploymentCommand: Command<typeof options> = {

@@ -271,18 +271,18 @@ export const PROXY_REFUSED = 'ERR_PROXY_REFUSED';
 
 /**
  * The remedy for a failed TLS handshake or a proxy's refusal. The request was not sent, and a retry
- * would not help.
+ * would not help. `caSetting` names the caller's setting for a private CA.
  */
-export function connectionHint(thrown: unknown): string | undefined {
+export function connectionHint(thrown: unknown, caSetting = '--tls-ca'): string | undefined {
   if (!isError(thrown)) return undefined;
   const { code, message, cause } = thrown;
-  if (typeof code !== 'string') return connectionHint(cause);
+  if (typeof code !== 'string') return connectionHint(cause, caSetting);
   if (code === PROXY_REFUSED) return 'Check HTTPS_PROXY and HTTP_PROXY, or list the host in NO_PROXY.';
   if (PLAIN_HTTP.test(message)) return 'Use http://, or give the server a certificate.';
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') return 'Use a host name that the certificate lists.';
   if (/^CERT_(?:HAS_EXPIRED|NOT_YET_VALID)/.test(code)) return 'Renew the certificate, or correct the clock.';
   if (!/SELF_SIGNED_CERT|^UNABLE_TO_(?:GET_ISSUER|VERIFY_LEAF)/.test(code)) return undefined;
-  return "Pass the certificate of the server's CA with --tls-ca or NODE_EXTRA_CA_CERTS.";
+  return `Pass the certificate of the server's CA with ${caSetting} or NODE_EXTRA_CA_CERTS.`;
 }
 
 interface ErrorLike {

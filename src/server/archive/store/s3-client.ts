@@ -62,7 +62,7 @@ const HINTS = new Map<string | number | undefined, string>([
   [404, 'Check that the bucket exists. For a non-AWS store, set AWS_ENDPOINT_URL.'],
 ]);
 
-export function createS3Client({ bucket, prefix, region, endpoint, credentials }: Bucket): S3Client {
+export function createS3Client({ bucket, prefix, region, endpoint, ca, credentials }: Bucket): S3Client {
   const name = `s3://${bucket}${prefix === '' ? '' : `/${prefix}`}`;
   const base = bucketUrl(bucket, region, endpoint);
   checkProxyFor([base]);
@@ -74,6 +74,7 @@ export function createS3Client({ bucket, prefix, region, endpoint, credentials }
       `cannot read ${new URL(url).pathname} in ${name}: over ${OBJECT_BYTES_MAX} bytes`,
     );
   const outbound = createOutbound({
+    ca,
     connections: CONNECTIONS,
     idleTimeoutMs: TIMEOUT_MS,
     read: (body, url) => readLimited(body, OBJECT_BYTES_MAX, () => tooLarge(url)),
@@ -126,7 +127,7 @@ export function createS3Client({ bucket, prefix, region, endpoint, credentials }
         if (tries === TRIES || isClosed)
           throw new QedError('unreachable', message, {
             cause,
-            hint: connectionHint(cause) ?? WRONG_ENDPOINT,
+            hint: connectionHint(cause, 'AWS_CA_BUNDLE') ?? WRONG_ENDPOINT,
           });
       }
       await wait(backoffMs(tries - 1, BACKOFF, Math.random));

@@ -1,6 +1,7 @@
 // Resolves the location of an S3 bucket and its credentials in the same way as the AWS SDKs.
 import { defaultProvider } from '@aws-sdk/credential-provider-node';
 import { getProfileName, parseKnownFiles } from '@smithy/core/config';
+import { readFile } from 'node:fs/promises';
 import { Readable } from 'node:stream';
 import { QedError, reasonOf, usage } from '../../../core/base/errors.ts';
 import { isLoopbackUrl, trimTrailingSlashes } from '../../../core/base/address.ts';
@@ -20,6 +21,8 @@ export interface Bucket {
   readonly region: string;
   /** Undefined for AWS itself. */
   readonly endpoint: string | undefined;
+  /** The CA certificates of the store, in PEM. Default: Node's trust store. */
+  readonly ca?: string | undefined;
   /** Called for each request, because role credentials expire. Undefined means anonymous access. */
   readonly credentials: () => Promise<Credentials | undefined>;
 }
@@ -60,7 +63,21 @@ export async function resolveBucket(url: string, flag?: string): Promise<Bucket>
   const parameters = parseParameters(query, invalid);
   const { region, endpoint } = await readSettings('S3');
   const credentials = credentialProvider(url, region);
-  return { bucket, prefix, ...parameters, region, endpoint, credentials };
+  return { bucket, prefix, ...parameters, region, endpoint, ca: await readCaBundle(), credentials };
+}
+
+/** Unlike NODE_EXTRA_CA_CERTS, this variable still applies if a command sets it after its start. */
+async function readCaBundle(): Promise<string | undefined> {
+  const path = process.env['AWS_CA_BUNDLE'];
+  if (!path) return undefined;
+  const hint =
+    "Put the certificate of the store's CA there, in PEM format, and let every user read it. Under Compose, see deploy/README.md#a-private-ca-for-the-bucket.";
+  const text = await readFile(path, 'utf8').catch((cause: unknown) => {
+    throw usage(`AWS_CA_BUNDLE: cannot read ${path}: ${reasonOf(cause)}`, { hint });
+  });
+  // Node.js would ignore other content, and then trust no server.
+  if (text.includes('CERTIFICATE-----')) return text;
+  throw usage(`AWS_CA_BUNDLE: ${path} contains no certificate`, { hint });
 }
 
 /** Resolves the identity of the process. Errors say that it was needed for `purpose`. */
