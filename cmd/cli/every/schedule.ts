@@ -66,7 +66,8 @@ export function problemsOf(
   { success, failure }: History,
   now: number,
 ): HealthProblem[] {
-  const restart = `restart the ${name} service, which retries at once`;
+  // `docker compose restart` would keep the old settings.
+  const restart = `restart the ${name} service, which retries at once. Under Compose, run docker compose up --detach --force-recreate ${name}`;
   const cause = failure?.code === undefined ? '' : ` (${failure.code})`;
   const problem = (kind: string, message: string, remedy: string) => [
     { code: `${name}-${kind}`, message, remedy },

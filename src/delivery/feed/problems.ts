@@ -1,5 +1,6 @@
 // Decides when the feed needs its operator, for GET /health.
 import {
+  APPLY_SETTINGS,
   HEALTH_GRACE_MS,
   STARTING,
   unusableLog,
@@ -22,8 +23,7 @@ const PROBLEMS: Readonly<Record<Exclude<ProblemSource, 'log'>, HealthProblem>> =
   list: {
     code: 'list-unreadable',
     message: 'the list of feeds cannot be read',
-    remedy:
-      'Check that the file or URL of --list has a valid list, and that the application accepts the feed secret.',
+    remedy: `Check that the file or URL of --list has a valid list, and that the application accepts the feed secret. ${APPLY_SETTINGS}`,
   },
   events: {
     code: 'events-unreadable',
@@ -33,7 +33,7 @@ const PROBLEMS: Readonly<Record<Exclude<ProblemSource, 'log'>, HealthProblem>> =
   delivery: {
     code: 'delivery-failing',
     message: 'events cannot be delivered, and no customer is at fault',
-    remedy: "Read the output of the feed. Check --names-url, the feed's own AWS credentials, or --post.",
+    remedy: `Read the output of the feed. Check --names-url, the feed's own AWS credentials, or --post. ${APPLY_SETTINGS}`,
   },
 };
 

@@ -1,5 +1,6 @@
 // Decides when the relay needs a person, for GET /health.
 import {
+  APPLY_SETTINGS,
   HEALTH_GRACE_MS,
   STARTING,
   unusableLog,
@@ -32,7 +33,11 @@ function deliveryProblem({
 }
 
 function unusableDatabase(remedy = 'Read the output of the relay, and check PostgreSQL.'): HealthProblem {
-  return { code: 'database-unavailable', message: 'the relay cannot use the table qed.outbox', remedy };
+  return {
+    code: 'database-unavailable',
+    message: 'the relay cannot use the table qed.outbox',
+    remedy: `${remedy} ${APPLY_SETTINGS}`,
+  };
 }
 
 function backlogProblem({ backlog }: RelayStatus): HealthProblem | undefined {

@@ -52,6 +52,10 @@ export const healthReport = z.strictObject({
 /** A problem never quotes an error's message, which can name a tenant or a credential. */
 export type HealthProblem = z.output<typeof problem>;
 
+/** Ends a remedy that has the operator edit a setting. */
+export const APPLY_SETTINGS =
+  'To apply an edited setting under Compose, run docker compose up --detach; elsewhere, restart the service.';
+
 export const STARTING: HealthProblem = {
   code: 'starting',
   message: 'the service is starting',
@@ -78,8 +82,7 @@ export function unusableLog(code: string): HealthProblem {
   return {
     code: 'log-unavailable',
     message: `delivery is paused, because the log cannot be used (${code})`,
-    remedy:
-      'Check the health of the node. If it is healthy, correct the address, API key or trust file that the output of this service names.',
+    remedy: `Check the health of the node. If it is healthy, correct the address, API key or trust file that the output of this service names. ${APPLY_SETTINGS}`,
   };
 }
 

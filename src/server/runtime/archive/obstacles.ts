@@ -2,7 +2,7 @@
 // archive-check.ts.
 import { type Manifest } from '../../archive/manifest.ts';
 import { authorOf, isUnused, type OwnWrites } from '../../archive/publish/sole-writer.ts';
-import { type HealthProblem } from '../../http-toolkit/monitoring-routes.ts';
+import { APPLY_SETTINGS, type HealthProblem } from '../../http-toolkit/monitoring-routes.ts';
 import { type Standing } from './standing.ts';
 
 /** What the node finds at the location of its archive. */
@@ -89,13 +89,13 @@ const OBSTACLES = {
     code: 'archive-unchecked',
     message: 'the node signs nothing until it has checked its archive, which it cannot read or write',
     remedy: () =>
-      "Restore its access to the bucket: the node's log has the error. It then continues by itself, or after a restart if you edit its settings. Only if you cannot wait, and this disk has the log and is neither a snapshot nor a copy, see deploy/README.md#start-without-the-bucket.",
+      `Restore its access to the bucket: the node's log has the error. It then continues by itself. ${APPLY_SETTINGS} Only if you cannot wait, and this disk has the log and is neither a snapshot nor a copy, see deploy/README.md#start-without-the-bucket.`,
   },
   'unreachable-after-other': {
     code: 'archive-unchecked',
     message: 'the node signs nothing: another machine has written its archive, which it now cannot read',
     remedy: () =>
-      "Restore its access to the bucket: the node's log has the error. It then says how to continue.",
+      `Restore its access to the bucket: the node's log has the error. It then says how to continue. ${APPLY_SETTINGS}`,
   },
   damaged: {
     code: 'archive-unchecked',
@@ -107,30 +107,30 @@ const OBSTACLES = {
     code: 'archive-foreign',
     message: `${NOT_THE_ARCHIVE}: another signing key has written it, or it is a backup`,
     remedy: (recover) =>
-      `Check QED_ARCHIVE in archive.env. If the log was recovered on another machine that still runs, stop this one. If this machine is a snapshot from before a recovery, or you have filled the bucket from a backup, ${recover}`,
+      `Check QED_ARCHIVE in archive.env. ${APPLY_SETTINGS} If the log was recovered on another machine that still runs, stop this one. If this machine is a snapshot from before a recovery, or you have filled the bucket from a backup, ${recover}`,
   },
   moved: {
     code: 'archive-foreign',
     message: `${NOT_THE_ARCHIVE}: the log has moved to another location`,
-    remedy: () => "Set QED_ARCHIVE in archive.env to the new location in the node's log, and restart.",
+    remedy: () => `Set QED_ARCHIVE in archive.env to the new location in the node's log. ${APPLY_SETTINGS}`,
   },
   'other-location': {
     code: 'archive-foreign',
     message: `${NOT_THE_ARCHIVE}: the location is empty, and this disk has written to another`,
     remedy: () =>
-      `Set QED_ARCHIVE in archive.env back to the location in the node's log, and restart. ${STAGING} To move the archive, see deploy/README.md#replace-a-lost-bucket.`,
+      `Set QED_ARCHIVE in archive.env back to the location in the node's log. ${APPLY_SETTINGS} ${STAGING} To move the archive, see deploy/README.md#replace-a-lost-bucket.`,
   },
   'empty-location': {
     code: 'archive-foreign',
     message: `${NOT_THE_ARCHIVE}: the location is empty`,
     remedy: (recover) =>
-      `Check QED_ARCHIVE and the bucket's address in archive.env. Only if the archive is lost, ${recover}`,
+      `Check QED_ARCHIVE and the bucket's address in archive.env. ${APPLY_SETTINGS} Only if the archive is lost, ${recover}`,
   },
   'no-log': {
     code: 'archive-foreign',
     message: `${NOT_THE_ARCHIVE}: neither it nor the disk has the log, and a node never begins one`,
     remedy: () =>
-      'Check that the disk is mounted, and QED_ARCHIVE in archive.env. If both are lost, see deploy/README.md#recover-from-the-backup. After a trial, see deploy/README.md#start-over.',
+      `Check that the disk is mounted, and QED_ARCHIVE in archive.env. ${APPLY_SETTINGS} If both the disk and the archive are lost, see deploy/README.md#recover-from-the-backup. After a trial, see deploy/README.md#start-over.`,
   },
   'empty-disk': {
     code: 'disk-behind',

@@ -1,11 +1,12 @@
 // Detects that this node lacks --archive although its log has one: every writer raises the floor.
+import { APPLY_SETTINGS } from '../../http-toolkit/monitoring-routes.ts';
 import { type Node, type NodeContext, type Service } from '../node.ts';
 import { type Warning } from '../health.ts';
 
 const WARNING = {
   code: 'archive-unconfigured',
   message: 'the log has an archive, but this node runs without --archive and archives nothing as leader',
-  hint: 'Restart it with --archive. To stop archiving, give every node --archive none.',
+  hint: `Restart it with --archive. To stop archiving, give every node --archive none. ${APPLY_SETTINGS}`,
 };
 
 export interface UnconfiguredWatch extends Service {
