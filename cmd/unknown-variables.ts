@@ -20,8 +20,8 @@ export const OPTION_NAMES = words(`
   memory metrics-addr mgmt-addr mgmt-endpoint minimum-age mirror-url more n name names-url node
   node-id nodes none o oidc-audience oidc-group oidc-groups-claim oidc-issuer once order origin
   out p path pause payloads payloads-as-of post preset print-schema private-key probe-interval
-  progress-file proof pub-urls public-only public-proofs qed-urls query quick raft-addr raftpath
-  range rate-limit reason refresh replay report resend resume revoke rounds rule save save-receipt
+  progress-file proof pub-urls public-addr public-only public-proofs qed-urls query quick raft-addr
+  raftpath range rate-limit reason refresh replay report resend resume revoke rounds rule save save-receipt
   save-tlog-proof scope send-payloads shell show-events since sink sole-writer sort spool
   spool-max stale start state-dir store-key store-payloads strict system target tenant tenant-key
   tenant-rate-limit text time timeout tls-ca tls-cert tls-key to trace trust ttl until verbose

@@ -17,6 +17,7 @@ import { openSqliteSink } from './sqlite-sink.ts';
 import { openStoreSink } from './store-sink.ts';
 import { openWsServer, type WsServer } from './ws-sink.ts';
 import { codeOf, codeOfPromise } from '../../testutils/fixtures/error-code.ts';
+import { filler, sendRaw } from '../../testutils/fixtures/public-listener.ts';
 import { NATIVE, signedLog, type SignedLog } from '../../testutils/fixtures/signed-log.ts';
 import { logOf } from '../../testutils/fakes/stub-log.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
@@ -325,6 +326,18 @@ describe('WebSocket', () => {
     };
     return { journal, server, add };
   }
+
+  it('refuses a request with too many headers', async () => {
+    const { server } = await serve();
+    const upgrade = {
+      connection: 'upgrade',
+      upgrade: 'websocket',
+      'sec-websocket-version': '13',
+      'sec-websocket-key': `${'A'.repeat(22)}==`,
+    };
+    for (const headers of [filler(300), { ...upgrade, ...filler(300) }])
+      expect((await sendRaw(`127.0.0.1:${server.port}`, '/', { headers })).statusCode).toBe(431);
+  });
 
   function read(
     server: WsServer,

@@ -14,6 +14,7 @@ import { type Journal } from '../runtime/snapshots/journal.ts';
 import { boundPort } from '../../src/core/base/address.ts';
 import { affordableConnections } from '../../src/core/base/file-descriptors.ts';
 import { limitConnections } from '../../src/server/http-toolkit/connections/connection-limit.ts';
+import { hasTooManyHeaders, limitHeaders } from '../../src/server/http-toolkit/connections/header-limit.ts';
 import { RANK } from '../../src/server/http-toolkit/connections/fair-pool.ts';
 import { formatAddress } from '../../src/server/http-toolkit/listen.ts';
 import { type Sink } from './sink.ts';
@@ -45,9 +46,16 @@ export async function openWsServer({ host, port, journal }: WsOptions): Promise<
   const name = `ws:${host ?? ''}:${port}`;
   // Loaded lazily: only the WebSocket sink needs it.
   const { WebSocketServer, WebSocket: Client } = await import('ws');
-  const http = createServer((_request, response) => response.writeHead(426).end('this is a WebSocket\n'));
+  const http = createServer(
+    limitHeaders((_request, response) => response.writeHead(426).end('this is a WebSocket\n')),
+  );
   const connections = limitConnections(http, affordableConnections(CONNECTIONS_MAX));
-  const server = new WebSocketServer({ server: http, maxPayload: 1_024, perMessageDeflate: false });
+  const server = new WebSocketServer({
+    server: http,
+    maxPayload: 1_024,
+    perMessageDeflate: false,
+    verifyClient: ({ req }, done) => done(!hasTooManyHeaders(req), 431),
+  });
   const readers = new Set<WebSocket>();
   let sent = 0;
 

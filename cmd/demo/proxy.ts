@@ -6,6 +6,7 @@ import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { errorTable, QedError } from '../../src/core/base/errors.ts';
 import { fieldsOf, itemsOf } from '../../src/core/base/json.ts';
+import { limitHeaders } from '../../src/server/http-toolkit/connections/header-limit.ts';
 import { rejectCrossOrigin, rejectUnknownHost } from '../../src/server/http-toolkit/cors.ts';
 import { errorBody } from '../../src/server/http-toolkit/create-server.ts';
 import {
@@ -41,9 +42,11 @@ export async function startProxy(nodeUrl: string, wanted: ListenConfig, files: F
     else await forward(nodeUrl, request, response, editFor(route, mode, `http://${request.headers.host}`));
   }
 
-  const server = createServer((request, response) => {
-    handle(request, response).catch((error: unknown) => sendError(response, error));
-  });
+  const server = createServer(
+    limitHeaders((request, response) => {
+      handle(request, response).catch((error: unknown) => sendError(response, error));
+    }),
+  );
   const { config, release } = await reserve(wanted);
   await release();
   await once(server.listen(config.address), 'listening');

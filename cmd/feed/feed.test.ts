@@ -11,6 +11,7 @@ import { withFeed } from '../../testutils/fixtures/feed-daemon.ts';
 import { withReceiver, type FeedLine } from '../../testutils/fixtures/feed-receiver.ts';
 import { API_KEY, withMemoryServer, type MemoryServer } from '../../testutils/fixtures/memory-server.ts';
 import { runQed } from '../../testutils/fixtures/run-client.ts';
+import { filler, sendRaw } from '../../testutils/fixtures/public-listener.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { readableText } from '../../testutils/reference/compact.ts';
 
@@ -254,6 +255,8 @@ describe('a list', () => {
         for (const headers of [{}, { authorization: `Bearer ${API_KEY}` }])
           for (const url of ['/feeds', '/feeds/good'])
             expect((await app.inject({ url, headers })).statusCode).toBe(401);
+        const { host } = new URL(await app.listen({ host: '127.0.0.1', port: 0 }));
+        expect((await sendRaw(host, '/feeds/good', { headers: filler(1_100) })).statusCode).toBe(431);
         expect((await app.inject('/healthcheck')).json()).toEqual({ status: 'ready' });
         const metrics = (await app.inject('/metrics')).body;
         expect(metrics).toMatch(/feeds\{state="retrying"\} 2\n[^]*delivered_events_total 1\n/);

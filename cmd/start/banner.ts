@@ -31,6 +31,14 @@ export function formatBanner(
   const rows = [
     ['api', hasConsole ? `${api}   (${api}/docs)` : api],
     ...(hasConsole ? [['console', `${api}/   (open it in a browser)`] as const] : []),
+    ...(addresses.publicAddr === undefined
+      ? []
+      : [
+          [
+            'public',
+            `${url(addresses.publicAddr, isTls ? 'https' : 'http')}   (for a reverse proxy)`,
+          ] as const,
+        ]),
     ...chosen('management', addresses.mgmtAddr, (address) => url(address, isTls ? 'https' : 'http')),
     ...chosen('metrics', addresses.metricsAddr, (address) => `${url(address, 'http')}/metrics`),
     ...chosen('raft', addresses.raftAddr),

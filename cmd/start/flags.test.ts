@@ -1,7 +1,7 @@
 import { mkdir, mkdtemp, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { readNodeOptions, readSoleWriter, type StartFlags } from './flags.ts';
+import { readListeners, readNodeOptions, readSoleWriter, type StartFlags } from './flags.ts';
 
 it.each([
   ['disk/data', 'link'],
@@ -16,6 +16,16 @@ it.each([
   } finally {
     await rm(root, { recursive: true });
   }
+});
+
+it('has a public listener only with --public-addr, and never on another port', () => {
+  const read = (flags: object) => readListeners(flags as StartFlags, { keys: [] }).public;
+  expect(read({})).toBeUndefined();
+  expect(read({ 'public-addr': ':8880' })).toMatchObject({
+    address: { port: 8880 },
+    allowPortFallback: false,
+  });
+  expect(() => read({ 'public-addr': '8880' })).toThrow('--public-addr: "8880" is not an address');
 });
 
 describe('etcd endpoints', () => {

@@ -95,6 +95,12 @@ export const startOptions = {
       describe: 'HTTP API listen address',
       defaultDescription: '127.0.0.1:8800',
     },
+    'public-addr': {
+      type: 'string',
+      describe:
+        "Listen address for a reverse proxy, such as 127.0.0.1:8880; serves only an application's and its customers' routes and credentials",
+      defaultDescription: 'none',
+    },
     'mgmt-addr': {
       type: 'string',
       describe: 'Management listen address',
@@ -421,11 +427,14 @@ export function readAccess(flags: StartFlags, logger: Logger): Access {
 export function readListeners(
   flags: StartFlags,
   access: Access,
-): Pick<ServerOptions, 'http' | 'management' | 'metrics' | 'raft'> {
+): Pick<ServerOptions, 'http' | 'public' | 'management' | 'metrics' | 'raft'> {
   const isGuarded = hasKeys(access) || flags['allow-unauthenticated'] === true;
   const allowPortFallback = true;
+  const { 'public-addr': forProxy } = flags;
   return {
     http: readListenAddress('--http-addr', flags['http-addr'], 8800, { isGuarded }),
+    // Needs no API key: without one, this listener refuses every write and every read of events.
+    public: forProxy === undefined ? undefined : readListenAddress('--public-addr', forProxy, 8880),
     management: readListenAddress('--mgmt-addr', flags['mgmt-addr'], 8700, { isGuarded, allowPortFallback }),
     metrics: readListenAddress('--metrics-addr', flags['metrics-addr'], 8600, {
       isGuarded,

@@ -3,6 +3,7 @@
 import { fakeIssuer } from '../../../testutils/fakes/fake-issuer.ts';
 import { administrators, postAs, withApi } from '../../../testutils/fixtures/api-client.ts';
 import { createKey } from '../../../testutils/fixtures/logged-keys.ts';
+import { listenPublicly, sendRaw } from '../../../testutils/fixtures/public-listener.ts';
 import { silent } from '../../../testutils/fixtures/silent-logger.ts';
 import { openTestApi, type TestApi } from '../../../testutils/fixtures/test-node.ts';
 import { logChange } from '../administration/credentials/service.ts';
@@ -11,6 +12,7 @@ import { type App } from '../http-toolkit/create-server.ts';
 import { isTenantKind, KIND } from '../../core/protocol/entry-kinds.ts';
 import { SCOPES } from '../../core/protocol/system-events/log-view.ts';
 import { buildManagement, buildMetrics } from './management.ts';
+import { PUBLIC_ROUTES } from './public-routes.ts';
 
 const UNUSABLE: Readonly<Record<string, number>> = {
   none: 401,
@@ -104,7 +106,7 @@ beforeAll(async () => {
   keys['outsider'] = await sign({ groups: ['other'] });
   const access = () => ({ ...administrators('root')(), oidc, ...settings });
   const limits = { authFailuresMax: Infinity };
-  api = await openTestApi({ now: Date.now, api: { access, limits } });
+  api = await openTestApi({ now: Date.now, api: { access, limits, publicRoutes: PUBLIC_ROUTES } });
   const addresses = () => ({
     httpAddr: null,
     mgmtAddr: null,
@@ -210,7 +212,7 @@ function routesOf(app: App) {
     const body = method === 'POST' ? { body: 'x' } : {};
     const send: Send = (headers) =>
       app.inject({ method, url, ...body, headers: { ...headers, 'content-type': 'image/png' } });
-    return { route, method, policy, send };
+    return { route, method, url, policy, send };
   });
 }
 
@@ -303,15 +305,45 @@ describe.each<[string, Partial<Access>, Group[]]>([
   });
 });
 
-it('accepts only confined credentials on the public address, and gives them no more there', async () => {
+/** Who may use a route in public: only confined credentials, and no more than in private. */
+function allowedInPublic(route: string, allowed: readonly string[]): readonly string[] {
+  if (allowed === EVERYONE) return EVERYONE;
   const confined = ['application', 'acme', 'globex', ...TOKENS];
+  const isComparison = / \/(snapshots\/(latest|:version)|proofs\/incremental)$/.test(route);
+  return [
+    ...allowed.filter((name) => confined.includes(name)),
+    ...(isComparison ? Object.keys(UNUSABLE) : []),
+  ];
+}
+
+it('serves only the public routes on the public listener, and only to confined credentials', async () => {
+  const address = await listenPublicly(listeners.api);
+  const served: string[] = [];
+  for (const { route, method, url, policy } of Object.values(listeners).flatMap(routesOf)) {
+    const send = (headers: Record<string, string>) =>
+      sendRaw(address, url, { method, headers: { ...headers, 'content-type': 'image/png' } });
+    if (PUBLIC_ROUTES.has(route.replace('HEAD', 'GET'))) {
+      served.push(route);
+      await expectOnly(
+        allowedInPublic(route, policy.allowed),
+        route,
+        send,
+        method === 'HEAD' ? sample() : EVERYONE,
+      );
+      continue;
+    }
+    for (const name of new Set(['local', 'application', ...sample()])) {
+      const { statusCode, body } = await send(headersOf(name));
+      const isRefused = statusCode === 404 && (method === 'HEAD' || body.includes('the public address'));
+      expect([route, name, isRefused]).toEqual([route, name, true]);
+    }
+  }
+  expect(served).toEqual(expect.arrayContaining(['POST /retention', 'HEAD /search']));
+});
+
+it('accepts only confined credentials with the mark of a proxy, and gives them no more', async () => {
   for (const { route, method, policy, send } of routesOf(listeners.api)) {
-    const isComparison = / \/(snapshots\/(latest|:version)|proofs\/incremental)$/.test(route);
-    const visitors = isComparison ? Object.keys(UNUSABLE) : [];
-    const allowed =
-      policy.allowed === EVERYONE
-        ? EVERYONE
-        : [...policy.allowed.filter((name) => confined.includes(name)), ...visitors];
+    const allowed = allowedInPublic(route, policy.allowed);
     const sendMarked: Send = (headers) => send({ ...headers, 'qed-public-client': '203.0.113.1' });
     const isVariant = method === 'HEAD' || allowed === EVERYONE;
     await expectOnly(allowed, route, sendMarked, isVariant ? sample() : EVERYONE);

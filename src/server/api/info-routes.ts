@@ -18,6 +18,8 @@ export interface Addresses {
   readonly raftAddr: string | null;
   readonly metricsAddr: string | null;
   readonly gossipAddr: string | null;
+  /** Present only on a node that has a public listener. */
+  readonly publicAddr?: string;
 }
 
 export interface InfoOptions extends Pick<AppOptions, 'tls' | 'access'> {
@@ -45,11 +47,11 @@ export function infoRoutes(app: App, node: Node, options: InfoOptions & StatusOp
         response: { 200: infoResponse },
       },
     },
-    ({ headers }) => {
+    ({ headers, raw }) => {
       const { role, term } = node.cluster.status();
       const { origin, nodeId, signer, cosigner } = identity;
       const { version = null } = node.reader;
-      if (isFromPublicAddress({ headers })) return { origin, vkey: signer.vkey, version, embedOrigins };
+      if (isFromPublicAddress(raw)) return { origin, vkey: signer.vkey, version, embedOrigins };
       const who = { nodeId, origin, vkey: signer.vkey, nodeVkey: cosigner.vkey };
       const leaderId = node.cluster.leader()?.nodeId ?? null;
       // Tells the console that a proxy signs its requests in.

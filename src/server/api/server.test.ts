@@ -194,10 +194,19 @@ describe('TLS', () => {
       const http = await onFreePort();
       const management = await onFreePort();
       const metrics = await onFreePort();
+      const forProxy = await onFreePort();
       const join = { addresses: [`127.0.0.1:${await freePort()}`], isTls: true };
       const stop = new AbortController();
       const starting = startServer(
-        serverOptions(path, { http, management, metrics, join, tls: pem, signal: stop.signal }),
+        serverOptions(path, {
+          http,
+          public: forProxy,
+          management,
+          metrics,
+          join,
+          tls: pem,
+          signal: stop.signal,
+        }),
       ).catch(() => undefined);
       const get = async (url: string) => {
         const { status, bytes } = await httpRequest(url, { transport: directTransport({ tls: { ca } }) });
@@ -214,6 +223,10 @@ describe('TLS', () => {
             expect(await get(url + probe)).toMatchObject({ http: 503, status: 'not ready', code: 'busy' });
           expect(await get(`${url}/info`)).toMatchObject({ http: 503, code: 'busy' });
         }
+        for (const path of ['/info', '/health', '/livez'])
+          expect(await get(`https://${formatAddress(forProxy.address)}${path}`)).toEqual(
+            await get(`${urls[0]}/info`),
+          );
       } finally {
         stop.abort();
         await starting;
@@ -224,7 +237,7 @@ describe('TLS', () => {
   it('renews the certificate at runtime', async () => {
     const first = await certificate(10);
     const second = await certificate(20);
-    await withServer({ tls: first.pem }, async ({ addresses, renewTls }) => {
+    await withServer({ tls: first.pem, public: anyPort }, async ({ addresses, renewTls }) => {
       const port = portOf(addresses.httpAddr);
       const before = await shown(port, first.ca);
       await expect(shown(port, second.ca)).rejects.toThrow();
@@ -233,6 +246,7 @@ describe('TLS', () => {
         9 * 24 * 3600 * 1000,
       );
       expect(await shown(portOf(addresses.mgmtAddr), second.ca)).toBeTruthy();
+      expect(await shown(portOf(addresses.publicAddr!), second.ca)).toBeTruthy();
     });
   });
 });

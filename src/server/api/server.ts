@@ -1,4 +1,4 @@
-// The server behind `qed start`: a node and its three listeners. A failed start stops the
+// The server behind `qed start`: a node and its listeners. A failed start stops the
 // components already started. Shutdown stops accepting connections, finishes in-flight requests,
 // then closes the node.
 import { type Server as HttpServer } from 'node:http';
@@ -9,14 +9,16 @@ import { type Addresses } from './info-routes.ts';
 import {
   formatAddress,
   listen,
+  listenReserved,
   reserve,
   setCertificate,
   type Address,
   type ReservedPort,
   type ListenConfig,
 } from '../http-toolkit/listen.ts';
-import { createStartingServer } from '../http-toolkit/starting-server.ts';
+import { createPublicStartingServer, createStartingServer } from '../http-toolkit/starting-server.ts';
 import { registerHostMetrics } from './host-metrics.ts';
+import { PUBLIC_ROUTES } from './public-routes.ts';
 import { reopenable, type Reopenable } from './reopenable.ts';
 import { buildManagement, buildMetrics } from './management.ts';
 import { createMetrics, registerProcessMetrics } from '../http-toolkit/metrics.ts';
@@ -44,6 +46,8 @@ export interface ServerOptions
       'access' | 'tls' | 'corsOrigins' | 'embedOrigins' | 'allowedHosts' | 'console' | 'logsRequests'
     > {
   readonly http: ListenConfig;
+  /** The listener for a proxy, on which every request is public. Default: none. */
+  readonly public?: ListenConfig | undefined;
   readonly management: ListenConfig;
   readonly metrics: ListenConfig;
   /** The listener for other nodes. By default any free port on loopback. */
@@ -80,7 +84,10 @@ export interface Server {
 }
 
 type Listener = 'httpAddr' | 'mgmtAddr' | 'metricsAddr';
-type Ports = Readonly<Record<'http' | 'management' | 'metrics' | 'raft', ReservedPort>>;
+
+interface Ports extends Readonly<Record<'http' | 'management' | 'metrics' | 'raft', ReservedPort>> {
+  readonly public: ReservedPort | undefined;
+}
 
 const anyPort: ListenConfig = {
   address: { host: '127.0.0.1', port: 0 },
@@ -139,6 +146,7 @@ function onSamePorts(options: ServerOptions, addresses: Addresses): ServerOption
   return {
     ...options,
     http: pin(options.http, addresses.httpAddr),
+    public: options.public && pin(options.public, addresses.publicAddr ?? null),
     management: pin(options.management, addresses.mgmtAddr),
     metrics: pin(options.metrics, addresses.metricsAddr),
     raft: pin(options.raft ?? anyPort, addresses.raftAddr),
@@ -189,6 +197,7 @@ async function composeServer(options: ServerOptions, { defer, close }: Cleanup):
   // Nothing signs yet: the ports are closed, and the outbox opens below.
   if (check && archive && !(await check.claim(node, archive.writer, signal))) return undefined;
   const apps: App[] = [];
+  const servers = () => apps.flatMap(({ server, publicServer }) => [server, publicServer ?? []].flat());
   const closeApps = () => Promise.all(apps.map((app) => app.close()));
   let addresses: Addresses = {
     httpAddr: null,
@@ -255,9 +264,15 @@ async function composeServer(options: ServerOptions, { defer, close }: Cleanup):
   }
 
   async function serveHttp({ join }: Publishing): Promise<void> {
-    const api = await buildApi(node, { ...shared, outbox, corsOrigins: options.corsOrigins });
+    const publicRoutes = ports.public && PUBLIC_ROUTES;
+    const api = await buildApi(node, { ...shared, outbox, corsOrigins: options.corsOrigins, publicRoutes });
     recordAddress('raftAddr', ports.raft.config.address);
     const httpAddress = await start('httpAddr', api, ports.http);
+    if (ports.public) {
+      await ports.public.release();
+      await listenReserved(api.publicServer!, ports.public.config);
+      recordAddress('publicAddr', ports.public.config.address);
+    }
     await start('mgmtAddr', await buildManagement(node, { ...shared, repair }), ports.management);
     await start(
       'metricsAddr',
@@ -281,10 +296,10 @@ async function composeServer(options: ServerOptions, { defer, close }: Cleanup):
     addresses,
     renewTls(renewed) {
       certificate = renewed.cert;
-      for (const { server } of apps) setCertificate(server, renewed);
+      for (const server of servers()) setCertificate(server, renewed);
     },
     async close(graceMs) {
-      const disconnect = (): void => apps.forEach(({ server }) => server.closeAllConnections());
+      const disconnect = (): void => servers().forEach((server) => server.closeAllConnections());
       const timer = graceMs === undefined ? undefined : setTimeout(disconnect, graceMs);
       await closeApps();
       clearTimeout(timer);
@@ -308,9 +323,11 @@ async function reservePorts(options: ServerOptions, defer: Cleanup['defer']): Pr
   const problem = () => check?.problem;
   const handle = check && skipCheckHandler(check, access);
   const http = await reservePort(options.http, createStartingServer(tls, { problem }));
+  const forProxy = options.public && (await reservePort(options.public, createPublicStartingServer(tls)));
   const management = await reservePort(options.management, createStartingServer(tls, { problem, handle }));
   const metrics = await reservePort(options.metrics, createStartingServer(undefined, { problem }));
-  return { http, management, metrics, raft: await reservePort(options.raft ?? anyPort) };
+  const raft = await reservePort(options.raft ?? anyPort);
+  return { http, public: forProxy, management, metrics, raft };
 }
 
 function warnPortFallback({ address, flag }: ListenConfig, used: Address, logger: FastifyBaseLogger): void {

@@ -14,6 +14,7 @@ import {
   createServer,
   STATUS_CODES,
   type OutgoingHttpHeaders,
+  type RequestListener,
   type Server,
   type ServerResponse,
 } from 'node:http';
@@ -43,7 +44,13 @@ import {
 import { AuthFailures } from './auth-failures.ts';
 import { compressPublicResponses } from './connections/compression.ts';
 import { ownerOf } from './owner.ts';
-import { checkPublicAccess, proxiedStrangerOf } from './connections/public-address.ts';
+import { limitHeaders } from './connections/header-limit.ts';
+import {
+  checkPublicAccess,
+  checkPublicRoute,
+  proxiedStrangerOf,
+  PublicRequest,
+} from './connections/public-address.ts';
 import { logRequests } from './request-log.ts';
 import { createTenantShare } from './tenant-resource-limit.ts';
 import {
@@ -80,6 +87,8 @@ declare module 'fastify' {
     appendErrors: Metrics['appendErrors'] | undefined;
     openRequests: Pick<OpenRequests, 'watch'>;
     turns: Turns;
+    /** The public listener, if the app has `publicRoutes`. It closes with the app. */
+    publicServer: Server | undefined;
   }
   interface FastifyRequest {
     credential: Credential;
@@ -116,6 +125,11 @@ export interface AppOptions {
   readonly corsOrigins?: readonly string[] | undefined;
   /** Non-loopback host names accepted without an API key, or `*` for all (cors.ts). */
   readonly allowedHosts?: readonly string[] | undefined;
+  /**
+   * Adds a second listener, for a proxy, on which only these routes exist (public-address.ts). The
+   * two listeners share all limits, because they serve one app.
+   */
+  readonly publicRoutes?: ReadonlySet<string> | undefined;
 }
 
 export interface HttpLimits {
@@ -193,17 +207,21 @@ export type App = FastifyInstance;
 /** Hooks of one kind run in the order in which these parts add them. */
 export async function createApp(options: AppOptions): Promise<App> {
   const limits = { ...defaultLimits(), ...options.limits };
-  const { access, logger, metrics } = options;
-  const server = createListener(options.tls, limits);
-  const pacing = paceConnections(server, logger);
+  const { access, logger, metrics, publicRoutes } = options;
+  const server = createListener(options.tls, limits, JoinedRequest);
+  const publicServer = publicRoutes && createListener(options.tls, limits, PublicRequest);
+  const servers = publicServer ? [server, publicServer] : [server];
+  const pacing = paceConnections(servers, logger);
   const app = createFastify(server, pacing, logger, limits);
+  app.decorate('publicServer', publicServer);
   const memoryLimits = createMemoryLimits(limits);
   app.decorate('policies', new Map<string, Permission>());
   app.decorate('turns', createTurns());
   app.decorate('authFailures', new AuthFailures(logger, limits.authFailuresMax));
   app.decorate('appendErrors', metrics?.appendErrors);
-  const openRequests = trackConnections(app, pacing, options, limits);
+  const openRequests = trackConnections(app, servers, pacing, options, limits);
   if (options.logsRequests) logRequests(app);
+  if (publicServer) servePublicRoutes(app, publicServer, publicRoutes, pacing);
   prepareRoutes(app, access, openRequests, limits);
   keepBodiesRaw(app);
   answerErrors(app);
@@ -220,7 +238,7 @@ export async function createApp(options: AppOptions): Promise<App> {
 
 function createFastify(server: Server, pacing: Pacing, logger: FastifyBaseLogger, limits: HttpLimits): App {
   return Fastify({
-    serverFactory: (listener) => server.on('request', oneAtATime(listener, pacing)),
+    serverFactory: (listener) => serve(server, listener, pacing),
     loggerInstance: logger,
     logController: new LogController({ disableRequestLogging: true }),
     // A child logger per request is too expensive, so log lines identify the request explicitly.
@@ -236,18 +254,33 @@ function createFastify(server: Server, pacing: Pacing, logger: FastifyBaseLogger
   });
 }
 
+function serve(server: Server, listener: RequestListener, pacing: Pacing): Server {
+  return server.on('request', oneAtATime(limitHeaders(listener), pacing));
+}
+
+/** Call before adding any hook that can answer a request. */
+function servePublicRoutes(app: App, server: Server, routes: ReadonlySet<string>, pacing: Pacing): void {
+  serve(server, (request, response) => app.routing(request, response), pacing);
+  server.on('clientError', rejectConnection);
+  app.addHook('onRequest', (request, _reply, done) => {
+    // Later hooks, such as that of the access log, also read the credential of a refused request.
+    request.credential = ANONYMOUS;
+    checkPublicRoute(request, routes);
+    done();
+  });
+}
+
 /** Limits the number of connections, and ends open requests with their credential. */
 function trackConnections(
   app: App,
+  servers: readonly Server[],
   pacing: Pacing,
   { access, logger }: AppOptions,
   limits: HttpLimits,
 ): OpenRequests {
   const connectionsMax = affordableConnections(limits.connectionsMax);
   const atLimit = `${connectionsMax} connections are open on one port: closing those of whoever has the most`;
-  const connections = limitConnections(app.server, connectionsMax, () =>
-    logThrottled(logger, 'warn', atLimit),
-  );
+  const connections = limitConnections(servers, connectionsMax, () => logThrottled(logger, 'warn', atLimit));
   const openRequests = trackOpenRequests(connections, pacing, access, limits);
   app.decorate('openRequests', openRequests);
   app.addHook('onClose', (_app, done) => {
@@ -384,7 +417,9 @@ function admitRequests(
     const isOpen = !hasKeys(access);
     // DNS rebinding could expose open reads. With TLS, certificate validation prevents it.
     const isPublicRead = scope !== 'anyone' && !options.tls && !hasValidKey(request.credential);
-    if (isOpen || isPublicRead) rejectUnknownHost(request.raw, allowedHosts);
+    // The public listener has nothing to expose, and a proxy may pass its own host name there.
+    if ((isOpen || isPublicRead) && !(request.raw instanceof PublicRequest))
+      rejectUnknownHost(request.raw, allowedHosts);
     // Browsers attach cached basic credentials to cross-origin requests.
     if (isWritePermission(scope) && (isOpen || basicPassword(request.headers) !== undefined))
       rejectCrossOrigin(request.headers, allowedHosts);
@@ -475,10 +510,18 @@ async function limitRate(app: App, rateMax: number): Promise<void> {
 }
 
 function drainOnClose(app: App, drainMs: number, logger: FastifyBaseLogger): void {
+  let publicClosed: Promise<unknown> | undefined;
   app.addHook('preClose', (done) => {
-    if (app.server.listening) drain(app.server, drainMs, logger);
+    const { server, publicServer } = app;
+    if (server.listening) drain(server, drainMs, logger);
+    // Fastify closes only its own server.
+    if (publicServer?.listening) {
+      drain(publicServer, drainMs, logger);
+      publicClosed = new Promise((resolve) => publicServer.close(resolve));
+    }
     done();
   });
+  app.addHook('onClose', async () => void (await publicClosed));
 }
 
 /**
@@ -529,9 +572,13 @@ function noCompiler(): never {
   throw new QedError('bug', 'a route has a schema that fastify would check');
 }
 
-function createListener(tls: Tls | undefined, limits: HttpLimits): Server {
+function createListener(
+  tls: Tls | undefined,
+  limits: HttpLimits,
+  IncomingMessage: typeof JoinedRequest,
+): Server {
   const settings = {
-    IncomingMessage: JoinedRequest,
+    IncomingMessage,
     maxHeaderSize: 16 * 1024,
     headersTimeout: limits.headersMs,
     requestTimeout: limits.requestMs,

@@ -156,6 +156,14 @@ export function setCertificate(server: Server, tls: Pick<SecureContextOptions, '
 /** Node's default of 511 overflows when many clients reconnect at once, which resets some. */
 const BACKLOG = 4096;
 
+/** Starts a server that Fastify does not manage, on a port that was reserved for it. */
+export async function listenReserved(server: Server, { address, flag }: ListenConfig): Promise<void> {
+  server.listen({ ...address, backlog: BACKLOG });
+  await once(server, 'listening').catch((cause: unknown) => {
+    throw listenError(address, flag, cause);
+  });
+}
+
 async function listenAt(app: FastifyInstance, { host, port }: Address): Promise<Address> {
   // Fastify has not created the server, and so does not know whether it has TLS.
   const listenTextResolver = (url: string): string =>

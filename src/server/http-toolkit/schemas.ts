@@ -261,6 +261,7 @@ export const infoResponse = z
     mgmtAddr: address,
     raftAddr: address,
     metricsAddr: address,
+    publicAddr: z.string().optional().describe('the listener for a proxy, if the node has one'),
     gossipAddr: address,
     embedOrigins: z.array(z.string()).describe('the origins of the pages that may embed the console'),
     software: z.string(),

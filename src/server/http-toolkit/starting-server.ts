@@ -5,6 +5,7 @@ import { createServer as createHttpsServer } from 'node:https';
 import { errorTable, QedError } from '../../core/base/errors.ts';
 import { affordableConnections } from '../../core/base/file-descriptors.ts';
 import { limitConnections } from './connections/connection-limit.ts';
+import { limitHeaders } from './connections/header-limit.ts';
 import { paceConnections } from './connections/pacing.ts';
 import { isFromPublicAddress } from './connections/public-address.ts';
 import { errorBody, plainHeaders, type Tls } from './create-server.ts';
@@ -28,8 +29,16 @@ export interface Starting {
  * effect.
  */
 export function createStartingServer(tls: Tls | undefined, { problem, handle }: Starting = {}): Server {
-  const respond = (request: IncomingMessage, response: ServerResponse): void =>
-    send(response, handle?.(request) ?? responseTo(request, problem?.()));
+  return createPlaceholder(tls, (request) => handle?.(request) ?? responseTo(request, problem?.()));
+}
+
+/** Rejects every request with `busy`. The public listener has no probes, and names no problem. */
+export function createPublicStartingServer(tls: Tls | undefined): Server {
+  return createPlaceholder(tls, () => [errorTable.busy.status, errorBody(startingError())]);
+}
+
+function createPlaceholder(tls: Tls | undefined, responseOf: (request: IncomingMessage) => Response): Server {
+  const respond = limitHeaders((request, response) => send(response, responseOf(request)));
   const settings = {
     headersTimeout: TIMEOUT_MS,
     requestTimeout: TIMEOUT_MS,
@@ -54,6 +63,12 @@ function send(response: ServerResponse, [status, body]: Response): void {
   response.end(JSON.stringify(body));
 }
 
+function startingError(): QedError {
+  return new QedError('busy', 'this node is starting: it is joining its cluster or loading its data', {
+    hint: 'Retry later or on another node. The logs of this node show its progress.',
+  });
+}
+
 function responseTo(request: IncomingMessage, problem: HealthProblem | undefined): Response {
   const path = request.url?.split('?')[0];
   if (path === '/livez') return [200, { status: 'alive' }];
@@ -61,9 +76,7 @@ function responseTo(request: IncomingMessage, problem: HealthProblem | undefined
   const error =
     problem && !isFromPublicAddress(request)
       ? new QedError('busy', `this node is not serving: ${problem.message}`, { hint: problem.remedy })
-      : new QedError('busy', 'this node is starting: it is joining its cluster or loading its data', {
-          hint: 'Retry later or on another node. The logs of this node show its progress.',
-        });
+      : startingError();
   const isProbe = path === '/readyz' || path === '/healthcheck';
   const body = isProbe ? { status: 'not ready', code: error.code, reason: error.message } : errorBody(error);
   return [errorTable[error.code].status, body];

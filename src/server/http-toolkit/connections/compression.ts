@@ -30,7 +30,7 @@ export function compressPublicResponses(app: FastifyInstance): void {
   app.addHook('onSend', (request, reply, payload, done) => {
     const isLarge = (typeof payload === 'string' || Buffer.isBuffer(payload)) && payload.length >= BYTES_MIN;
     // A stranger gets only hashes, and pages that are already compressed.
-    const isForCustomer = isLarge && isFromPublicAddress(request) && hasValidKey(request.credential);
+    const isForCustomer = isLarge && isFromPublicAddress(request.raw) && hasValidKey(request.credential);
     const isPlain =
       reply.statusCode === 200 && request.method !== 'HEAD' && !reply.hasHeader('content-encoding');
     if (!isForCustomer || !isPlain || !acceptsGzip(request.headers['accept-encoding'])) {
@@ -40,8 +40,11 @@ export function compressPublicResponses(app: FastifyInstance): void {
     const vary = [reply.getHeader('vary') ?? [], 'accept-encoding'].flat().join(', ');
     reply.headers({ 'content-encoding': 'gzip', vary });
     // After a disconnect, the payload is no longer reserved, and nobody reads the result.
-    compressors
-      .run(async () => (reply.raw.destroyed ? '' : compress(payload, { level: LEVEL })))
+    const task = async () => (reply.raw.destroyed ? '' : compress(payload, { level: LEVEL }));
+    // Owners take turns: each has one response at a time in the queue of the compressors. The size
+    // of the request is left out, because it would give an owner a second place there.
+    app.turns
+      .exclusive({ credential: request.credential, body: undefined }, () => compressors.run(task), 'compress')
       .then((compressed) => done(null, compressed), done);
   });
 }

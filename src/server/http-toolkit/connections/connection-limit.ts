@@ -16,16 +16,26 @@ export interface Connections {
   readonly canPin: (owner: Owner) => boolean;
 }
 
-export function limitConnections(server: Server, max: number, onEvict?: () => void): Connections {
+/** Several servers share the `max` connections. */
+export function limitConnections(
+  servers: Server | readonly Server[],
+  max: number,
+  onEvict?: () => void,
+): Connections {
   const pool = new FairPool<Socket>(max);
   // With TLS, requests come from another socket object than the one that the server accepted. The
   // two are matched by their addresses.
   const accepted = new Map<string, Socket>();
   const rawSockets = new WeakMap<Socket, Socket>();
   const handshakes = new Handshakes();
-  const pacesHandshakes = server instanceof TlsServer && missingInternals().length === 0;
 
-  server.on('connection', (socket: Socket) => {
+  for (const server of [servers].flat()) {
+    const pacesHandshakes = server instanceof TlsServer && missingInternals().length === 0;
+    server.on('connection', (socket: Socket) => accept(socket, pacesHandshakes));
+    server.prependListener('secureConnection', endHandshake);
+  }
+
+  function accept(socket: Socket, pacesHandshakes: boolean): void {
     const key = connectionKey(socket);
     accepted.set(key, socket);
     if (pacesHandshakes) handshakes.add(socket);
@@ -38,13 +48,14 @@ export function limitConnections(server: Server, max: number, onEvict?: () => vo
     if (!evicted) return;
     evicted.destroy();
     onEvict?.();
-  });
-  server.prependListener('secureConnection', (socket: Socket) => {
+  }
+
+  function endHandshake(socket: Socket): void {
     const plain = accepted.get(connectionKey(socket));
     if (!plain) return;
     rawSockets.set(socket, plain);
     handshakes.delete(plain);
-  });
+  }
 
   return {
     charge(socket, owner, rank) {
@@ -54,6 +65,6 @@ export function limitConnections(server: Server, max: number, onEvict?: () => vo
   };
 }
 
-function connectionKey({ remoteAddress, remotePort, localAddress }: Socket): string {
-  return `${remoteAddress} ${remotePort} ${localAddress}`;
+function connectionKey({ remoteAddress, remotePort, localAddress, localPort }: Socket): string {
+  return `${remoteAddress} ${remotePort} ${localAddress} ${localPort}`;
 }

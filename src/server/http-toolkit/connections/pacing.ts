@@ -18,7 +18,7 @@ export interface Pacing {
 const NO_PACING: Pacing = { assign: () => undefined, start: (_socket, start) => start() };
 
 /** Paces nothing if this version of Node cannot suspend reads, and then warns `logger`. */
-export function paceConnections(server: Server, logger?: Logger): Pacing {
+export function paceConnections(servers: Server | readonly Server[], logger?: Logger): Pacing {
   const missing = missingInternals();
   if (missing.length > 0) {
     const warning = `connections are not paced, so one client can slow down the others: Node ${process.version} has changed ${missing.join(' and ')}; upgrade qed, or use an earlier version of Node`;
@@ -27,14 +27,16 @@ export function paceConnections(server: Server, logger?: Logger): Pacing {
   }
   const pacer = new Pacer(nodeClock);
   const connections = new WeakMap<Socket, SocketReads>();
-  server.on(server instanceof TlsServer ? 'secureConnection' : 'connection', (socket: Socket) => {
+  for (const server of [servers].flat())
+    server.on(server instanceof TlsServer ? 'secureConnection' : 'connection', pace);
+  function pace(socket: Socket): void {
     const connection = readsOf(socket);
     observeReads(socket, (bytes) => pacer.recordRead(connection, bytes));
     connections.set(socket, connection);
     pacer.add(connection);
     for (const event of ['end', 'error']) socket.once(event, () => pacer.recordEnd(connection));
     socket.once('close', () => pacer.delete(connection));
-  });
+  }
   return {
     assign(socket, owner) {
       // An injected request has no connection.

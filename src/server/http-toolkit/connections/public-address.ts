@@ -1,12 +1,16 @@
-// Restricts the requests that a proxy has marked as coming from the public address.
+// Restricts the requests that come from the public address.
 //
-// The proxy (deploy/Caddyfile) chooses the routes, but only the node can tell whether a credential
-// is valid. The mark grants no access, so it needs no secret.
+// A request is public if it arrives on the public listener, whatever its headers. A proxy
+// (deploy/Caddyfile) also marks each request, which keeps it public on any other listener: the
+// feed's, or the node's private one if the proxy has a stale address. The mark grants no access, so
+// it needs no secret.
 import { normalizeIP } from '@fastify/rate-limit';
 import { type FastifyRequest } from 'fastify';
+import { type IncomingMessage } from 'node:http';
 import { BlockList, isIP, isIPv6 } from 'node:net';
 import { QedError } from '../../../core/base/errors.ts';
 import { hasValidKey, isConfined, type Access, type Permission } from '../auth.ts';
+import { JoinedRequest } from './joined-request.ts';
 
 /** The mark, whose value is the IP address of the proxy's client. */
 const CLIENT_HEADER = 'qed-public-client';
@@ -26,8 +30,24 @@ PROXY_NETWORKS.addSubnet('192.168.0.0', 16);
 PROXY_NETWORKS.addSubnet('fc00::', 7, 'ipv6');
 PROXY_NETWORKS.addAddress('::1', 'ipv6');
 
-export function isFromPublicAddress({ headers }: Pick<FastifyRequest, 'headers'>): boolean {
-  return headers[CLIENT_HEADER] !== undefined;
+/** The class of every request that the public listener receives, which no client can influence. */
+export class PublicRequest extends JoinedRequest {}
+
+export function isFromPublicAddress(request: IncomingMessage): boolean {
+  return request instanceof PublicRequest || request.headers[CLIENT_HEADER] !== undefined;
+}
+
+/**
+ * Throws if the request is on the public listener, and its route is not one of `routes`. The
+ * router has chosen that route, so no spelling of a URL can pass for one route and reach another.
+ */
+export function checkPublicRoute(request: FastifyRequest, routes: ReadonlySet<string>): void {
+  if (!(request.raw instanceof PublicRequest)) return;
+  const method = request.method === 'HEAD' ? 'GET' : request.method;
+  if (routes.has(`${method} ${request.routeOptions.url}`)) return;
+  throw new QedError('not-found', 'the public address of this log does not serve this request', {
+    hint: 'Use the private address of the node, by default port 8800. The public one is only for the application and its customers.',
+  });
 }
 
 /**
@@ -35,7 +55,7 @@ export function isFromPublicAddress({ headers }: Pick<FastifyRequest, 'headers'>
  */
 export function checkPublicAccess(access: Access, request: FastifyRequest, permission: Permission): void {
   const { credential, url } = request;
-  if (!isFromPublicAddress(request) || permission === 'anyone' || isConfined(credential)) return;
+  if (!isFromPublicAddress(request.raw) || permission === 'anyone' || isConfined(credential)) return;
   // A service with a secret of its own, such as the feed, has no other kind of credential.
   if (access.keyHint !== undefined) {
     if (hasValidKey(credential)) return;
