@@ -29,7 +29,9 @@ export const SERVICES = Object.keys(PORTS) as readonly Service[];
 export const DEADLINE_MS = 240_000;
 
 /** The node's default ports on the loopback interface of its container. */
-const LOOPBACK_PORTS = { QED_RAFT_ADDR: 8500, QED_METRICS_ADDR: 8600, QED_MGMT_ADDR: 8700 };
+const LOOPBACK_PORTS = { QED_RAFT_ADDR: 8500, QED_METRICS_ADDR: 8600 };
+/** The node's ports that only other containers reach. */
+const INTERNAL_PORTS = { management: 8700, public: 8880 };
 const RESTART_BACKOFF = { initialMs: 500, maxMs: 60_000 };
 
 const definition = z.object({
@@ -79,7 +81,8 @@ export class LocalCompose {
   /** `root` has the program `bin/qed`, and gets the machine's files. */
   static async create(root: string, processes: Processes): Promise<LocalCompose> {
     const ports = new Map<number, number>();
-    for (const port of Object.values({ ...PORTS, ...LOOPBACK_PORTS })) ports.set(port, await freePort());
+    for (const port of Object.values({ ...PORTS, ...LOOPBACK_PORTS, ...INTERNAL_PORTS }))
+      ports.set(port, await freePort());
     return new LocalCompose(root, processes, ports);
   }
 

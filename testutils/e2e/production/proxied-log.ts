@@ -33,8 +33,9 @@ export function withProxiedLog(
   return withTestCluster((cluster) =>
     withProcesses(async (processes, directory) => {
       const port = await freePort();
-      const http = { ...anyPort, address: { ...anyPort.address, port } };
-      const start: ProxiedLog['start'] = (more) => startNode(cluster, { http, ...options, ...more });
+      const forProxy = { ...anyPort, address: { ...anyPort.address, port } };
+      const start: ProxiedLog['start'] = (more) =>
+        startNode(cluster, { public: forProxy, ...options, ...more });
       const caddy = await startCaddy(processes, directory, { NODE_ADDR: `127.0.0.1:${port}` });
       await work({ ...(await start()), caddy, cluster, processes, start });
     }),

@@ -133,6 +133,20 @@ describeUnless(noCaddy)('the public address', () => {
       expect(hint).toContain('private address');
     }));
 
+  it.each(['publicAddr', 'httpAddr'] as const)(
+    'refuses an admin key at %s, also behind 1,100 headers',
+    (listener) =>
+      withProxiedLog({}, ({ server }) =>
+        withProcesses(async (processes, directory) => {
+          const caddy = await startCaddy(processes, directory, { NODE_ADDR: server.addresses[listener]! });
+          expect((await caddy.send('/search', { headers: ADMIN })).status).toBe(403);
+          // Caddy sends headers in alphabetical order, and so these before Qed-Public-Client.
+          const headers = { ...ADMIN, p: Array<string>(1_100).fill('1') };
+          expect((await caddy.send('/search', { headers })).status).toBe(431);
+        }),
+      ),
+  );
+
   it('compresses responses, and bounds bodies', () =>
     withProxiedLog({}, async ({ caddy, admin }) => {
       const { key } = await admin.createApiKey('own', { tenant: 'acme', scopes: ['append', 'read'] });
@@ -193,9 +207,11 @@ describeUnless(noCaddy)('the public address', () => {
       const ports = new Map<string, number>();
       for (const name of SERVICES) ports.set(name, await freePort());
       const addresses = [...ports].map(
-        ([name, port]) => [`${name.toUpperCase()}_ADDR`, `127.0.0.1:${port}`] as const,
+        ([name, port]) =>
+          [name === 'node' ? 'NODE_HEALTH_ADDR' : `${name.toUpperCase()}_ADDR`, `127.0.0.1:${port}`] as const,
       );
-      const variables = { HEALTH_SECRET: SECRET, ...Object.fromEntries(addresses) };
+      const NODE_ADDR = `127.0.0.1:${ports.get('node')}`;
+      const variables = { HEALTH_SECRET: SECRET, NODE_ADDR, ...Object.fromEntries(addresses) };
       const caddy = await startCaddy(processes, directory, variables);
       for (const [name, port] of ports) {
         const path = `/health/${SECRET}/${name}`;

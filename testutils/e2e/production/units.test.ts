@@ -15,7 +15,10 @@ const service = z.object({
   mem_limit: z.string().optional(),
   working_dir: z.string().optional(),
   restart: z.string().default('no'),
-  healthcheck: z.object({ test: z.array(z.string()) }).optional(),
+  healthcheck: z.object({ test: z.array(z.string()), interval: z.string().optional() }).optional(),
+  ports: z.array(z.string()).optional(),
+  network_mode: z.string().optional(),
+  depends_on: z.unknown().optional(),
 });
 const { services } = z
   .object({ services: z.record(z.string(), service) })
@@ -40,7 +43,10 @@ function unitCommand(name: string): string {
 /** Omits what must differ: directories, the interface to listen on, and the syntax of variables. */
 function comparable(command: string): string {
   return command
-    .replaceAll(/^exec qed |:\?[a-z ]+|["${}]|127\.0\.0\.1| --http-addr :8800|%d\/|\/etc\/qed\/node\//g, '')
+    .replaceAll(
+      /^exec qed |:\?[a-z ]+|["${}]|127\.0\.0\.1| --(http|mgmt)-addr :\d+|%d\/|\/etc\/qed\/node\//g,
+      '',
+    )
     .replace(/--state-dir \S+/, '--state-dir');
 }
 
@@ -61,7 +67,7 @@ describe.each(names.filter((name) => name !== 'proxy'))('%s', (name) => {
   });
 
   it('listens where the proxy expects it', () => {
-    const [, port] = /-addr :(\d+)/.exec(command)!;
+    const [, port] = /(?:public|metrics)-addr :(\d+)/.exec(command)!;
     const variable = `${name.toUpperCase()}_ADDR`;
     expect(services['proxy']!.environment).toHaveProperty(variable, `${name}:${port}`);
     expect(read('Caddyfile')).toContain(`{$${variable}:127.0.0.1:${port}}`);
@@ -78,7 +84,7 @@ it.each(names)('%s gets only its own secrets and data', (name) => {
   const folder = `/etc/qed/${name === 'node' ? 'node' : 'trust'}`;
   for (const credential of setting(unit, 'LoadCredential')) expect(credential).toContain(`:${folder}/`);
   for (const volume of volumes)
-    expect([name, `${name}-tmp`, folder, './Caddyfile']).toContain(volume.split(':')[0]);
+    expect([name, `${name}-tmp`, folder, '/etc/qed-ca', './Caddyfile']).toContain(volume.split(':')[0]);
   const user = [...setting(unit, 'User'), ...setting(unit, 'DynamicUser')];
   expect(user).toEqual([name === 'node' ? 'qed' : 'yes']);
 });
@@ -110,4 +116,38 @@ it('limits the memory of the proxy under both supervisors', () => {
 
 it.each(['relay', 'feed'])('up --wait needs %s to respond, but not to reach the application', (name) => {
   expect(services[name]!.healthcheck?.test.slice(-2)).toEqual(['/qed/dist/bin/health-probe.js', '/livez']);
+});
+
+it("the proxy sends only the health URL to the node's private listener, which alone is published", () => {
+  const { command, ports } = services['node']!;
+  expect(command).toContain('--http-addr :8800');
+  expect(services['proxy']!.environment).toHaveProperty('NODE_HEALTH_ADDR', 'node:8800');
+  expect(read('Caddyfile').match(/^.*\{\$.*:8800\}/gm)).toEqual([
+    '\t\tdefault node {$NODE_HEALTH_ADDR:127.0.0.1:8800}',
+  ]);
+  expect(ports).toEqual([expect.stringMatching(/:8800$/)]);
+});
+
+it.each(names.filter((name) => name !== 'proxy'))('up --wait notices within 5 s that %s is ready', (name) => {
+  expect(services[name]!.healthcheck?.interval).toBe('5s');
+});
+
+it('a command starts while the node is stopped', () => {
+  const { network_mode: mode, depends_on: others, environment } = services['qed']!;
+  expect([mode, others]).toEqual([undefined, undefined]);
+  expect(environment).toMatchObject({
+    QED_ENDPOINT: 'http://node:8800',
+    QED_MGMT_ENDPOINT: 'http://node:8700',
+  });
+  expect(services['node']!.command).toContain('--mgmt-addr :8700');
+});
+
+it('every variable of the Compose file has a default, without which Compose would warn', () => {
+  expect(COMPOSE_FILE.match(/(?<!\$)\$\{\w+\}/g)).toBeNull();
+});
+
+it("whatever opens the bucket can read the certificate of the bucket's CA", () => {
+  for (const name of ['node', 'backup', 'audit', 'qed', 'setup'])
+    expect(services[name]!.volumes).toContain('/etc/qed-ca:/etc/qed-ca:ro');
+  expect(services['setup']!.environment).toContain('AWS_CA_BUNDLE');
 });
