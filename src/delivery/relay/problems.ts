@@ -1,6 +1,6 @@
 // Decides when the relay needs a person, for GET /health.
+import { APPLY_SETTINGS } from '../../server/http-toolkit/apply-settings.ts';
 import {
-  APPLY_SETTINGS,
   HEALTH_GRACE_MS,
   STARTING,
   unusableLog,

@@ -521,7 +521,9 @@ function drainOnClose(app: App, drainMs: number, logger: FastifyBaseLogger): voi
     }
     done();
   });
-  app.addHook('onClose', async () => void (await publicClosed));
+  app.addHook('onClose', async () => {
+    await publicClosed;
+  });
 }
 
 /**

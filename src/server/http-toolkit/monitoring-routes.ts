@@ -1,6 +1,7 @@
 // The routes through which every server is monitored.
 import { type Registry } from 'prom-client';
 import { z } from 'zod';
+import { APPLY_SETTINGS } from './apply-settings.ts';
 import { type App } from './create-server.ts';
 
 /** The `config` of a health probe, whose handler must cost a small constant. */
@@ -51,10 +52,6 @@ export const healthReport = z.strictObject({
 
 /** A problem never quotes an error's message, which can name a tenant or a credential. */
 export type HealthProblem = z.output<typeof problem>;
-
-/** Ends a remedy that has the operator edit a setting. */
-export const APPLY_SETTINGS =
-  'To apply an edited setting under Compose, run docker compose up --detach; elsewhere, restart the service.';
 
 export const STARTING: HealthProblem = {
   code: 'starting',

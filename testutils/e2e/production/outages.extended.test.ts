@@ -128,10 +128,16 @@ describeMachine('the health URLs', (step) => {
     }
     await repeatJobs(machine);
     for (const job of JOBS) {
-      await expectPage(machine, job, /-(failed|incomplete).*run qed archive repair.*restart/);
+      await expectPage(
+        machine,
+        job,
+        /-(failed|incomplete).*run qed archive repair.*up --detach --force-recreate/,
+      );
       await expectProbesPass(machine, job);
     }
-    await machine.run('docker compose run --rm qed archive repair; docker compose restart backup audit');
+    await machine.run(
+      'docker compose run --rm qed archive repair; docker compose up --detach --force-recreate backup audit',
+    );
     await expectHealthy(machine);
   });
 

@@ -1,6 +1,7 @@
 // Combines the reports of all members into the state of the cluster, its problems and remedies.
 // This is the only judgement: qed status and the console both display its result.
 import { z } from 'zod';
+import { APPLY_SETTINGS } from '../../http-toolkit/apply-settings.ts';
 import { nodeStatus, OLD_DATA, type NodeStatus } from '../node-status.ts';
 import { diagnoseAgents, type AgentsDiagnosis, type Finding } from './diagnose-agents.ts';
 import { type AgentsReport } from './agents.ts';
@@ -274,6 +275,6 @@ function nextStep(nodeId: string, { code, hint }: Fault, isAvailable: boolean, i
     case 'diverged':
       return `Run qed rebuild on ${nodeId} and restart it. If no other node has the log, see qed recover --help.`;
     default:
-      return hint ?? `Read the log of ${nodeId}, correct the cause, and restart it.`;
+      return hint ?? `Read the log of ${nodeId}, correct the cause, and restart it. ${APPLY_SETTINGS}`;
   }
 }

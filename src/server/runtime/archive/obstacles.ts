@@ -2,7 +2,8 @@
 // archive-check.ts.
 import { type Manifest } from '../../archive/manifest.ts';
 import { authorOf, isUnused, type OwnWrites } from '../../archive/publish/sole-writer.ts';
-import { APPLY_SETTINGS, type HealthProblem } from '../../http-toolkit/monitoring-routes.ts';
+import { APPLY_SETTINGS } from '../../http-toolkit/apply-settings.ts';
+import { type HealthProblem } from '../../http-toolkit/monitoring-routes.ts';
 import { type Standing } from './standing.ts';
 
 /** What the node finds at the location of its archive. */

@@ -1,5 +1,5 @@
 // Detects that this node lacks --archive although its log has one: every writer raises the floor.
-import { APPLY_SETTINGS } from '../../http-toolkit/monitoring-routes.ts';
+import { APPLY_SETTINGS } from '../../http-toolkit/apply-settings.ts';
 import { type Node, type NodeContext, type Service } from '../node.ts';
 import { type Warning } from '../health.ts';
 
