@@ -13,6 +13,8 @@ export const ARCHIVE = 's3://audit/log';
 export interface TestBucket {
   /** The methods that the bucket denies. */
   readonly denied: Set<string>;
+  /** The start of the paths, such as `/audit/log`, that nobody may write. */
+  readOnlyPrefix?: string;
   /** The status with which it refuses a request. */
   refusal: number;
   /** The age that it reports for every object. */
@@ -20,9 +22,10 @@ export interface TestBucket {
 }
 
 /** The user `writer` may do anything, and `reader` only read. */
-function isAllowed({ method, headers }: IncomingMessage): boolean {
+function isAllowed({ method, headers, url }: IncomingMessage, { readOnlyPrefix }: TestBucket): boolean {
   const user = /Credential=(\w+)/.exec(headers.authorization ?? '')?.[1];
-  return user === 'writer' || (user === 'reader' && (method === 'GET' || method === 'HEAD'));
+  if (method === 'GET' || method === 'HEAD') return user === 'writer' || user === 'reader';
+  return user === 'writer' && (readOnlyPrefix === undefined || !url!.startsWith(readOnlyPrefix));
 }
 
 /** Restores the environment and the umask, which the commands change. */
@@ -31,7 +34,7 @@ export function withBucket(work: (bucket: TestBucket) => Promise<void>): Promise
   const bucket: TestBucket = { denied: new Set(), refusal: 403, ageMs: 0 };
   return withListener(
     (request, response) =>
-      bucket.denied.has(request.method!) || !isAllowed(request)
+      bucket.denied.has(request.method!) || !isAllowed(request, bucket)
         ? void response.writeHead(bucket.refusal).end('<Error><Code>AccessDenied</Code></Error>')
         : respond(
             request,

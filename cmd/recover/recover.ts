@@ -44,7 +44,11 @@ const options = {
     describe:
       'Copy what is intact in a damaged data directory to this one (default if it does not open: PATH-recovered)',
   },
-  revoke: { type: 'boolean', default: false, describe: 'Mark the old signing key as stolen' },
+  revoke: {
+    type: 'boolean',
+    default: false,
+    describe: 'Mark the old signing key as stolen, and take the archive even from a node that still runs',
+  },
   head: { type: 'string', describe: 'File with a checkpoint from your own auditor; --from stops there' },
   ...headOptions,
   'accept-data-loss': {
@@ -52,7 +56,11 @@ const options = {
     default: false,
     describe: 'Continue although acknowledged events may be lost, and suspend the logged API keys',
   },
-  'dry-run': { type: 'boolean', default: false, describe: 'Report what would be kept, and change nothing' },
+  'dry-run': {
+    type: 'boolean',
+    default: false,
+    describe: 'Report what would be kept, and change nothing; it may run beside the running log',
+  },
 } as const;
 type Flags = InferredOptionTypes<typeof options>;
 
@@ -69,6 +77,7 @@ export const recoverCommand: Command<typeof options> = {
       '$0 recover --deployment /etc/qed --accept-data-loss',
       'after one machine has lost its disk, or was restored from a snapshot',
     ],
+    ['$0 recover --deployment qed-keys --dry-run', 'rehearse that on another machine, while the log runs'],
     ['$0 recover --trust key-1.pem.pub -y key-2.pem > trust.txt', 'change the signing key of a single node'],
     [
       '$0 recover --trust key-1.pem.pub -y key-2.pem --from s3://backups/audit --archive s3://backups/audit --accept-data-loss > trust.txt',
@@ -140,6 +149,7 @@ async function runRecovery(
     await heads?.check(signed);
     for (const caveat of heads?.caveats() ?? []) context.err(`Not checked: ${describeCaveat(caveat)}.`);
   }
+  const startedAt = performance.now();
   const report = await start((more) =>
     recover({
       ...node,
@@ -171,6 +181,11 @@ async function runRecovery(
     const consent = report.warnings.length > 0 ? ' A recovery requires --accept-data-loss.' : '';
     const place = report.to === undefined ? '' : ` The log would continue in ${report.to}.`;
     const data = report.replacesData ? ` The data in ${flags.path} would be set aside.` : '';
+    const seconds = Math.ceil((performance.now() - startedAt) / 1000);
+    for (const obstacle of report.obstacles) context.err(`Note: ${obstacle}.`);
+    context.err(
+      `The log would continue as ${signer.verifier.name}. Reading and checking its data took ${seconds} s.`,
+    );
     context.err(`Dry run: nothing was changed.${place}${data}${consent}`);
   }
   return report;

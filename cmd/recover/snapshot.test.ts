@@ -1,8 +1,19 @@
-import { appendFileSync, cpSync, existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs';
+import {
+  appendFileSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { type Server } from '../../src/server/api/server.ts';
+import { COPY_MARK } from '../../src/server/archive/object-names.ts';
 import { readManifest } from '../../src/server/archive/read/layout.ts';
 import { openStore } from '../../src/server/archive/store/open-store.ts';
+import { readOwnWrites, saveOwnWrites } from '../../src/server/runtime/archive/own-writes-file.ts';
 import { writeState } from '../../src/server/runtime/startup/directory-state.ts';
 import { readIdentity } from '../../src/server/runtime/startup/identity.ts';
 import { findOldData } from '../../src/server/runtime/startup/old-data.ts';
@@ -56,6 +67,8 @@ async function deploy(cluster: TestCluster, bucket: TestBucket) {
     kept: (...events: string[]) => serve((server) => events.filter((event) => has(server, event))),
     recover: (flags: string[], options?: RunOptions) =>
       runQed(['recover', '--deployment', folder, ...flags], options),
+    pull: (from: string, to = pathOf(`backup-${from.split('/').at(-1)}`)) =>
+      runQed(['archive', 'copy', '--from', from, '--to', to, '--trust', join(folder, 'trust/trust.txt')]),
     moveArchive: (to: string) => {
       location = to;
       appendFileSync(join(folder, 'archive.env'), `QED_ARCHIVE='${to}'\n`);
@@ -72,15 +85,24 @@ async function deploy(cluster: TestCluster, bucket: TestBucket) {
 const withDeployment = (work: (deployment: Awaited<ReturnType<typeof deploy>>) => Promise<void>) =>
   withBucket((bucket) => withTestCluster(async (cluster) => work(await deploy(cluster, bucket))));
 
-/** Resolves with the errors of the repair, once the node has stopped. */
-async function moveByRepair(node: SoleWriter): Promise<string> {
-  const admin = (line: string) =>
-    runQed([...line.split(' '), '--mgmt-endpoint', node.mgmtAddr, '-k', OPERATOR_KEY]);
-  await admin('archive skip-check');
+const admin = (node: SoleWriter, line: string) =>
+  runQed([...line.split(' '), '--mgmt-endpoint', node.mgmtAddr, '-k', OPERATOR_KEY]);
+
+/** Fills the empty location of a waiting node, and stops the node. */
+async function moveByRepair(node: SoleWriter): Promise<void> {
+  await node.problem('archive-foreign');
+  await admin(node, 'archive skip-check');
   await node.started;
-  const { err } = await admin('archive repair --accept-data-loss');
+  await until('it is repaired', async () => (await admin(node, `archive repair ${LOSSY}`)).exitCode === 0);
   await node.stop();
-  return err;
+}
+
+/** Copies the selected objects, as the replication of a bucket does. */
+async function replicate(source: string, target: string, isSelected = (_name: string) => true) {
+  const [from, to] = [await openStore(source), await openStore(target)];
+  for await (const name of from.list(''))
+    if (isSelected(name)) await to.swap(name, (await from.get(name))!.bytes, (await to.get(name))?.tag);
+  await Promise.all([from.close(), to.close()]);
 }
 
 it('recovers a restored snapshot with one command, beside the node that refuses it', () =>
@@ -202,6 +224,51 @@ it('refuses while another machine writes, or the node runs here', () =>
     expect([await findOldData(data), trust().past]).toEqual([[], []]);
   }));
 
+it('refuses beside a running log with --head too', () =>
+  withDeployment(async ({ data, launch, copy, recover, pull }) => {
+    copy('a', 'elsewhere');
+    rmSync(data, { recursive: true });
+    const other = await (await launch('elsewhere')).started;
+    const [backup, head] = [`${data}.backup`, `${data}.head`];
+    await pull(ARCHIVE, backup);
+    writeFileSync(head, other.node.reader.latest().signedSnapshot.checkpoint);
+    let err = '';
+    const recovering = recover([LOSSY, '--from', backup, '--head', head], { err: (line) => (err += line) });
+    await until('it waits or ends', () => /whether it still runs|The log continues/.test(err));
+    await add(other, 'after');
+    await recovering;
+    expect(err).toMatch(`another machine writes ${ARCHIVE}`);
+  }));
+
+it('rehearses from the bucket and from an older backup, while the log runs', () =>
+  withDeployment(async ({ data, launch, copy, recover, pull, bucket, trust }) => {
+    copy('a', 'elsewhere');
+    rmSync(data, { recursive: true });
+    const backup = `${data}.backup`;
+    await pull(ARCHIVE, backup);
+    const other = await (await launch('elsewhere')).started;
+    await add(other, 'after');
+    const store = await openStore(ARCHIVE);
+    await until('it is archived', async () => (await readManifest(store, trust().log)).size === 2);
+    await store.close();
+    const files = filesIn(join(data, '../qed'));
+
+    const fromBucket = await recover(['--dry-run']);
+    expect(fromBucket.err).toMatch(
+      /Cut: size 2.*refuses while that node runs.*continue as .*audit\/2\. .* took \d+ s/s,
+    );
+    const fromBackup = await recover(['--dry-run', '--from', backup]);
+    expect(fromBackup.err).toMatch(/Cut: size 1.*has later events than the source/s);
+    expect([fromBucket.exitCode, fromBackup.exitCode]).toEqual([0, 0]);
+    expect([existsSync(data), filesIn(join(data, '../qed'))]).toEqual([false, files]);
+    expect(await add(other, 'later')).toEqual({ status: 201 });
+
+    bucket.denied.add('PUT');
+    const { err, exitCode } = await recover(['--dry-run']);
+    expect([exitCode === 0, err]).toEqual([false, expect.stringMatching(/put a new one into .*node\.env/)]);
+    bucket.denied.clear();
+  }));
+
 it('waits after a crash only until the manifest has been silent for 90 seconds', () =>
   withDeployment(async ({ data, addUnarchived, recover, bucket }) => {
     await addUnarchived('lost');
@@ -293,9 +360,89 @@ it('does not let an outdated copy move the archive', () =>
   withDeployment(async ({ launch, serve, kept, moveArchive }) => {
     await serve((server) => add(server, 'after'));
     moveArchive('s3://audit/staging');
-    expect(await moveByRepair(await launch('snapshot'))).toMatch(`another machine has written ${ARCHIVE}`);
+    const outdated = await launch('snapshot');
+    await outdated.problem('archive-foreign');
+    await admin(outdated, 'archive skip-check');
+    await until('it refuses', async () =>
+      (await admin(outdated, 'archive skip-check')).err.includes('this disk has written to another'),
+    );
+    await outdated.stop();
     moveArchive(ARCHIVE);
     expect(await kept('after')).toEqual(['after']);
+  }));
+
+it('moves to replicas, whatever marks replication brings along, and closes each old location', () =>
+  withDeployment(async ({ serve, kept, moveArchive, pull }) => {
+    const locations = [ARCHIVE, 's3://audit/second', 's3://audit/third'];
+    for (const [at, to] of locations.slice(1).entries()) {
+      const from = locations[at]!;
+      await replicate(from, to);
+      moveArchive(to);
+      await serve((server) => add(server, to));
+      // The third location keeps the mark that the second has got from the first.
+      if (at === 0) await replicate(from, to, (name) => name === COPY_MARK);
+      expect(await kept('before', to)).toEqual(['before', to]);
+      const { exitCode, out, err } = await pull(from);
+      expect([exitCode, out + err]).toEqual([2, expect.stringMatching(`moved from ${from} to "${to}"`)]);
+      expect(await pull(to)).toMatchObject({ exitCode: 0 });
+    }
+    expect((await pull(locations[2]!, locations[2])).err).toMatch('neither empty nor a copy');
+  }));
+
+it('closes no location for a replica that lags, or that another machine has written', () =>
+  withDeployment(async ({ data, launch, serve, copy, kept, moveArchive }) => {
+    await replicate(ARCHIVE, 's3://audit/lagging');
+    await serve((server) => add(server, 'after'));
+    moveArchive('s3://audit/lagging');
+    const waiting = await launch();
+    expect(await waiting.problem('archive-unchecked')).toMatch('rolled back');
+    await waiting.stop();
+
+    await replicate(ARCHIVE, 's3://audit/taken');
+    moveArchive('s3://audit/taken');
+    copy('a', 'clone');
+    // A clone that cannot reach the old location leaves it open.
+    const clone = join(data, '../clone');
+    await saveOwnWrites(clone, { ...(await readOwnWrites(clone))!, location: 's3://audit/taken' });
+    await serve((server) => add(server, 'test'), 'clone');
+    const refusing = await launch();
+    await refusing.problem('disk-behind');
+    await refusing.stop();
+    moveArchive(ARCHIVE);
+    expect(await kept('after')).toEqual(['after']);
+  }));
+
+it('closes no location until it can write the new one, even after a skipped check', () =>
+  withDeployment(async ({ launch, kept, moveArchive, bucket }) => {
+    bucket.readOnlyPrefix = '/audit/mistyped';
+    moveArchive('s3://audit/mistyped');
+    const node = await launch();
+    await node.problem('archive-foreign');
+    await admin(node, 'archive skip-check');
+    expect(await node.problem('archive-unchecked')).toMatch('until it has moved its archive');
+    await node.stop();
+    moveArchive(ARCHIVE);
+    expect(await kept('before')).toEqual(['before']);
+  }));
+
+it.each(['a repair', 'a recovery'])('leaves a read-only bucket by %s', (way) =>
+  withDeployment(async ({ launch, kept, recover, moveArchive, bucket }) => {
+    bucket.readOnlyPrefix = '/audit/log';
+    moveArchive('s3://audit/new');
+    if (way === 'a repair') await moveByRepair(await launch());
+    else expect((await recover([LOSSY])).err).toMatch(`cannot mark ${ARCHIVE} as moved, so delete it`);
+    expect(await kept('before')).toEqual(['before']);
+  }),
+);
+
+it("never replaces the disk's data with an archive that a thief could have written", () =>
+  withDeployment(async ({ data, serve, copy, kept, recover, moveArchive }) => {
+    copy('a', 'stolen');
+    await serve((server) => add(server, 'forged'), 'stolen');
+    expect((await recover([LOSSY, '--revoke'])).err).toMatch(/that this log does not extend.*new location/s);
+    moveArchive('s3://audit/new');
+    expect(await recover([LOSSY, '--revoke'])).toMatchObject({ exitCode: 0 });
+    expect([await findOldData(data), await kept('before', 'forged')]).toEqual([[], ['before']]);
   }));
 
 it("names the file of a snapshot's access key that the bucket refuses", () =>

@@ -16,7 +16,17 @@ export type ArchiveState =
   | { readonly kind: 'omitted' }
   /** `--archive none`. */
   | { readonly kind: 'disabled' }
-  | ({ readonly name: string } & Found);
+  | Inspected;
+
+export type Inspected = { readonly name: string; readonly manifest: SeenManifest | undefined } & Found;
+
+/** The manifest on which the findings rest. The recovery may replace no other. */
+export interface SeenManifest {
+  readonly tag: string;
+  /** True if a sole writer has written the manifest, and not as the last one before a shutdown. */
+  readonly isRunning: boolean;
+  readonly ageMs: number | undefined;
+}
 
 type Found =
   /** An archive of this log. A new location has size 0. */
@@ -26,7 +36,9 @@ type Found =
   | { readonly kind: 'foreign'; readonly origin: string };
 
 /** What the new key has signed there: only the manifest, in a takeover, or also events. */
-type KeyUse = { readonly kind: 'taken-over'; readonly size: number } | { readonly kind: 'continued' };
+type KeyUse =
+  | { readonly kind: 'taken-over'; readonly size: number; readonly nonce: string | undefined }
+  | { readonly kind: 'continued' };
 
 interface Keys {
   readonly trustRoot: TrustRoot;
@@ -34,37 +46,56 @@ interface Keys {
   readonly key: Verifier;
 }
 
-/** Throws if the new key is spent. A `resumed` recovery may find its own takeover. */
+/** What earlier runs of a recovery have left in its data directory. */
+export interface EarlierRuns {
+  readonly hasPlan: boolean;
+  /** The nonces that the directory has saved. A takeover for a sole writer has one of them. */
+  readonly nonces: readonly string[];
+}
+
+/** Throws if the new key is spent. A resumed recovery may find its own takeover. */
 export async function inspectArchive(
   store: ObjectStore,
   keys: Keys,
-  run: 'first' | 'resumed',
-): Promise<ArchiveState> {
+  earlier: EarlierRuns,
+): Promise<Inspected> {
   const { name } = store;
-  const found = await read(store, keys);
-  if (found.kind === 'taken-over' && run === 'resumed') return { name, kind: 'readable', size: found.size };
+  const { found, manifest } = await read(store, keys);
+  if (found.kind === 'taken-over' && isOwnTakeover(found.nonce, earlier))
+    return { name, manifest, kind: 'readable', size: found.size };
   if (found.kind === 'taken-over' || found.kind === 'continued')
     throw spentKey(keys.key, `the archive ${name}`);
-  return { name, ...found };
+  return { name, manifest, ...found };
 }
 
-async function read(store: ObjectStore, keys: Keys): Promise<Found | KeyUse> {
+function isOwnTakeover(nonce: string | undefined, { hasPlan, nonces }: EarlierRuns): boolean {
+  return nonce === undefined ? hasPlan : nonces.includes(nonce);
+}
+
+async function read(
+  store: ObjectStore,
+  keys: Keys,
+): Promise<{ readonly found: Found | KeyUse; readonly manifest: SeenManifest | undefined }> {
+  let manifest: SeenManifest | undefined;
   try {
     const stored = await store.get(MANIFEST);
-    return stored ? classifyManifest(stored.bytes, keys) : await inspectObjects(store, keys);
+    if (!stored) return { found: await inspectObjects(store, keys), manifest };
+    const isRunning = ifValid(() => parseManifest(stored.bytes))?.writer?.isRunning === true;
+    manifest = { tag: stored.tag, isRunning, ageMs: stored.ageMs };
+    return { found: classifyManifest(stored.bytes, keys), manifest };
   } catch (error) {
     if (!(error instanceof QedError)) throw error;
-    return { kind: 'unreadable', error };
+    return { found: { kind: 'unreadable', error }, manifest };
   }
 }
 
 function classifyManifest(bytes: Uint8Array, { trustRoot, key }: Keys): Found | KeyUse {
-  const { size, checkpoint } = parseManifest(bytes);
+  const { size, checkpoint, writer } = parseManifest(bytes);
   const { name: origin, id } = parseNote(bytes).signatures[0]!;
   const hasPublished = size > 0 && checkpoint.startsWith(`${origin}\n`);
   // The public key decides, so that another --origin does not disguise a spent key.
   if (ifValid(() => openManifest(bytes, [{ ...key, name: origin, id }])))
-    return hasPublished ? { kind: 'continued' } : { kind: 'taken-over', size };
+    return hasPublished ? { kind: 'continued' } : { kind: 'taken-over', size, nonce: writer?.nonce };
   // Until the standby key has published its recovery event, only a newer trust file has its cut.
   const owners = keysOf(hasPublished ? trustRoot : { ...trustRoot, next: undefined });
   if (!owners.some((owner) => owner.name === origin && owner.id === id)) return { kind: 'foreign', origin };
@@ -105,11 +136,13 @@ interface Request {
   readonly archiveState: ArchiveState;
   readonly head?: string | undefined;
   readonly isRevoked?: boolean | undefined;
+  /** True for a dry run of a restore, whose source is behind the archive of a log that runs. */
+  readonly isRehearsal?: boolean | undefined;
 }
 
 /** Throws unless the log may be cut at the end of the data that `subject` names. */
 export function checkCut(subject: string, { size, wasArchived }: Extent, request: Request): void {
-  const { archiveState: archive, head, isRevoked } = request;
+  const { archiveState: archive, head, isRevoked, isRehearsal } = request;
   const refusal = (reason: string, hint: string) => usage(`cannot recover ${subject}: ${reason}`, { hint });
   if (archive.kind === 'disabled') return;
   // An empty log is what a start on a new disk leaves, and says nothing about the real one.
@@ -145,7 +178,7 @@ export function checkCut(subject: string, { size, wasArchived }: Extent, request
         },
       );
     case 'readable':
-      if (archive.size <= size) return;
+      if (archive.size <= size || isRehearsal) return;
       throw refusal(
         `it has ${size} entries, but the archive has ${archive.size}`,
         `Run qed recover --from ${archive.name} with an empty --path. Only if that archive is damaged, give up its later events with a new location as --archive.`,

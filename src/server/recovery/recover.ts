@@ -3,21 +3,19 @@
 // It first determines the cut and saves a plan. Every later step is idempotent, so an interrupted
 // run resumes from that plan. The result belongs to no engine, and bootstraps a new cluster.
 //
+// It saves no plan if another machine has written the archive since the recovery began: see
+// other-writer.ts and take-over.ts.
+//
 // A node that does not open is left as it is, and recovered into a new directory: see
 // damaged/copy-intact.ts. A sole writer must keep its directory, so data that is damaged, or behind
 // the archive, moves to a subfolder instead (runtime/startup/old-data.ts).
 import { randomBytes } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import { COPY_MARK, MANIFEST } from '../archive/object-names.ts';
+import { MANIFEST } from '../archive/object-names.ts';
 import { archiveFiles, isArchiveFiles } from '../archive/open-archive.ts';
-import { checkEvicted, handOverArchive } from '../archive/publish/hand-over.ts';
-import {
-  markMoved,
-  movedError,
-  movedTo,
-  openPreviousLocation,
-} from '../archive/publish/previous-location.ts';
+import { ArchiveChangedError, checkEvicted } from '../archive/publish/hand-over.ts';
+import { movedError, readUse } from '../archive/publish/location-mark.ts';
 import { readNote } from '../archive/signed-notes.ts';
 import { discoverArchive } from '../archive/repair/discover.ts';
 import { type ObjectStore } from '../archive/store/object-store.ts';
@@ -43,6 +41,7 @@ import {
 } from '../runtime/startup/data-directory.ts';
 import {
   checkRestoreFinished,
+  clearState,
   readState,
   stateOf,
   writeState,
@@ -51,6 +50,7 @@ import {
 import { changeLogKey, checkStoresPayloads, hasIdentity, readIdentity } from '../runtime/startup/identity.ts';
 import { findUnfinishedMove, moveToOldData } from '../runtime/startup/old-data.ts';
 import { setAside } from '../runtime/startup/rebuild.ts';
+import { openPreviousLocation } from '../runtime/archive/move-archive.ts';
 import { ownWritesFile, readOwnWrites } from '../runtime/archive/own-writes-file.ts';
 import { standingOf, type Standing } from '../runtime/archive/standing.ts';
 import { credentialEvent, suspensionOf } from '../../core/protocol/system-events/credential.ts';
@@ -61,8 +61,14 @@ import { type StateMachine } from '../state/state-machine.ts';
 import { type Files } from '../storage/archive-files.ts';
 import { nodeDisk, type Disk } from '../storage/disk.ts';
 import { openHead } from '../../core/verify/head.ts';
-import { continueTrust, keysOf, parseTrust, type TrustRoot } from '../../core/verify/trust.ts';
-import { checkCut, inspectArchive, type ArchiveState, type Extent } from './archive-limit.ts';
+import { continueTrust, parseTrust, type TrustRoot } from '../../core/verify/trust.ts';
+import {
+  checkCut,
+  inspectArchive,
+  type ArchiveState,
+  type EarlierRuns,
+  type Extent,
+} from './archive-limit.ts';
 import {
   checkEarlierKeys,
   checkEtcd,
@@ -87,9 +93,10 @@ import {
 import { repeatErasures } from './damaged/dropped-changes.ts';
 import { applyRecord } from './damaged/wal-tail.ts';
 import { readCheckpoint, restoreForRecovery, type RestoreOptions } from './restore.ts';
-import { checkNoOtherWriter } from './other-writer.ts';
+import { checkNoOtherWriter, silenceNeededMs, type Watched } from './other-writer.ts';
 import { scanData } from './scan-data.ts';
 import { withScratchCopy, type ScratchCopy } from './scratch-copy.ts';
+import { checkTakeover, otherKeys, rehearseTakeover, takeOverArchive } from './take-over.ts';
 import { type Gaps } from '../storage/sealed/gaps.ts';
 
 export interface RecoverOptions
@@ -126,7 +133,10 @@ export interface RecoverOptions
   /** The etcd that the node was on. */
   readonly etcd?: EtcdConfig | undefined;
   readonly acceptsDataLoss?: boolean | undefined;
-  /** Reports the plan without requiring consent, and leaves the node's files untouched. */
+  /**
+   * Reports the plan without requiring consent, and leaves the node's files untouched. It signs
+   * nothing, and writes only probe objects, so it may run while another machine writes the archive.
+   */
   readonly isDryRun?: boolean | undefined;
   /** The node's cache size. With it, a snapshot's segments stay in `archive` if that is `from`. */
   readonly cacheBytes?: number | undefined;
@@ -148,6 +158,8 @@ export interface RecoveryReport extends RecoveryPlan {
   readonly hadArchive: boolean;
   /** True if the directory's earlier data is set aside, or would be without a dry run. */
   readonly replacesData: boolean;
+  /** For a dry run: what would stop a real recovery for as long as the log runs elsewhere. */
+  readonly obstacles: readonly string[];
 }
 
 interface Context extends RecoverOptions {
@@ -162,6 +174,9 @@ interface Context extends RecoverOptions {
   readonly replacesData?: boolean;
   /** The archive that a sole writer's data has written last, if that is not `archive`. */
   readonly previous?: ObjectStore | undefined;
+  /** The locations that the recovery uses, and that a node could write. None if a thief could. */
+  readonly watched: readonly Watched[];
+  readonly isRehearsal?: boolean;
 }
 
 const FROM_ARCHIVE = 'the data is from an archive, which may lag behind its log';
@@ -183,18 +198,20 @@ export async function recover(options: RecoverOptions): Promise<RecoveryReport> 
   };
   if (options.from && options.to !== undefined)
     throw usage('--to cannot be combined with --from', { hint: 'Pass the new directory as --path.' });
-  const context = { ...given, archiveState: await inspectArchives(given) };
   const { archive, isForSoleWriter } = options;
   const previous =
     isForSoleWriter && archive ? openPreviousLocation(archive, await readOwnWrites(path)) : undefined;
-  return recoverInspected(context, previous).finally(() => previous?.close());
+  try {
+    return await recoverInspected({ ...given, ...(await inspectLocations(given, previous)) });
+  } finally {
+    await previous?.close();
+  }
 }
 
-async function recoverInspected(given: Context, previous: ObjectStore | undefined): Promise<RecoveryReport> {
-  const { path, from, isDryRun, isForSoleWriter } = given;
-  // A thief with the signing key could write for ever, which must not prevent the recovery.
-  const mayBeThief = given.isRevoked === true || given.head !== undefined;
-  let context = mayBeThief ? given : await checkLocations(given, previous);
+async function recoverInspected(given: Context): Promise<RecoveryReport> {
+  const { path, from, isDryRun, isForSoleWriter, onWait } = given;
+  if (!isDryRun) for (const watched of given.watched) await checkNoOtherWriter(watched, given, onWait);
+  let context = given;
   if (!savedPlan(context)) {
     if (isForSoleWriter && hasIdentity(path)) context = await chooseData(context);
     else if (!from) {
@@ -202,9 +219,13 @@ async function recoverInspected(given: Context, previous: ObjectStore | undefine
       if (copied) return copied;
     }
   }
+  const isRehearsal = context.from !== undefined;
   try {
-    return await (isDryRun ? withScratchCopy(context, (copy) => run({ ...context, ...copy })) : run(context));
+    return await (isDryRun
+      ? withScratchCopy(context, (copy) => run({ ...context, ...copy, isRehearsal }))
+      : run(context));
   } catch (cause) {
+    if (cause instanceof ArchiveChangedError) await discardRestore(context);
     if (context.from || !(cause instanceof QedError) || !isDamage(cause)) throw cause;
     throw new QedError(cause.code, cause.message, {
       hint: 'Recover another node, or use --from with an archive. Without either, add --to NEW_DIRECTORY to copy what is intact.',
@@ -214,33 +235,51 @@ async function recoverInspected(given: Context, previous: ObjectStore | undefine
 }
 
 /**
- * Throws if the log has moved from a location that the recovery uses, or is being written there.
+ * Deletes what a recovery has restored in vain. Erasures would not reach it, and the next recovery
+ * may be of a log with another signing key.
  */
-async function checkLocations(context: Context, previous: ObjectStore | undefined): Promise<Context> {
-  const { from, archive, archiveState, onWait } = context;
-  const attempt = savedPlan(context) ? 'resumed' : 'first';
-  const found = previous && (await inspectArchive(previous, context, attempt));
-  const left = found?.kind === 'readable' && found.size > 0 ? previous : undefined;
-  const used = [archiveState.kind === 'readable' ? archive : undefined, left].flatMap((store) => store ?? []);
-  for (const store of used) {
-    const to = movedTo(await store.get(COPY_MARK));
-    // An interrupted recovery finds its own mark.
-    if (to !== undefined && to !== archive?.name) throw movedError(store.name, to);
-  }
-  if (from && isArchiveFiles(from) && from.name !== archive?.name) used.push(from.store);
-  for (const store of used) await checkNoOtherWriter(store, context, onWait);
-  return { ...context, previous: left };
+async function discardRestore({ path, from }: Context): Promise<void> {
+  if (!from || stateOf(path) !== 'restoring') return;
+  for (const file of [ownWritesFile(path), ...['db', 'hyper', 'segments'].map((name) => join(path, name))])
+    await rm(file, { recursive: true, force: true });
+  await clearState(path);
 }
 
-/** Returns the state of `archive`. Throws if the new key is spent, which `from` can show too. */
-async function inspectArchives(context: Omit<Context, 'archiveState'>): Promise<ArchiveState> {
-  const { from, archive, isArchiveDisabled } = context;
-  const plan = savedPlan(context) ?? (from ? undefined : planOfCopy(context));
-  const attempt = plan ? 'resumed' : 'first';
-  if (!plan) checkUnused(context);
-  if (from && isArchiveFiles(from)) await inspectArchive(from.store, context, attempt);
-  if (archive) return inspectArchive(archive, context, attempt);
-  return { kind: isArchiveDisabled ? 'disabled' : 'omitted' };
+type Locations = Pick<Context, 'archiveState' | 'previous' | 'watched'>;
+
+/**
+ * Reads the manifest of each location that the recovery uses, once. Throws if any shows that the
+ * new key is spent, or that the log has moved on.
+ */
+async function inspectLocations(
+  context: Omit<Context, keyof Locations>,
+  previous: ObjectStore | undefined,
+): Promise<Locations> {
+  const { path, from, archive, isArchiveDisabled, isRevoked } = context;
+  const hasPlan = (savedPlan(context) ?? (from ? undefined : planOfCopy(context))) !== undefined;
+  if (!hasPlan) checkUnused(context);
+  const earlier: EarlierRuns = { hasPlan, nonces: (await readOwnWrites(path))?.nonces ?? [] };
+  const inspect = async (store: ObjectStore | undefined) =>
+    store && { store, ...(await inspectArchive(store, context, earlier)) };
+  const source = await inspect(from && isArchiveFiles(from) ? from.store : undefined);
+  const target = await inspect(archive);
+  const archiveState: ArchiveState = target ?? { kind: isArchiveDisabled ? 'disabled' : 'omitted' };
+  // A thief with the signing key could write for ever, which must not prevent the recovery.
+  if (isRevoked) return { archiveState, watched: [] };
+
+  const found = await inspect(previous);
+  const left = found?.kind === 'readable' && found.size > 0 ? found : undefined;
+  const watched: Watched[] = [];
+  for (const location of [target, left, source?.name === target?.name ? undefined : source]) {
+    if (!location || (location.kind === 'unreadable' && !location.manifest)) continue;
+    const use = await readUse(location.store);
+    // An interrupted recovery finds its own mark, and a left location may still be a source.
+    if (use.kind === 'left' && use.movedTo !== archive?.name && location !== source)
+      throw movedError(location.name, use.movedTo);
+    // A backup has the manifest of a running writer, but no writer of its own.
+    if (use.kind === 'open') watched.push(location);
+  }
+  return { archiveState, watched, previous: left?.store };
 }
 
 const copyPath = ({ to, path }: RecoverOptions): string => to ?? `${resolve(path)}-recovered`;
@@ -398,23 +437,45 @@ async function continueLog(given: Context, copied?: Copied): Promise<RecoveryRep
       ? { plan: saved, term: undefined }
       : await planRecovery(state, vkey, context, copied);
     const warnings = [...plan.warnings];
-    if (!context.isDryRun) {
-      if (evictedTo) await takeOverArchive(state, { ...context, isDryRun: true });
-      const doubts = await confirmClock(context);
-      // Without a retention policy, a pause has no effect.
-      if (state.view.policies.size > 0) warnings.push(...doubts);
-      if (context.previous && context.archive) await markMoved(context.previous, context.archive.name);
-      warnings.push(...(await carryOut(plan, state, context)));
-      warnings.push(...(await takeOverArchive(state, context)));
-    }
+    if (context.isDryRun) await rehearseTakeover(state, context);
+    else warnings.push(...(await commit(plan, state, context)));
     const { entries } = state;
     const last = plan.cut - 1;
     const time = last < 0 ? undefined : await entries.loadHeaders([last], () => entries.time(last));
     const hadArchive = state.archiveFloor > 0 || context.from !== undefined;
-    return { ...plan, warnings, term, time, hadArchive, replacesData: context.replacesData === true };
+    const replacesData = context.replacesData === true;
+    const obstacles = context.isDryRun ? findObstacles(plan, context) : [];
+    return { ...plan, warnings, term, time, hadArchive, replacesData, obstacles };
   } finally {
     await state.close();
   }
+}
+
+/** Changes the archive and the data. Returns warnings. */
+async function commit(plan: RecoveryPlan, state: StateMachine, context: Context): Promise<string[]> {
+  const doubts = await confirmClock(context);
+  // Without a retention policy, a pause has no effect.
+  const warnings = state.view.policies.size > 0 ? doubts : [];
+  await checkTakeover(state, context);
+  const changeData = () => carryOut(plan, state, context);
+  const changeArchive = () => takeOverArchive(state, context);
+  // A sole writer cannot run without its archive, so its data stays as it is unless the takeover
+  // succeeds. Any other node can, and needs a saved plan to recognize its takeover.
+  const steps = context.isForSoleWriter ? [changeArchive, changeData] : [changeData, changeArchive];
+  for (const step of steps) warnings.push(...(await step()));
+  return warnings;
+}
+
+/** What a dry run has tolerated, because it may be a rehearsal beside the running log. */
+function findObstacles({ cut }: RecoveryPlan, { watched, archiveState, isRehearsal }: Context): string[] {
+  const obstacles = watched
+    .filter((one) => silenceNeededMs(one) > 0)
+    .map(({ store }) => `a node has recently written ${store.name}. A recovery refuses while that node runs`);
+  if (isRehearsal && archiveState.kind === 'readable' && archiveState.size > cut)
+    obstacles.push(
+      `${archiveState.name} has later events than the source. A recovery from that source needs an empty location for the archive`,
+    );
+  return obstacles;
 }
 
 /** The plan of an earlier run of the same command. */
@@ -447,11 +508,6 @@ function checkUnused({ trustRoot: { log, past }, key }: Pick<Context, 'trustRoot
       hint: 'Create a signing key with qed generate keypair --origin NEW_ORIGIN, and update --private-key and --origin.',
     });
   }
-}
-
-/** The trust file may list the new key too, and no note opens under a list with duplicates. */
-function otherKeys({ trustRoot, key }: Pick<Context, 'trustRoot' | 'key'>): Verifier[] {
-  return keysOf(trustRoot).filter(({ name }) => name !== key.name);
 }
 
 function requireConsent(risks: readonly string[], { acceptsDataLoss, isDryRun, source }: Context): void {
@@ -636,42 +692,10 @@ async function carryOut(plan: RecoveryPlan, state: StateMachine, context: Contex
   await state.finishImport(state.position, []);
   await removeWal(raftPath);
   await rm(etcdFolder(path), { recursive: true, force: true });
-  await rm(ownWritesFile(path), { force: true });
+  if (!context.isForSoleWriter) await rm(ownWritesFile(path), { force: true });
   await changeLogKey(path, key);
   await writeState(path, { state: 'recovered', vkey: plan.vkey, plan });
   return warnings;
-}
-
-/** A failure is only a warning if the node has all events, and so can fill a new location. */
-async function takeOverArchive(
-  state: StateMachine,
-  { archive, isForSoleWriter, signer, key, trustRoot, isDryRun = false }: Context,
-): Promise<string[]> {
-  if (!archive) return [];
-  const tree = treeOf(state);
-  try {
-    await handOverArchive(archive, {
-      signer,
-      oldKeys: otherKeys({ key, trustRoot: { ...trustRoot, next: undefined } }),
-      isForSoleWriter,
-      isDryRun,
-      floor: state.archiveFloor,
-      isPrefix: async ({ size, root }) => size <= tree.size && equalBytes(await tree.rootAt(size), root),
-    });
-    return [];
-  } catch (error) {
-    if (!(error instanceof QedError)) throw error;
-    const message = `the new signing key has not taken over the archive: ${error.message}`;
-    if (isForSoleWriter)
-      throw new QedError(error.code, message, {
-        hint: `${error.hint ?? 'Repeat this command.'} To continue without that archive, pass a new location as --archive.`,
-      });
-    if (state.sealed.evictedEnd === 0)
-      return [`${message}. Repeat this command, if necessary with a new --archive`];
-    throw new QedError(error.code, message, {
-      hint: `${error.hint ?? 'Repeat this command.'} This node needs the archive for its evicted events.`,
-    });
-  }
 }
 
 async function append(state: StateMachine, request: AppendRequest, time: number): Promise<void> {

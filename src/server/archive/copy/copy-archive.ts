@@ -19,6 +19,7 @@ import { type CopyResult } from '../copy-verdict.ts';
 import { matchesRef, objectsOf, type ObjectRef } from '../manifest.ts';
 import { CHECKPOINTS, MANIFEST, parseCheckpointName, parseObjectName } from '../object-names.ts';
 import { archiveFiles, mayBeOutdated } from '../open-archive.ts';
+import { readUse } from '../publish/location-mark.ts';
 import { lockCheckpoint } from '../publish/lock-checkpoint.ts';
 import { checkSignerListed } from '../read/layout.ts';
 import { type LockClass, type ObjectStore } from '../store/object-store.ts';
@@ -164,6 +165,16 @@ async function transferNewest(run: Run): Promise<SignedArchive> {
   const { from, trust, destination } = run;
   let prepared: Promise<void> | undefined;
   let stored = await from.get(MANIFEST);
+  // Neither new events nor erasures reach a location that the log has left.
+  const use = await readUse(from);
+  if (use.kind === 'left')
+    throw new QedError(
+      'not-found',
+      `the archive has moved from ${from.name} to ${JSON.stringify(use.movedTo)}`,
+      {
+        hint: 'Confirm the move with whoever runs the log, and pass the new location as --from.',
+      },
+    );
   for (let attempt = 1; ; attempt++) {
     if (!stored)
       throw new QedError('not-found', `there is no archive at ${from.name}: it has no manifest`, {

@@ -8,6 +8,7 @@ import { type Verifier } from '../../../core/crypto/vkey.ts';
 import { keysOf, type TrustRoot } from '../../../core/verify/trust.ts';
 import { matchesRef, type Contents, type Manifest } from '../manifest.ts';
 import { COPY_MARK, MANIFEST } from '../object-names.ts';
+import { useOf } from '../publish/location-mark.ts';
 import { openOwnManifest } from '../publish/ownership.ts';
 import { PROBE_PREFIX, type ObjectStore, type StoredObject } from '../store/object-store.ts';
 import { checkSignerListed, readSegments } from '../read/layout.ts';
@@ -69,9 +70,11 @@ export async function openDestination(store: ObjectStore, source: ObjectStore, t
   await store.getRange(MANIFEST, 0, 1);
   const storedMark = await store.get(COPY_MARK);
   const stored = await store.get(MANIFEST);
+  // A live archive can have the mark of a move, which replication has brought there.
+  const isCopy = useOf(store.name, storedMark).kind === 'backup';
   const listed = new Set<string>();
   for await (const name of store.list('')) {
-    if (!storedMark && !name.startsWith(PROBE_PREFIX))
+    if (!isCopy && !name.startsWith(PROBE_PREFIX))
       throw new QedError('archive-foreign', `cannot copy to ${store.name}: it is neither empty nor a copy`, {
         hint: 'Use another directory or prefix.',
       });

@@ -247,7 +247,8 @@ it('hands an archive over to a new key, which excludes the old one', async () =>
   await publish();
   const { sequence } = manifestIn(store)!;
   store.content.set(COPY_MARK, new Uint8Array(0));
-  const options = { ...source, signer: other.signer, oldKeys: [log.trust.log], floor: sequence };
+  const seenTag = (await store.get(MANIFEST))!.tag;
+  const options = { ...source, signer: other.signer, oldKeys: [log.trust.log], floor: sequence, seenTag };
   const behind = { ...options, isPrefix: () => Promise.resolve(false) };
   expect(await codeOfPromise(handOverArchive(store, behind))).toBe('archive-foreign');
   await handOverArchive(store, options);

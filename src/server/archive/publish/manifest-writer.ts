@@ -43,8 +43,8 @@ import {
 } from '../object-names.ts';
 import { type LockClass } from '../store/object-store.ts';
 import { perform, type Steps } from './effects.ts';
+import { checkOpen, useOf } from './location-mark.ts';
 import {
-  copyError,
   EmptyLocationError,
   emptyManifest,
   notPrefixError,
@@ -95,7 +95,7 @@ export class ManifestWriter {
   *claim(): Steps<void> {
     const { location, signer } = this.#options;
     const stored = yield* perform('get', MANIFEST);
-    if (yield* perform('get', COPY_MARK)) throw copyError(location);
+    checkOpen(location, useOf(location, yield* perform('get', COPY_MARK)));
     const floor = yield* perform('readFloor');
     if (!stored) yield* this.#checkCreatable(floor);
     const found = stored
@@ -119,7 +119,7 @@ export class ManifestWriter {
   *claimDamaged(): Steps<void> {
     const { location, signer } = this.#options;
     const stored = yield* perform('get', MANIFEST);
-    if (yield* perform('get', COPY_MARK)) throw copyError(location);
+    checkOpen(location, useOf(location, yield* perform('get', COPY_MARK)));
     const floor = yield* perform('readFloor');
     let found = emptyManifest(signer, floor);
     try {

@@ -57,12 +57,6 @@ export class EmptyLocationError extends QedError {
   }
 }
 
-export function copyError(location: string): QedError {
-  return new QedError('archive-foreign', `${location} is a copy of an archive`, {
-    hint: 'Nodes never write to a backup. Use another location, or continue from the copy with qed recover.',
-  });
-}
-
 export function notPrefixError(location: string, size: number): QedError {
   return new QedError(
     'archive-foreign',

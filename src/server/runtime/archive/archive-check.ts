@@ -5,24 +5,16 @@
 //    qed recover can run beside a node that waits here.
 // 2. `claim` replaces the manifest, after the node has opened and before it serves. If another
 //    writer was first, it compares the two histories, and the server closes the node and returns to
-//    step 1.
+//    step 1. If the settings name a new location, `claim` begins with move-archive.ts.
 // 3. `lose` does the same when a running node finds another writer's manifest.
-import { COPY_MARK, isArchiveContent, MANIFEST } from '../../archive/object-names.ts';
 import { archiveFiles } from '../../archive/open-archive.ts';
 import { type ArchiveWriter } from '../../archive/publish/archive-writer.ts';
 import { type OwnWritesEffects } from '../../archive/publish/effects.ts';
-import { copyError, openOwnManifest } from '../../archive/publish/ownership.ts';
-import {
-  markMoved,
-  movedError,
-  movedTo,
-  openPreviousLocation,
-} from '../../archive/publish/previous-location.ts';
-import { authorOf, CLUSTER_HINT, otherWriterError, SILENCE_MS } from '../../archive/publish/sole-writer.ts';
+import { CLUSTER_HINT, SILENCE_MS } from '../../archive/publish/sole-writer.ts';
 import { readManifest } from '../../archive/read/layout.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { waitAtMost } from '../../../core/base/clock.ts';
-import { hasCode, QedError } from '../../../core/base/errors.ts';
+import { QedError } from '../../../core/base/errors.ts';
 import { withHint, type Logger } from '../../../core/base/logger.ts';
 import { backoffMs } from '../../../core/base/retry.ts';
 import { sleep } from '../../../core/base/sleep.ts';
@@ -31,6 +23,8 @@ import { type HealthProblem } from '../../http-toolkit/monitoring-routes.ts';
 import { type Node } from '../node.ts';
 import { readState } from '../startup/directory-state.ts';
 import { readIdentity, readLogKey, type IdentityOptions } from '../startup/identity.ts';
+import { findManifest } from './find-manifest.ts';
+import { moveArchive } from './move-archive.ts';
 import {
   describeObstacle,
   isSkippable,
@@ -96,10 +90,7 @@ export class ArchiveCheck {
     const { path } = this.#options;
     return {
       readOwnWrites: () => readOwnWrites(path),
-      saveOwnWrites: async (writes) => {
-        await this.#leavePreviousLocation();
-        await saveOwnWrites(path, writes);
-      },
+      saveOwnWrites: (writes) => saveOwnWrites(path, writes),
     };
   }
 
@@ -121,6 +112,7 @@ export class ArchiveCheck {
     // An operator can vouch for a log, but cannot make the node begin one.
     const maySkip = node.reader.version !== undefined;
     if (this.#phase.name === 'skipped' && !maySkip) this.#phase = { name: 'checking' };
+    if (!(await this.#move(node, signal))) return false;
     if (!this.#mayServe()) await this.#repeat(() => this.#tryClaim(node, writer), signal, maySkip);
     return this.#mayServe();
   }
@@ -145,24 +137,24 @@ export class ArchiveCheck {
     this.#isSkipRequested = true;
   }
 
-  /** A location that is lost or out of reach cannot keep the log from moving. */
-  async #leavePreviousLocation(): Promise<void> {
-    const { store, path, logger } = this.#options;
-    const own = await readOwnWrites(path);
-    const previous = openPreviousLocation(store, own);
-    if (!previous) return;
-    try {
-      const found = await findManifest(previous, this.#key);
-      if (found.kind === 'manifest' && authorOf(found.manifest, own) === 'other')
-        throw otherWriterError(previous.name);
-      if (found.kind === 'manifest') await markMoved(previous, store.name);
-      if (found.kind === 'unreachable')
-        logger.warn(
-          `cannot mark ${previous.name} as moved, so delete it: a snapshot of this machine would continue there`,
-        );
-    } finally {
-      await previous.close();
-    }
+  /** Resolves with whether the disk belongs to the location. No operator can skip this step. */
+  async #move(node: Node, signal: AbortSignal | undefined): Promise<boolean> {
+    const move = { ...this.#options, key: this.#key, isVouchedFor: this.#phase.name === 'skipped' };
+    let isAtLocation = false;
+    const attempt = async (): Promise<Wait | undefined> => {
+      try {
+        isAtLocation = await moveArchive(move);
+        return undefined;
+      } catch (error) {
+        if (!(error instanceof QedError) || error.kind === 'bug') throw error;
+        if (error.code !== 'archive-foreign') return { obstacle: 'cannot-move', detail: withHint(error) };
+        this.#options.logger.error(`cannot move the archive: ${error.message}`);
+        await this.lose(node);
+        return undefined;
+      }
+    };
+    await this.#repeat(attempt, signal, false);
+    return isAtLocation;
   }
 
   get #standing(): Standing | undefined {
@@ -278,29 +270,6 @@ export function notWaiting(): QedError {
   return new QedError('bad-request', 'cannot skip the check: the node is not waiting for its archive', {
     hint: 'Run qed status.',
   });
-}
-
-async function findManifest(store: ObjectStore, key: Verifier): Promise<Found> {
-  try {
-    const [stored, mark] = await Promise.all([store.get(MANIFEST), store.get(COPY_MARK)]);
-    const to = movedTo(mark);
-    if (to !== undefined) return { kind: 'moved', reason: movedError(store.name, to).message };
-    if (mark) throw copyError(store.name);
-    if (stored)
-      return {
-        kind: 'manifest',
-        manifest: openOwnManifest(stored.bytes, [key], store.name),
-        tag: stored.tag,
-      };
-    for await (const name of store.list(''))
-      if (isArchiveContent(name)) return { kind: 'damaged', reason: `${store.name} has no manifest` };
-    return { kind: 'nothing' };
-  } catch (error) {
-    if (!(error instanceof QedError) || error.kind === 'bug') throw error;
-    if (hasCode(error, 'archive-foreign')) return { kind: 'foreign', reason: error.message };
-    if (hasCode(error, 'archive-damaged')) return { kind: 'damaged', reason: error.message };
-    return { kind: 'unreachable', reason: withHint(error) };
-  }
 }
 
 /**

@@ -119,7 +119,14 @@ const OBSTACLES = {
     code: 'archive-foreign',
     message: `${NOT_THE_ARCHIVE}: the location is empty, and this disk has written to another`,
     remedy: () =>
-      `Set QED_ARCHIVE in archive.env back to the location in the node's log. ${APPLY_SETTINGS} ${STAGING} To move the archive, see deploy/README.md#replace-a-lost-bucket.`,
+      `Set QED_ARCHIVE in archive.env back to the location in the node's log. ${APPLY_SETTINGS} ${STAGING} To move the archive, see deploy/README.md#move-the-archive.`,
+  },
+  'cannot-move': {
+    code: 'archive-unchecked',
+    message:
+      'the node signs nothing until it has moved its archive to the new location, which it cannot write',
+    remedy: () =>
+      `Restore its access to the bucket: the node's log has the error. If you did not mean to move the archive, set QED_ARCHIVE in archive.env back. ${APPLY_SETTINGS} See deploy/README.md#move-the-archive.`,
   },
   'empty-location': {
     code: 'archive-foreign',

@@ -10,6 +10,7 @@ it.each([
   'foreign',
   'moved',
   'other-location',
+  'cannot-move',
   'empty-location',
   'no-log',
 ] as const)('the remedy for %s names the command that applies an edited setting', (obstacle) =>

@@ -1,6 +1,7 @@
 // What a starting node reads from its archive. Nothing here changes the archive.
-import { CHECKPOINTS, COPY_MARK, MANIFEST, parseCheckpointName } from '../../archive/object-names.ts';
-import { copyError, openOwnManifest } from '../../archive/publish/ownership.ts';
+import { CHECKPOINTS, MANIFEST, parseCheckpointName } from '../../archive/object-names.ts';
+import { checkOpen, readUse } from '../../archive/publish/location-mark.ts';
+import { openOwnManifest } from '../../archive/publish/ownership.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { decodeUtf8 } from '../../../core/crypto/encoding.ts';
 import { type Verifier } from '../../../core/crypto/vkey.ts';
@@ -12,7 +13,7 @@ export const STARTUP_CHECK_MS = 5_000;
 export async function checkLocation(store: ObjectStore, key?: Verifier, isWriter = false): Promise<void> {
   try {
     const stored = await store.get(MANIFEST);
-    if (isWriter && (await store.get(COPY_MARK))) throw copyError(store.name);
+    if (isWriter) checkOpen(store.name, await readUse(store));
     if (stored && key) openOwnManifest(stored.bytes, [key], store.name);
     if (isWriter) await store.checkWritable();
   } catch (error) {

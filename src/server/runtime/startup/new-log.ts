@@ -1,8 +1,9 @@
 // Decides whether a node without data may create a log. To the node, a replaced disk looks like a
 // first start, and only its archive can tell them apart. Nothing here writes to either.
 import { parseManifest } from '../../archive/manifest.ts';
-import { COPY_MARK, isArchiveContent, MANIFEST } from '../../archive/object-names.ts';
-import { copyError, openOwnManifest } from '../../archive/publish/ownership.ts';
+import { isArchiveContent, MANIFEST } from '../../archive/object-names.ts';
+import { checkOpen, readUse } from '../../archive/publish/location-mark.ts';
+import { openOwnManifest } from '../../archive/publish/ownership.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { waitAtMost } from '../../../core/base/clock.ts';
 import { hasCode, QedError } from '../../../core/base/errors.ts';
@@ -68,7 +69,7 @@ async function checkOnce({ path, store, key, hasCluster, recoveryHint }: NewLogO
 
 async function findLog(store: ObjectStore, key: Verifier | undefined): Promise<ArchivedLog | 'empty'> {
   const stored = await store.get(MANIFEST);
-  if (await store.get(COPY_MARK)) throw copyError(store.name);
+  checkOpen(store.name, await readUse(store));
   const own = { origin: key?.name, vkey: key && formatVkey(key) };
   if (!stored) {
     for await (const name of store.list('')) if (isArchiveContent(name)) return own;
