@@ -7,6 +7,8 @@ import { memoryObjectStore } from '../fakes/memory-object-store.ts';
 
 export interface Connection {
   readonly isRefused: () => boolean;
+  /** Delays a request for the bucket's time, which a recovery makes after its restore. */
+  readonly beforeTime?: () => Promise<void>;
   /** Surrounds each write of the manifest, and may fail it before or after `write`. */
   readonly aroundWrite?: <Result>(write: () => Promise<Result>) => Promise<Result>;
 }
@@ -47,7 +49,10 @@ export class Bucket {
     for (const { objects } of this.#prefixes.values()) objects.clear();
   }
 
-  connect(location: string, { isRefused, aroundWrite = (write) => write() }: Connection): ObjectStore {
+  connect(
+    location: string,
+    { isRefused, beforeTime, aroundWrite = (write) => write() }: Connection,
+  ): ObjectStore {
     const prefix = this.#prefixes.get(location)!;
     const store = memoryObjectStore(prefix.objects);
     store.onCall = ({ method, name }) => {
@@ -60,7 +65,10 @@ export class Bucket {
       ...store,
       name: location,
       openOther: (name) => this.connect(name, { isRefused }),
-      time: () => Promise.resolve(isRefused() ? undefined : Date.now()),
+      async time() {
+        await beforeTime?.();
+        return isRefused() ? undefined : Date.now();
+      },
       async get(name, version) {
         const stored = await store.get(name, version);
         return stored && name === MANIFEST ? { ...stored, ageMs: Date.now() - prefix.writtenAt } : stored;

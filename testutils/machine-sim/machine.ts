@@ -22,6 +22,7 @@ import { serverOptions } from '../fixtures/servers.ts';
 import { loggerTo, silent } from '../fixtures/silent-logger.ts';
 import { type Bucket } from './bucket.ts';
 import { type Histories, type History } from './histories.ts';
+import { type Mutation } from './mutation.ts';
 import { type Time } from './time.ts';
 
 export const RECOVER_COMMAND = 'qed recover --deployment /etc/qed --accept-data-loss';
@@ -44,6 +45,7 @@ export interface Surroundings {
   readonly histories: Histories;
   /** False for the rules of a plain node. */
   readonly isSoleWriter: boolean;
+  readonly mutation: Mutation;
   readonly trace: ((line: string) => void) | undefined;
 }
 
@@ -109,7 +111,7 @@ export class Machine {
   }
 
   async start(): Promise<void> {
-    const { bucket, isSoleWriter, trace } = this.#around;
+    const { bucket, isSoleWriter, mutation, trace } = this.#around;
     const logger = trace ? loggerTo((line) => trace(`      ${this.name}: ${line}`)) : silent;
     const store = bucket.connect(this.location, {
       isRefused: () => this.isRefused || process.remains !== undefined,
@@ -135,7 +137,10 @@ export class Machine {
         archive: { store, everyMs: ARCHIVE_EVERY_MS, check },
         initialSettings: { retention: { lifetimeMs: 365 * UNIT_MS.get('d')!, minimumAgeMs: 0 } },
         signal: process.stop.signal,
-        serveInProcess: (served) => void (process.served = served),
+        serveInProcess: (served) => {
+          mutation.changeNode?.(served);
+          process.served = served;
+        },
       }),
     ).catch((error: unknown) => void (process.exit = error));
     await this.settle();
@@ -212,7 +217,8 @@ export class Machine {
     const { served } = this;
     const { check, exit } = this.#process ?? {};
     if (exit !== undefined) return `the node has exited: ${textOf(exit)}`;
-    const problems = served && (await this.#around.time.finish(findProblems(served.node, served.status)));
+    const find = this.#around.mutation.findProblems ?? findProblems;
+    const problems = served && (await this.#around.time.finish(find(served.node, served.status)));
     const problem = problems ? problems[0] : check?.problem;
     if (!problems && !problem) return 'the service is starting';
     return problem && `${problem.message}. ${problem.remedy}`;

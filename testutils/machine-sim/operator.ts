@@ -1,10 +1,8 @@
 // An operator who follows the text of the last message, and knows only what they have done: which
 // machine is a copy, which access key they revoked, and where the archive belongs.
-import { recoverDeployment } from '../../cmd/recover/deployment.ts';
-import { archiveFiles } from '../../src/server/archive/open-archive.ts';
-import { recover } from '../../src/server/recovery/recover.ts';
 import { findOldData } from '../../src/server/runtime/startup/old-data.ts';
-import { copyTree, RECOVER_COMMAND, textOf, type Machine } from './machine.ts';
+import { RECOVER_COMMAND, textOf, type Machine } from './machine.ts';
+import { runRecovery } from './recovery.ts';
 import { Violation, type World } from './world.ts';
 
 /** The history that continues if two exist. */
@@ -142,29 +140,7 @@ export class Operator {
   }: { readonly from?: string; readonly location?: string } = {}): Promise<void> {
     const world = this.#world;
     const { original, around } = world;
-    const connect = (name: string) => around.bucket.connect(name, { isRefused: () => original.isRefused });
-    copyTree(world.savedKeys, original.folder);
-    if (location !== undefined) original.location = location;
-    const recovery = recoverDeployment({
-      folder: original.folder,
-      keyPath: undefined,
-      isDryRun: false,
-      async recover({ path, archive, trust, ...flags }, signer) {
-        const source = from ?? flags.from;
-        const report = await recover({
-          path,
-          trust,
-          signer,
-          archive: connect(archive),
-          from: source === undefined ? undefined : archiveFiles(connect(source)),
-          isForSoleWriter: true,
-          acceptsDataLoss: true,
-          now: Date.now,
-        });
-        return report.trust;
-      },
-    });
-    await around.time.finish(recovery);
+    await around.time.finish(runRecovery(world, original, { from, location }));
     world.home = original.location;
     this.hasRestored = false;
     await original.stop();

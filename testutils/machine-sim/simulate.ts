@@ -1,12 +1,14 @@
 // Runs one sequence of moves on a deployment that has archived one event. It then tries an append
-// on every machine, and follows the messages until the log is healthy.
+// on every machine, lets each recovery end, and follows the messages until the log is healthy.
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Cleanup } from '../../src/core/base/cleanup.ts';
 import { seededRandom } from '../fixtures/random.ts';
 import { WRITE_FAULTS, type Machine } from './machine.ts';
+import { type Mutation } from './mutation.ts';
 import { Operator, type Choice } from './operator.ts';
+import { Spares } from './spares.ts';
 import { installTime } from './time.ts';
 import { Violation, World, type Limit } from './world.ts';
 
@@ -24,8 +26,13 @@ export const MOVES = [
   'refuse',
   'accept',
   'follow',
+  // The original goes down, and a spare machine recovers until it would take over the archive.
+  'begin-recovery',
+  'finish-recovery',
+  // The original comes back after that.
+  'return',
 ] as const;
-export const ALL_MOVES = [...MOVES, 'restart', 'append-without-upload', ...WRITE_FAULTS] as const;
+export const ALL_MOVES = [...MOVES, 'restart', 'rehearse', 'append-without-upload', ...WRITE_FAULTS] as const;
 export type Move = (typeof ALL_MOVES)[number];
 /** A move of the original, or of the running machine with this index, modulo their number. */
 export type Step = Move | `${Move}@${number}`;
@@ -34,6 +41,7 @@ export interface SimulationOptions {
   /** False for the rules of a plain node, which needs no manifest from the set-up. */
   readonly isSoleWriter?: boolean;
   readonly choice?: Choice;
+  readonly mutation?: Mutation;
   readonly trace?: ((line: string) => void) | undefined;
 }
 
@@ -68,17 +76,20 @@ export async function simulateChoices(
 }
 
 export async function simulate(steps: readonly Step[], options: SimulationOptions = {}): Promise<Outcome> {
-  const { isSoleWriter = true, choice = 'archive', trace } = options;
+  const { isSoleWriter = true, choice = 'archive', mutation = {}, trace } = options;
   const directory = mkdtempSync(join(existsSync('/dev/shm') ? '/dev/shm' : tmpdir(), 'qed-machine-'));
   const { defer, close } = new Cleanup();
   defer(() => rmSync(directory, { recursive: true, force: true }));
   const time = installTime();
   defer(time.restore);
-  const world = new World({ directory, time, isSoleWriter, trace });
+  const world = new World({ directory, time, isSoleWriter, mutation, trace });
   defer(async () => {
     for (const machine of world.running) await machine.stop();
   });
   const operator = new Operator(world, choice);
+  const spares = new Spares(world);
+  defer(() => spares.close());
+  const actors = { world, operator, spares };
   const idle: Move[] = [];
   let violation: string | undefined;
   try {
@@ -88,14 +99,16 @@ export async function simulate(steps: readonly Step[], options: SimulationOption
     for (const step of steps) {
       trace?.(step);
       const [move, index = '0'] = step.split('@') as [Move, string?];
-      const machine = world.running[Number(index) % world.running.length]!;
-      if (!(await isIdle(move, machine, world, operator))) await play(move, machine, world, operator);
+      const machine = machineAt(Number(index), world);
+      if (!(await isIdle(move, machine, actors))) await play(move, machine, actors);
       await world.settle();
     }
-    for (const move of MOVES) if (await isIdle(move, world.original, world, operator)) idle.push(move);
+    for (const move of MOVES) if (await isIdle(move, world.original, actors)) idle.push(move);
     trace?.('a last append on every machine');
     for (const machine of world.running) await world.append(machine);
     await world.settle();
+    while (spares.isRecovering) await playAndSettle('finish-recovery', actors);
+    if (!world.original.isOn) await playAndSettle('return', actors);
     await heal(world, operator);
     world.checkNothingLost();
   } catch (error) {
@@ -106,7 +119,27 @@ export async function simulate(steps: readonly Step[], options: SimulationOption
   return { violation, limits: [...world.limits], idle, hasChosen: operator.hasChosen };
 }
 
-async function isIdle(move: Move, machine: Machine, world: World, operator: Operator): Promise<boolean> {
+interface Actors {
+  readonly world: World;
+  readonly operator: Operator;
+  readonly spares: Spares;
+}
+
+/** The original has the index 0 even while it is down. A move that restarts it ends the outage. */
+function machineAt(index: number, { original, running }: World): Machine {
+  const machines = [original, ...running.filter((one) => one !== original)];
+  return machines[index % machines.length]!;
+}
+
+async function playAndSettle(move: Move, actors: Actors): Promise<void> {
+  actors.world.around.trace?.(move);
+  await play(move, actors.world.original, actors);
+  await actors.world.settle();
+}
+
+async function isIdle(move: Move, machine: Machine, { world, operator, spares }: Actors): Promise<boolean> {
+  if (move === 'finish-recovery') return !spares.isRecovering;
+  if (move === 'return') return spares.down.length === 0;
   if (move === 'append') return !machine.served;
   if (move === 'restore') return !world.hasSnapshot;
   if (move === 'wipe-bucket') return world.around.bucket.isEmpty;
@@ -115,9 +148,9 @@ async function isIdle(move: Move, machine: Machine, world: World, operator: Oper
   return move === 'follow' && !(await operator.lastMessage());
 }
 
-async function play(move: Move, machine: Machine, world: World, operator: Operator): Promise<void> {
+async function play(move: Move, machine: Machine, { world, operator, spares }: Actors): Promise<void> {
   if (move === 'follow') return operator.follow((await operator.lastMessage())!);
-  if (move !== 'snapshot') operator.moveOn();
+  if (move !== 'snapshot' && move !== 'rehearse') operator.moveOn();
   switch (move) {
     case 'append':
       await world.upload(await world.append(machine));
@@ -142,6 +175,16 @@ async function play(move: Move, machine: Machine, world: World, operator: Operat
       return world.restore(machine);
     case 'clone':
       return world.clone(machine);
+    case 'begin-recovery':
+      return spares.beginRecovery();
+    case 'finish-recovery':
+      if (await spares.finishRecovery()) operator.hasRestored = false;
+      return;
+    case 'return':
+      for (const one of spares.down) await one.start();
+      return;
+    case 'rehearse':
+      return spares.rehearse();
     case 'wipe-disk':
       return world.wipeDisk(machine);
     case 'wipe-bucket':

@@ -55,6 +55,20 @@ test.each<Step>(['crash-before-write', 'crash-after-write', 'lose-request', 'los
   },
 );
 
+test.each<[name: string, steps: Step[]]>([
+  ['the return of the old machine', ['begin-recovery', 'return', 'finish-recovery']],
+  [
+    'a return, and is then repeated',
+    ['begin-recovery', 'return', 'append', 'finish-recovery', 'begin-recovery'],
+  ],
+  ['a second recovery', ['begin-recovery', 'begin-recovery', 'finish-recovery', 'append', 'finish-recovery']],
+  ['a recovery on the old machine', ['begin-recovery', 'wipe-disk', 'follow', 'finish-recovery']],
+  ['nothing, and the old machine returns later', ['begin-recovery', 'finish-recovery', 'append', 'return']],
+  ['a rehearsal', ['rehearse', 'append', 'begin-recovery', 'rehearse']],
+])('needs no excuse if a recovery overlaps with %s', async (_, steps) => {
+  expect(await simulateChoices(steps)).toMatchObject({ violation: undefined, limits: [] });
+});
+
 test.each(MOVES)('keeps the invariants after the move %s', async (move) => {
   expect((await simulateChoices([move])).violation).toBeUndefined();
 });
@@ -70,8 +84,8 @@ test('the shards together run every sequence that does not equal a shorter one',
     return Promise.resolve({ idle: moves.includes('snapshot') ? [] : (['restore'] as const) });
   }
   for (const index of [0, 1])
-    expect(await enumerate({ length: 2, shard: { index, count: 2 }, run })).toBe(157);
-  // Ten moves need no snapshot, and two use one.
-  expect(visited.size).toBe(1 + 10 + 10 * 10 + 2);
+    expect(await enumerate({ length: 2, shard: { index, count: 2 }, run })).toBe(241);
+  // Thirteen moves need no snapshot, and two use one.
+  expect(visited.size).toBe(1 + 13 + 13 * 13 + 2);
   expect(visited).toContain('snapshot,restore');
 });

@@ -165,6 +165,14 @@ export class World {
     await copy.start();
   }
 
+  /** Makes the machine of a finished recovery the original. The former one is now a copy. */
+  async promote(spare: Machine): Promise<void> {
+    this.machines.unshift(spare);
+    this.home = spare.location;
+    await spare.start();
+    this.saveKeys();
+  }
+
   async wipeDisk(machine: Machine): Promise<void> {
     await machine.crash();
     this.#destroy(() => machine.wipe());
