@@ -1,6 +1,6 @@
 // Follows the "Other procedures" of deploy/README.md.
 import { appendFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { commandsUnder } from './instructions.ts';
+import { blocksUnder, commandsUnder } from './instructions.ts';
 import {
   describeMachine,
   destroyDisk,
@@ -80,9 +80,10 @@ describeMachine('the other procedures', (step) => {
   });
 
   step('move the archive to another location', async (machine) => {
+    const [stop, ...rest] = blocksUnder('Move the archive');
+    await machine.run(stop!);
     edit(machine, 'archive.env', 'example-audit/log', 'example-audit/moved');
-    await machine.run('docker compose up --detach');
-    await machine.follow('Start without the bucket', 'Replace a lost bucket');
+    await machine.run(rest.join('\n'));
     await expectAllWorks(machine);
   });
 

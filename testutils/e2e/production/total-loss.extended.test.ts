@@ -50,6 +50,13 @@ describeMachine('a total loss', (step) => {
     expect(snapshotsOf(machine)[0]).toBe('snapshot-20000102-000000');
   });
 
+  step('rehearses beside the running log, from the bucket and from the backup', async (machine) => {
+    const rehearse = commandsUnder('Rehearse a recovery');
+    for (const source of ['', '--from other/backup/log'])
+      expect(await machine.run(`${rehearse} ${source} 2>&1`)).toMatch('Dry run: nothing was changed.');
+    await expectEvent(machine);
+  });
+
   step('recovers a snapshot after root has erased the events, and deleted everything', async (machine) => {
     const { run, storage } = machine;
     const good = snapshotsOf(machine).at(-1)!;
