@@ -74,10 +74,13 @@ it.each(['entries/', 'payloads/'])('suggests a repair of missing %s, and reports
     for (const name of store.content.keys())
       if (name.startsWith(prefix + '0'.repeat(16))) store.content.delete(name);
     server = await start('a', options);
-    await until('it is reported', async () => (await problems(server, 'archive-failing')).length > 0);
-    const [problem] = await problems(server, 'archive-failing');
+    await until(
+      'it is reported',
+      async () => (await problems(server, 'sweep-retrying', 'warnings')).length > 0,
+    );
+    const [problem] = await problems(server, 'sweep-retrying', 'warnings');
     expect(problem!.next).toContain('qed archive repair');
-    expect(problem!.message).not.toContain('cannot archive');
+    expect(await problems(server, 'upload-retrying', 'warnings')).toEqual([]);
     expect(await repair(server)).toMatchObject({ exitCode: 0 });
     await until(
       'the gap is reported',
@@ -99,7 +102,7 @@ it('reports a leader whose archive is empty, which starts a second one only on r
       await a.node.cluster.admin.transferLeadership('b').catch(() => undefined);
       return b.node.cluster.status().isLeader;
     });
-    const failing = () => problems(b, 'archive-failing');
+    const failing = () => problems(b, 'upload-retrying', 'warnings');
     await until('b has tried to publish', async () => unmounted.content.size + (await failing()).length > 0);
     expect([...unmounted.content.keys()]).toEqual([]);
     expect((await failing())[0]!.next).toMatch(/volume is mounted.*qed archive repair/);

@@ -100,8 +100,7 @@ it.each<[Partial<NodeStatus>, string]>([
   [{ error: fault('store-full'), disk: { free: 0, total: 100 } }, 'own hint'],
   [{ disk: { free: 9, total: 100 } }, 'Enlarge the disk'],
   [{ warnings: [fault('clock-wrong')] }, 'own hint'],
-  [{ warnings: [fault('archive-failing')] }, 'own hint'],
-  [{ warnings: [{ code: 'archive-failing', message: 'outage' }] }, 'transfer-leadership'],
+  [{ warnings: [fault('upload-overdue')] }, 'own hint'],
 ])('reports one problem for %j', (status, next) => {
   expect(diagnosisOf({ a: report('a'), b: report('b', status) })).toMatchObject({
     health: 'degraded',

@@ -32,6 +32,13 @@ export class Bucket {
   fault: BucketFault | undefined;
   /** Fails the listing that only sweeps and repairs need. */
   failsSweeps = false;
+  /** Runs before each request, which it may delay, or fail by rejecting. */
+  beforeRequest: ((call: StoreCall) => Promise<void>) | undefined;
+  locksCheckpoints = false;
+  /** The objects that Object Lock retains. */
+  readonly locked = new Set<string>();
+  /** How far the bucket's clock is ahead of the nodes'. */
+  aheadMs = 0;
   readonly #random: Random;
   /** Has no latency and no faults. */
   readonly #direct = memoryObjectStore(this.content);
@@ -66,6 +73,7 @@ export class Bucket {
   /** The client of one process. Requests that it sent before a crash still arrive. */
   connect(isRunning: () => boolean): ObjectStore {
     const client = memoryObjectStore(this.content);
+    Object.assign(client, { locked: this.locked });
     client.onCall = (call) => (isRunning() ? this.#transmit(call) : 'lost');
     const observed = <Result>(name: string, write: Promise<Result>): Promise<Result> =>
       write.finally(() => {
@@ -73,8 +81,15 @@ export class Bucket {
         this.place.update(name, this.content.get(name));
         this.#onChange();
       });
+    const { locksCheckpoints } = this;
     return {
       ...client,
+      locksCheckpoints,
+      time: async () => {
+        const time = Date.now() + this.aheadMs;
+        await this.beforeRequest?.({ method: 'time', name: '' });
+        return time;
+      },
       create: async (name, bytes) => {
         if (this.fault !== 'late uploads' || !isRunning() || !name.startsWith('payloads/'))
           return observed(name, client.create(name, bytes));
@@ -89,6 +104,7 @@ export class Bucket {
   }
 
   async #transmit({ method, name }: StoreCall): Promise<'lost' | 'done' | undefined> {
+    if (this.beforeRequest) await this.beforeRequest({ method, name });
     const isSlow = this.fault === 'slow requests' && this.#random.chance(0.3);
     await sleep(this.#random.below(isSlow ? SLOW_MS_MAX : LATENCY_MS_MAX));
     if (this.fault === 'outage' || (this.fault === 'failing commits' && method === 'swap')) return 'lost';

@@ -37,6 +37,8 @@ export interface MemberOptions {
   readonly log: ReplicatedLog;
   readonly bucket: Bucket;
   readonly evicts: boolean;
+  /** The interval between publications. */
+  readonly publishMs?: number;
   readonly onChange: () => void;
   readonly trace: ((line: string) => void) | undefined;
 }
@@ -72,6 +74,10 @@ export class Member {
   /** Undefined while the node is down or starting. */
   running: Running | undefined;
   isDiskSlow = false;
+  /** Runs before each write to the disk, which it may delay, or fail by rejecting. */
+  beforeWrite: ((target: 'database' | 'segments' | 'probe') => Promise<void>) | undefined;
+  /** The last checkpoint that witnesses have cosigned, if they have stopped. */
+  stuckCheckpoint: string | undefined;
   /** Runs after a column job has read its events, and before its result is used. */
   afterJob: ((name: JobName, signal?: AbortSignal) => Promise<void>) | undefined;
   freeBytes = Infinity;
@@ -90,7 +96,7 @@ export class Member {
   }
 
   async start(): Promise<void> {
-    const { id, log, bucket, evicts, trace } = this.#options;
+    const { id, log, bucket, evicts, publishMs = PUBLISH_MS, trace } = this.#options;
     const { disk } = this;
     const isCurrent = (): boolean => this.disk === disk;
     const store = bucket.connect(isCurrent);
@@ -120,15 +126,18 @@ export class Member {
       },
     );
     const maintenance = createMaintenance(node, context, {
-      archive: { store, everyMs: PUBLISH_MS },
+      archive: { store, everyMs: publishMs },
       reserve: { bytes: 1, available: () => this.freeBytes },
+      probeDisk: async () => this.beforeWrite?.('probe'),
     });
     await start([maintenance]);
     // Stands in for the time that a node saves in its data directory.
     await node.clock.confirm(Date.now());
     const { reader } = node;
-    const archiving = maintenance.startArchiving(() =>
-      reader.version === undefined ? undefined : reader.latest().signedSnapshot.checkpoint,
+    const archiving = maintenance.startArchiving(
+      () =>
+        this.stuckCheckpoint ??
+        (reader.version === undefined ? undefined : reader.latest().signedSnapshot.checkpoint),
     );
     this.running = {
       node,
@@ -186,6 +195,7 @@ export class Member {
     const store = openMemoryStore(this.db);
     const inOrder = new Mutex();
     const write: Store['write'] = async (writes, options) => {
+      if (this.beforeWrite) await this.beforeWrite('database');
       await store.write(writes, options);
       if (!isCurrent() || this.db.undo.length > 0) return;
       this.durableSize = readState(store).size;
@@ -196,8 +206,10 @@ export class Member {
 
   #files(isCurrent: () => boolean): SegmentFiles {
     const files = diskFiles(this.disk, SEGMENTS);
-    const change = (name: string, write: () => Promise<void>): Promise<void> =>
-      this.#write(isCurrent, () => write().then(() => (isCurrent() ? this.#observe(name) : undefined)));
+    const change = async (name: string, write: () => Promise<void>): Promise<void> => {
+      if (this.beforeWrite) await this.beforeWrite('segments');
+      await this.#write(isCurrent, () => write().then(() => (isCurrent() ? this.#observe(name) : undefined)));
+    };
     return {
       ...files,
       compress: uncompressedCodec.compress,

@@ -50,7 +50,16 @@ export class ReplicatedLog {
     const eligible = this.#replicas.flatMap(({ hooks, received }, id) =>
       hooks && received === this.#records.length ? [id] : [],
     );
-    this.#leader = eligible.length > 0 ? this.#random.pick(eligible) : undefined;
+    this.#changeLeader(eligible.length > 0 ? this.#random.pick(eligible) : undefined);
+  }
+
+  /** Leaves the log without a leader until the next election. */
+  depose(): void {
+    this.#changeLeader(undefined);
+  }
+
+  #changeLeader(leader: number | undefined): void {
+    this.#leader = leader;
     this.#term += 1;
     this.#changed.notify();
     for (const listener of this.#listeners) setImmediate(listener);

@@ -1,5 +1,6 @@
 // What a node reports about itself for qed status. It needs no leader.
 import { z } from 'zod';
+import { waitAtMost } from '../../core/base/clock.ts';
 import { PEER_VERSION } from '../../core/base/versions.ts';
 import { keysExpiringSoon } from '../administration/credentials/expiry.ts';
 import { damageWarning, incompatibilityWarning, type Warning } from '../runtime/health.ts';
@@ -13,6 +14,9 @@ const problem = z.object({ code: z.string(), message: z.string(), hint: z.string
 /** The code of the one warning that does not degrade the node. */
 export const OLD_DATA = 'old-data';
 
+/** A read from a frozen disk never ends, and the report must still name that disk. */
+const DISK_WAIT_MS = 3_000;
+
 const ranges = z.array(z.object({ first: z.int(), end: z.int() }));
 
 export const nodeStatus = z.object({
@@ -25,6 +29,11 @@ export const nodeStatus = z.object({
   archivedEvents: z.int().nullable().describe('null without an archive'),
   error: problem.nullable().describe('why the node is not ready'),
   warnings: z.array(problem),
+  retrying: z
+    .array(problem)
+    .readonly()
+    .optional()
+    .describe('the duties whose last attempt has failed, but which are not overdue yet'),
   expiringKeys: z
     .array(z.object({ name: z.string(), expiresAt: z.int().min(1).max(EXPIRES_AT_MAX) }))
     .optional()
@@ -59,13 +68,25 @@ export const repairStatus = z.object({
 
 export interface StatusOptions extends ArchiveProgress {
   readonly software: string;
-  readonly archiveWarning?: ((graceMs?: number) => Warning | undefined) | undefined;
+  readonly archiveWarnings?: (() => readonly Warning[]) | undefined;
   readonly archiveLoss?: (() => AcceptedLoss) | undefined;
 }
 
+/** A failed database or a frozen disk must not fail the report. Both are reported by themselves. */
+async function readDisk<Result>(
+  node: Node,
+  read: (() => Promise<Result>) | undefined,
+): Promise<Result | undefined> {
+  if (!read || node.duties.isOverdue('disk')) return undefined;
+  return waitAtMost(DISK_WAIT_MS, read()).catch(() => undefined);
+}
+
 export async function statusOf(node: Node, options: StatusOptions): Promise<NodeStatus> {
-  // A failed database must not fail the report.
-  const { firstMissing: withheld, accepted } = (await node.losses?.().catch(() => undefined)) ?? {};
+  const [losses, oldData = []] = await Promise.all([
+    readDisk(node, node.losses),
+    readDisk(node, node.oldData),
+  ]);
+  const { firstMissing: withheld, accepted } = losses ?? {};
   const lostOf = (kind: keyof AcceptedLoss) => [
     ...mergeGaps([accepted, options.archiveLoss?.()].flatMap((loss) => loss?.[kind] ?? [])),
   ];
@@ -74,11 +95,11 @@ export async function statusOf(node: Node, options: StatusOptions): Promise<Node
   const { error, warning, damage } = node.health.status();
   const damaged = damageWarning(damage);
   const clockError = node.clock.error();
-  const archiveWarning = options.archiveWarning?.();
+  const { overdue, retrying } = node.duties.report();
   const warnings = clockError ? [problem.parse(clockError)] : [];
   if (warning !== undefined) warnings.push({ code: 'record-malformed', message: warning });
   if (damaged !== undefined) warnings.push({ code: 'block-damaged', message: damaged });
-  if (archiveWarning) warnings.push(archiveWarning);
+  warnings.push(...overdue, ...(options.archiveWarnings?.() ?? []));
   const incompatibility = incompatibilityWarning(node.cluster.members());
   if (incompatibility) warnings.push(incompatibility);
   for (const message of etcdFailures)
@@ -93,7 +114,7 @@ export async function statusOf(node: Node, options: StatusOptions): Promise<Node
       message: `payloads are missing, the first at version ${withheld}`,
       hint: 'Start the other nodes, or run qed archive repair, with --from if you have a backup.',
     });
-  for (const folder of (await node.oldData?.().catch(() => undefined)) ?? [])
+  for (const folder of oldData)
     warnings.push({
       code: OLD_DATA,
       message: `a recovery has set aside ${folder}, which erasures and expiry do not reach`,
@@ -111,6 +132,7 @@ export async function statusOf(node: Node, options: StatusOptions): Promise<Node
     archivedEvents: options.archivedSize?.() ?? null,
     error: error ? problem.parse(error) : null,
     warnings,
+    ...(retrying.length > 0 && { retrying }),
     ...(expiringKeys.length > 0 && { expiringKeys }),
     ...(strangers.length > 0 && { strangers }),
     ...(lost.entries.length + lost.payloads.length > 0 && { lost }),

@@ -217,7 +217,7 @@ async function composeServer(options: ServerOptions, { defer, close }: Cleanup):
     archivePurgeProgress: archive?.purgeProgress,
     archiveLastErasure: archive?.lastErasure,
     archiveLocks: archive?.locks,
-    archiveWarning: (archive ?? unconfigured)?.warning,
+    archiveWarnings: (archive ?? unconfigured)?.warnings,
     archiveLoss: archive?.acceptedLoss,
     gossipView: () => publishing?.gossipView(),
   };

@@ -41,6 +41,8 @@ interface PublishOptions {
   readonly pollMs: number;
   readonly signal?: AbortSignal | undefined;
   readonly limits?: SnapshotLimits | undefined;
+  /** Called after each part, and while the snapshot waits for the archive to reach its size. */
+  readonly onProgress?: () => void;
 }
 
 /** After the log has grown by a sixteenth and by at least a segment, or if a gap needs one. */
@@ -77,7 +79,13 @@ export async function publishSnapshot(
 function publishInParts(
   writer: ArchiveWriter,
   state: MaintainedState,
-  { pollMs, signal, limits, partBytes }: PublishOptions & { limits: SnapshotLimits; partBytes: number },
+  {
+    pollMs,
+    signal,
+    limits,
+    partBytes,
+    onProgress,
+  }: PublishOptions & { limits: SnapshotLimits; partBytes: number },
 ): Promise<void> {
   return writer.update(async ({ upload }) => {
     const parts: ObjectRef[] = [];
@@ -87,10 +95,12 @@ function publishInParts(
       if (parts.length === limits.partsMax) throw new SnapshotTooLarge(limits);
       parts.push(await upload('state', part.bytes));
       size = part.size ?? size;
+      onProgress?.();
     }
     // If this node is no longer the writer, the commit fails.
     while (writer.contents && writer.contents.size < size) {
       await sleep(pollMs, signal);
+      onProgress?.();
       signal?.throwIfAborted();
     }
     const fits = (other: StateSnapshot): boolean => other.parts.length + parts.length <= limits.partsMax;

@@ -24,6 +24,7 @@ import { type Reader, createReader } from './read/reader.ts';
 import { startLeaderTasks, type LeaderTasks } from './leader-tasks.ts';
 import { createForkGuard, type ForkGuard } from './safety/fork-guard.ts';
 import { createNotifier } from '../../core/base/notifier.ts';
+import { createDuties } from './duties.ts';
 import { watchHealth, type HealthWatch } from './health.ts';
 import { type Identity } from './startup/identity.ts';
 import { readOnlyError } from './startup/directory-state.ts';
@@ -186,6 +187,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     tracing,
     engine,
     health,
+    duties: createDuties(metrics.registry, monotonic),
     signed,
     services,
     pipeline,
@@ -223,6 +225,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     cluster: createCluster(context, parts.isReadOnly ? readOnlyError('add a member') : parts.joinError),
     checkpoints,
     health,
+    duties: context.duties,
     close: () => closeNode(context, guards, runtime.tasks),
   };
 

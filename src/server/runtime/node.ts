@@ -15,6 +15,7 @@ import { type MaintainedState } from '../state/state-machine.ts';
 import { type Added } from './write/proposer.ts';
 import { type Cosigning } from './publish/cosigning.ts';
 import { type ForkGuard } from './safety/fork-guard.ts';
+import { type Duties } from './duties.ts';
 import { type HealthWatch } from './health.ts';
 import { type Identity } from './startup/identity.ts';
 import { type Metrics } from '../http-toolkit/metrics.ts';
@@ -88,6 +89,7 @@ export interface Node {
   readonly cluster: Cluster;
   readonly checkpoints: Checkpoints;
   readonly health: Pick<HealthWatch, 'status' | 'checkWritable' | 'reportCorruption' | 'reportWriteFailure'>;
+  readonly duties: Pick<Duties, 'isOverdue' | 'report'>;
   readonly close: () => Promise<void>;
 }
 
@@ -241,6 +243,7 @@ export interface NodeContext extends NodeOptions {
   readonly engine: ClusterEngine;
   readonly hash: Hash;
   readonly health: HealthWatch;
+  readonly duties: Duties;
   readonly signed: SnapshotSigner;
   readonly tracing?: Tracing | undefined;
   readonly clock: NodeClock;

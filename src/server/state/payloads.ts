@@ -61,7 +61,7 @@ export interface PayloadMaintenance {
   /** True if the segments or the replicated log still need purging. */
   readonly needsPurge: boolean;
   /** Purges erased payloads from all segments, until the signal aborts. */
-  readonly removeErased: (signal?: AbortSignal) => Promise<void>;
+  readonly removeErased: (signal?: AbortSignal, onSegment?: () => void) => Promise<void>;
   /** Identifies the purge that the replicated log needs, if any. Read it before purging. */
   readonly purgeGeneration: number | undefined;
   /** Records that purge as done, unless another was requested meanwhile. */
@@ -157,7 +157,7 @@ export function openPayloadStore({ segments, balloon, view, tenantOf }: PayloadS
     get needsPurge() {
       return payloads.needsPurge || purgeGeneration !== undefined;
     },
-    removeErased: (signal?: AbortSignal) => payloads.purge(signal),
+    removeErased: payloads.purge.bind(payloads),
     get purgeGeneration() {
       return purgeGeneration;
     },

@@ -223,6 +223,7 @@ function nodeOf(served: ServedState): Node {
   return {
     clock: { now: Date.now, expiryTime: () => undefined, error: () => undefined, confirm: none },
     expiryCutoff: () => Promise.resolve(0),
+    duties: { isOverdue: () => false, report: () => ({ overdue: [], retrying: [] }) },
     archiveFloor: { read: none, raise: none },
     tokenKeys: { sign: () => Promise.resolve({ key: '', value: '' }), accepts: () => Promise.resolve(true) },
     identity: {

@@ -96,7 +96,7 @@ describeMachine('the health URLs', (step) => {
       compose.simulate('node', { uptimeShiftMs: ++minutes * MINUTE_MS });
       expect((await health(machine, 'node')).status).toBe(503);
     });
-    await expectPage(machine, 'node', /archive-(behind|failing)/);
+    await expectPage(machine, 'node', /upload-overdue/);
     await expectProbesPass(machine, 'node');
     storage.network = 'up';
     await expectAllDelivered(machine);

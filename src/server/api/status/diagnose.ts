@@ -99,6 +99,7 @@ export function diagnose(responses: Responses, agentsReport: AgentsReport | Faul
     problems: all,
     ...agents,
     warnings: [
+      ...nodes.flatMap(retryWarnings),
       ...nodes.flatMap(strangerWarnings),
       ...nodes.flatMap(lossWarnings),
       ...nodes.flatMap(oldDataWarnings),
@@ -127,6 +128,16 @@ function problemsOf(
     code: fault.code,
     message: fault.message,
     next: nextStep(nodeId, fault, isAvailable, node?.role === 'learner'),
+  }));
+}
+
+/** A duty that still has time pages nobody, but the operator may want to know the cause now. */
+function retryWarnings({ nodeId, status }: NodeSummary): Finding[] {
+  const { retrying = [] } = status ?? {};
+  return retrying.map(({ code, message, hint = '' }) => ({
+    code,
+    message: `${nodeId}: ${message}`,
+    next: hint,
   }));
 }
 
@@ -262,11 +273,6 @@ function nextStep(nodeId: string, { code, hint }: Fault, isAvailable: boolean, i
       return `Stop ${nodeId}. To rejoin, run qed rebuild on it and start it.`;
     case 'disk-low':
       return 'Enlarge the disk. To limit its growth, run qed retention set --lifetime.';
-    case 'archive-failing':
-      return (
-        hint ??
-        `Restore the access of ${nodeId} to the archive. In a cluster, you can also run qed member transfer-leadership.`
-      );
     case 'block-damaged':
       return `Repair is automatic. If this persists, run qed archive repair on ${nodeId}.`;
     case 'record-malformed':

@@ -1,3 +1,5 @@
+import { mkdirSync, rmdirSync } from 'node:fs';
+import { join } from 'node:path';
 import { memoryObjectStore } from '../../../../testutils/fakes/memory-object-store.ts';
 import { withApi } from '../../../../testutils/fixtures/api-client.ts';
 import { add, withTestCluster } from '../../../../testutils/fixtures/servers.ts';
@@ -7,6 +9,7 @@ import { until } from '../../../../testutils/fixtures/wait-until.ts';
 import { QedError } from '../../../core/base/errors.ts';
 import { healthReport } from '../../http-toolkit/monitoring-routes.ts';
 import { openDiskReserve } from '../../storage/disk-reserve.ts';
+import { statusOf } from '../node-status.ts';
 
 const MIB = 1024 * 1024;
 
@@ -60,15 +63,17 @@ it('fails for a lasting outage or delay of the archive, but not for a brief one 
     await add(server, 'one');
     await until('it is archived', () => manifestIn(store)?.size === 1);
     ahead += 3_600_000;
-    expect(await codes(mgmtAddr)).toBe('');
+    await reports('');
 
     let failures = 0;
     store.onCall = () => (failures++, 'lost');
     await add(server, 'two');
     await until('several attempts have failed', () => failures > 6);
-    expect(await codes()).toBe('');
-    ahead += 60_000;
-    await reports('archive-failing');
+    expect(await codes(mgmtAddr)).toBe('');
+    ahead += 61_000;
+    await reports('upload-overdue');
+    for (const probe of ['readyz', 'healthcheck', 'livez'])
+      expect((await fetch(`http://${httpAddr}/${probe}`)).status).toBe(200);
     store.onCall = undefined;
     await reports('');
 
@@ -78,7 +83,37 @@ it('fails for a lasting outage or delay of the archive, but not for a brief one 
     store.onCall = ({ method }) => (method === 'swap' ? ((hasHung = true), hang) : undefined);
     await add(server, 'three');
     await until('the upload hangs', () => hasHung);
-    ahead += 16 * 60_000;
-    await reports('archive-behind').finally(resume);
+    ahead += 61_000;
+    await reports('upload-overdue').finally(resume);
     await reports('');
+  }));
+
+it('fails while an idle node cannot write to its disk, without naming the path', () =>
+  withTestCluster(async ({ start, path }) => {
+    let ahead = 0;
+    const clocks = { now: () => Date.now() + ahead, monotonic: () => performance.now() + ahead };
+    const { addresses, node } = await start('a', clocks);
+    const health = async () => (await fetch(`http://${addresses.httpAddr}/health`)).text();
+    const probe = join(path, 'a', 'probe');
+    mkdirSync(probe);
+    ahead += 31_000;
+    await until('the probe has failed', () => node.duties.report().retrying.length > 0);
+    ahead += 60_000;
+    const body = await health();
+    expect(codesOf(JSON.parse(body))).toBe('disk-overdue');
+    expect(body).toContain('the probe of the disk is overdue');
+    expect(body).not.toContain(path);
+    rmdirSync(probe);
+    await until('it is healthy', async () => (await health()).includes('"ok"'));
+  }));
+
+it('responds although the reads of a frozen disk never end, and stops starting them', () =>
+  withApi({}, async ({ app, node }) => {
+    const reads = jest.spyOn(node, 'losses').mockReturnValue(new Promise(() => undefined));
+    const overdue = [{ code: 'disk-overdue', message: '', hint: '' }];
+    jest.spyOn(node.duties, 'report').mockReturnValue({ overdue, retrying: [] });
+    expect(codesOf((await app.inject('/health')).json())).toBe('disk-overdue');
+    jest.spyOn(node.duties, 'isOverdue').mockReturnValue(true);
+    await statusOf(node, { software: '' });
+    expect(reads).toHaveBeenCalledTimes(1);
   }));

@@ -193,13 +193,13 @@ export class ArchiveWriter {
     return lockCheckpoint(this.#store, checkpoint, this.#log.signer.verifier);
   }
 
-  /** Signs the corrupt objects of `checkpoints/` again. */
-  repairCheckpoints(signal: AbortSignal): Promise<CheckpointRepair> {
+  /** Signs the corrupt objects of `checkpoints/` again. `store` is a view of the writer's store. */
+  repairCheckpoints(signal: AbortSignal, store = this.#store): Promise<CheckpointRepair> {
     const sign = async (size: number) =>
       size > 0 && size <= (this.contents?.size ?? 0)
         ? this.#log.lastCheckpoint({ first: size - 1, end: size })
         : undefined;
-    return repairCheckpoints(this.#store, this.#log.signer.verifier, sign, signal);
+    return repairCheckpoints(store, this.#log.signer.verifier, sign, signal);
   }
 
   /** After a repair or a backfill, the result of the last sweep is outdated. */

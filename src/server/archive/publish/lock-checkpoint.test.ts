@@ -74,9 +74,9 @@ it('reports a failure, keeps publishing, and retries', async () => {
   const { memory, start, locked } = setUp();
   memory.onCall = ({ name }) => (parseCheckpointName(name) ? 'lost' : undefined);
   const round = start();
-  expect((await round(0, 1)).maintenanceError).toHaveProperty('code', 'unreachable');
+  expect((await round(0, 1)).lockError).toHaveProperty('code', 'unreachable');
   memory.onCall = undefined;
-  expect((await round(1, 2)).maintenanceError).toBeUndefined();
+  expect((await round(1, 2)).lockError).toBeUndefined();
   expect(locked()).toEqual([2]);
 });
 

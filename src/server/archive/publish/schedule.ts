@@ -15,8 +15,11 @@ export interface ScheduleOptions {
 
 export interface Round {
   readonly pauseMs: number;
-  /** Why the last lock or sweep failed. It does not stop publications. */
-  readonly maintenanceError?: unknown;
+  /** True if the round has put off its publication, and so says nothing about the store. */
+  readonly isPostponed?: boolean;
+  /** Why the last lock failed. It does not stop publications, and neither does a failed sweep. */
+  readonly lockError?: unknown;
+  readonly sweepError?: unknown;
 }
 
 export const POLL_MS = 250;
@@ -94,11 +97,11 @@ export function createSchedule({
   }
 
   return async (isLast = false) => {
-    if (await awaitsErasure()) return { pauseMs: pollMs, maintenanceError: lock.error ?? sweep.error };
+    if (await awaitsErasure()) return { pauseMs: pollMs, isPostponed: true };
     const pauseMs = await publish();
     await lockIfDue(isLast);
     await sweepIfDue();
-    return { pauseMs, maintenanceError: lock.error ?? sweep.error };
+    return { pauseMs, lockError: lock.error, sweepError: sweep.error };
   };
 }
 

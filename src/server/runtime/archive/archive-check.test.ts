@@ -24,7 +24,6 @@ import { type ServerOptions } from '../../api/server.ts';
 import { encodeManifest } from '../../archive/manifest.ts';
 import { MANIFEST } from '../../archive/object-names.ts';
 import { emptyManifest } from '../../archive/publish/ownership.ts';
-import { HEALTH_GRACE_MS } from '../../http-toolkit/monitoring-routes.ts';
 import { readLogKey } from '../startup/identity.ts';
 import { checkStopped } from '../startup/rebuild.ts';
 
@@ -156,13 +155,37 @@ it.each<[string, string, (store: MemoryObjectStore) => unknown]>([
     await admin(node, 'archive skip-check');
     await node.started;
     await until('it has failed to archive', async () => {
-      const { out, err } = await admin(node, 'status');
-      return (out + err).includes('cannot archive to');
+      const { out } = await admin(node, 'status');
+      return out.includes('(upload-retrying)');
     });
-    advanceClocks(HEALTH_GRACE_MS);
-    expect(await node.problem('archive-failing')).toMatch('the archive cannot be written');
+    advanceClocks(61_000);
+    expect(await node.problem('upload-overdue')).toMatch('uploading to the archive is overdue');
   }),
 );
+
+it('fails its health URL a minute after a skipped check, if the bucket has stopped responding', () =>
+  withMachines(async ({ store, launch, run, advanceClocks }) => {
+    await run('a', 'before');
+    store.onCall = () => 'lost';
+    const node = await launch('a');
+    await node.problem('archive-unchecked');
+    let resume = (): void => undefined;
+    const hang = new Promise<undefined>((resolve) => (resume = () => resolve(undefined)));
+    await admin(node, 'archive skip-check');
+    await node.started;
+    store.onCall = () => hang;
+    try {
+      advanceClocks(30_000);
+      expect((await admin(node, 'status')).exitCode).toBe(0);
+      advanceClocks(31_000);
+      await node.problem('upload-overdue');
+      const { exitCode, out } = await admin(node, 'status');
+      expect([exitCode, out]).toEqual([1, expect.stringContaining('uploading to the archive is overdue')]);
+    } finally {
+      resume();
+    }
+    await until('it is healthy', async () => (await admin(node, 'status')).exitCode === 0);
+  }));
 
 it('does not skip the check for a disk without events', () =>
   withMachines(async ({ store, launch }) => {

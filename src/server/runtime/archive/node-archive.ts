@@ -11,12 +11,14 @@ import { openArchive } from '../../archive/open-archive.ts';
 import { ArchiveWriter } from '../../archive/publish/archive-writer.ts';
 import { createSchedule } from '../../archive/publish/schedule.ts';
 import { type Locks, type ObjectStore } from '../../archive/store/object-store.ts';
+import { watchProgress } from '../../archive/store/watch-progress.ts';
 import { waitAtMost, type Pause } from '../../../core/base/clock.ts';
 import { KIND } from '../../../core/protocol/entry-kinds.ts';
 import { type BackgroundTask, type Node, type NodeContext, type PurgeProgress } from '../node.ts';
 import { acceptedParts } from '../maintenance/repair/archive-repair.ts';
 import { startPublishLoop, type PublishLoop } from '../maintenance/publish-loop.ts';
 import { type ArchiveCheck } from './archive-check.ts';
+import { watchBucketClock, type BucketClock } from './bucket-clock.ts';
 import { ManifestCache, type Progress } from './manifest-cache.ts';
 import { publishedLog } from './published-log.ts';
 import { archivedCheckpoint, checkLocation, STARTUP_CHECK_MS } from './startup-checks.ts';
@@ -70,11 +72,8 @@ export interface NodeArchive {
   readonly lastErasure: (events: VersionRange, pause: Pause) => Promise<number | undefined>;
   /** What Object Lock retains in the segments that the erasures within the range name. */
   readonly locks: (erasures: VersionRange, pause: Pause) => Promise<Locks | undefined>;
-  /**
-   * A failure that has recurred over `graceMs`, a long delay, or missing payloads. Undefined on
-   * followers, which do not write the archive.
-   */
-  readonly warning: (graceMs?: number) => Warning | undefined;
+  /** Payloads that the leader's archive lacks, and a clock that differs from the bucket's. */
+  readonly warnings: () => readonly Warning[];
   /** What the archive lacks with the operator's consent. Empty on followers. */
   readonly acceptedLoss: () => AcceptedLoss;
 }
@@ -93,10 +92,15 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
   const key = node.identity.signer.verifier;
   let phase: Phase = { name: 'starting' };
   let loop: PublishLoop | undefined;
+  let bucketClock: BucketClock | undefined;
 
   // The first checkpoint may be waiting for witnesses, which is not a failure of the archive.
   const log = publishedLog(node, state, store, () => unless('busy', () => checkpointToPublish(phase, node)));
-  const writer = new ArchiveWriter(store, log, check?.ownWrites);
+  const writer = new ArchiveWriter(
+    watchProgress(store, () => loop?.advance()),
+    log,
+    check?.ownWrites,
+  );
   const manifest = new ManifestCache({ store, key, logger, maxAgeMs: everyMs });
 
   async function checkLocationAtStart(): Promise<void> {
@@ -112,13 +116,14 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
     phase = { name: 'publishing', lastCosigned };
     const round = createSchedule({ writer, log, everyMs, monotonic });
     loop = startPublishLoop({ ...options, writer, onLost: check && (() => check.lose(node)) }, round);
+    bucketClock = watchBucketClock(store, context.now);
     return { close: stopPublishing };
   }
 
   async function stopPublishing(): Promise<void> {
     // The phase changes first, because closing the loop runs its last round.
     phase = { name: 'closing' };
-    await loop?.close();
+    await Promise.all([loop?.close(), bucketClock?.close()]);
   }
 
   function pollProgress(): Progress {
@@ -157,8 +162,7 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
     }),
     lastErasure,
     locks: async (erasures, pause) => findLocked(store, key, await erasedSegments(state, erasures, pause)),
-    warning: (graceMs = 0) =>
-      loop?.failure(graceMs) ?? loop?.delay() ?? missingWarning(writer.contents, store),
+    warnings: () => [missingWarning(writer.contents, store) ?? [], bucketClock?.warning() ?? []].flat(),
     acceptedLoss: () => ({
       entries: writer.contents?.lost ?? [],
       payloads: acceptedParts(writer.contents),

@@ -10,7 +10,7 @@ const WARNING = {
 };
 
 export interface UnconfiguredWatch extends Service {
-  readonly warning: () => Warning | undefined;
+  readonly warnings: () => readonly Warning[];
   /** The archived size: 0 during the warning, so that erasures and gateways keep waiting. */
   readonly progress: () => 0 | undefined;
 }
@@ -29,7 +29,7 @@ export function watchUnconfigured(node: Node, { state, logger }: NodeContext): U
       notify();
       return { notify, close: () => undefined };
     },
-    warning: () => (isUnconfigured ? WARNING : undefined),
+    warnings: () => (isUnconfigured ? [WARNING] : []),
     progress: () => (isUnconfigured ? 0 : undefined),
   };
 }

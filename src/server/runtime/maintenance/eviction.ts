@@ -9,7 +9,6 @@ import { MANIFEST } from '../../archive/object-names.ts';
 import { openOwnManifest, REPAIR_HINT } from '../../archive/publish/ownership.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { QedError } from '../../../core/base/errors.ts';
-import { sleep } from '../../../core/base/sleep.ts';
 import { equalBytes } from '../../../core/crypto/encoding.ts';
 import { type Verifier } from '../../../core/crypto/vkey.ts';
 import { SKEW_MS } from '../../../core/protocol/limits.ts';
@@ -30,6 +29,8 @@ export interface EvictionOptions extends Pick<NodeClock, 'expiryTime'> {
   readonly state: MaintainedState;
   readonly store: ObjectStore;
   readonly cacheBytes: number;
+  /** Called after each segment. */
+  readonly onEvicted?: () => void;
 }
 
 /** The pause after writing images, in multiples of the time that they took. */
@@ -38,8 +39,11 @@ const IMAGE_PAUSE = 9;
 /** A segment waits for its columns only while the excess is at most this multiple of its size. */
 const COLUMN_WAIT_SEGMENTS = 4;
 
-/** Returns early if a segment is not published yet, or changes meanwhile. */
-export async function evictExcess(options: EvictionOptions, signal: AbortSignal): Promise<void> {
+/**
+ * Returns early if a segment is not published yet, or changes meanwhile. Resolves with the pause
+ * that must precede the next call, in milliseconds.
+ */
+export async function evictExcess(options: EvictionOptions, signal: AbortSignal): Promise<number> {
   const { state, cacheBytes } = options;
   const { files, builder } = state.columns;
   const { unsealedPayloadBytes, localBytes } = state.sealed;
@@ -57,11 +61,12 @@ export async function evictExcess(options: EvictionOptions, signal: AbortSignal)
     if (segment.end >= state.imagedSize()) imagingMs += await writeImages(state, segment.end);
     if (!(await state.sealed.evict(segment))) break;
     excess -= freed;
+    options.onEvicted?.();
   }
   // Columns go last, because a search without them downloads the segment.
   const historiesAt = createRuleHistories(state);
   await files.trim(cacheBytes - fixedBytes, () => historiesAt(Infinity));
-  if (imagingMs > 0) await sleep(IMAGE_PAUSE * imagingMs, signal);
+  return IMAGE_PAUSE * imagingMs;
 }
 
 /** Returns the milliseconds that it took. */

@@ -1,10 +1,11 @@
 // Lists, starts and stops every loop that maintains a node's files and its archive.
-// docs/design/storage.md says what each loop may delete.
+// docs/design/storage.md says what each loop may delete, and duties.ts when it is overdue.
 import { createNodeArchive, type ArchiveConfig, type NodeArchive } from '../archive/node-archive.ts';
 import { type BackgroundTask, type Node, type NodeContext, type Service } from '../node.ts';
 import { startSnapshots } from '../snapshot/publish.ts';
 import { startCleanup, type NodeData } from '../startup/rebuild.ts';
 import { columnService, type DiskRoom } from './columns.ts';
+import { diskProbeService } from './disk-probe.ts';
 import { missingPayloadService } from './missing-payloads.ts';
 import { purgeService } from './purge.ts';
 import { createRepairService, type RepairService } from './repair/service.ts';
@@ -16,6 +17,8 @@ export interface MaintenanceOptions {
   readonly data?: NodeData;
   readonly archive: ArchiveConfig | undefined;
   readonly reserve?: DiskRoom | undefined;
+  /** Writes to the node's disk, and syncs. */
+  readonly probeDisk: () => Promise<void>;
 }
 
 /** As a service, it runs the loops for the node's own files while the node is open. */
@@ -33,11 +36,11 @@ export interface Maintenance extends Service {
 export function createMaintenance(
   node: Node,
   context: NodeContext,
-  { data, archive: config, reserve }: MaintenanceOptions,
+  { data, archive: config, reserve, probeDisk }: MaintenanceOptions,
 ): Maintenance {
   const archive = config && createNodeArchive({ ...config, node, context });
   const repair = createRepairService(node, context, { path: data?.path, archive });
-  const loops = [...segmentLoops(node, context, reserve), repair];
+  const loops = [...segmentLoops(node, context, reserve), repair, diskProbeService(context, probeDisk)];
   if (data) loops.push({ start: () => startCleanup(data, node, context) });
   return {
     archive,

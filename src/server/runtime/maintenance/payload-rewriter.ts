@@ -20,6 +20,7 @@ import { groupBy } from '../../storage/segments/layout.ts';
 import { compressRows, deadlineOf } from '../../storage/segments/payload-block.ts';
 import { type NewPayload } from '../../storage/segments/types.ts';
 import { type Node } from '../node.ts';
+import { noCutoff } from '../safety/expiry-cutoff.ts';
 import { absencesIn, download, payloadsOf, rowsIn, type PayloadsSource } from './archived-objects.ts';
 import { erasedSegments, incompleteParts, listUnreferenced, salvageFor } from './unreferenced-objects.ts';
 
@@ -30,6 +31,8 @@ export interface RewriterOptions extends Pick<Node, 'expiryCutoff'> {
   readonly now: () => number;
   /** Returns verified copies of some of these payloads. */
   readonly findPayloads: (versions: readonly number[]) => Promise<readonly NewPayload[]>;
+  /** Called after a commit that has changed a segment. */
+  readonly onRewritten?: () => void;
 }
 
 interface Change extends Pick<Revision, 'expiry'> {
@@ -162,7 +165,7 @@ export class PayloadRewriter {
     const { state, store, expiryCutoff } = this.#options;
     const { names } = this.#held;
     const before = await expiryCutoff(signal);
-    if (before === 0) throw new QedError('no-leader', 'expiry needs a quorum and a confirmed clock');
+    if (before === 0) throw noCutoff();
     const { view } = state;
     // Readers of the archive must see the policy that releases payloads before they disappear.
     const { size } = this.#contents();
@@ -184,10 +187,10 @@ export class PayloadRewriter {
     if (this.#partAt(part.first) === part) for (const { name } of expired(part)) names.add(name);
   }
 
-  #rewrite(part: Part, { expiry, found = [], isAllowed = () => true }: Change): Promise<void> {
-    const { state, store, writer } = this.#options;
+  async #rewrite(part: Part, { expiry, found = [], isAllowed = () => true }: Change): Promise<void> {
+    const { state, store, writer, onRewritten } = this.#options;
     const { codec } = state.sealed;
-    return writer.update(async ({ upload }) => {
+    await writer.update(async ({ upload }) => {
       const { size } = this.#contents();
       const objects = payloadsOf(store, part).map(authenticated);
       const before = await absencesIn(objects);
@@ -219,6 +222,7 @@ export class PayloadRewriter {
         return old.length + uploaded.length > 0 ? replaceObjects(latest, old, uploaded) : latest;
       };
     });
+    if (writer.contents && !writer.contents.segments.includes(part)) onRewritten?.();
   }
 
   /** Empty unless this node is the writer. */

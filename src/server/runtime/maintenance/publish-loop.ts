@@ -1,18 +1,18 @@
-// Runs the rounds of the writer while this node leads, and reports their failures.
+// Runs the rounds of the writer while this node leads, and reports to their duties.
 import { POLL_MS, type Round } from '../../archive/publish/schedule.ts';
 import { waitAtMost } from '../../../core/base/clock.ts';
 import { hasCode, QedError } from '../../../core/base/errors.ts';
 import { backoffMs } from '../../../core/base/retry.ts';
 import { sleep } from '../../../core/base/sleep.ts';
-import { type Warning } from '../health.ts';
 import { type TieringOptions } from './tiering.ts';
 import { counter } from '../../../core/base/metrics.ts';
 
 export interface PublishLoop {
-  /** The current failure, if its first and latest occurrence are at least `graceMs` apart. */
-  readonly failure: (graceMs: number) => Warning | undefined;
-  /** Set while events wait too long, as they do for a slow store or for witnesses. */
-  readonly delay: () => Warning | undefined;
+  /**
+   * Call when a request of the writer has finished. The upload may be waiting for a commit or a
+   * sweep of another loop, so their requests count too.
+   */
+  readonly advance: () => void;
   /** Runs a last round, so that a stopping log is fully archived. */
   readonly close: () => Promise<void>;
 }
@@ -25,8 +25,6 @@ export interface PublishLoopOptions extends TieringOptions {
 }
 
 const GRACE_MS = 10_000;
-/** How long events may wait for the archive, beyond the publishing interval. */
-const DELAY_MINUTES_MAX = 15;
 /** The longest backoff, in publishing intervals. */
 const BACKOFF_INTERVALS = 6;
 
@@ -35,38 +33,42 @@ export function startPublishLoop(
   round: (isLast: boolean) => Promise<Round>,
 ): PublishLoop {
   const { writer, store, everyMs, node, onLost } = options;
-  const { health, metrics, logger, onReopenDue, monotonic = () => performance.now() } = options.context;
+  const { health, duties, metrics, logger, onReopenDue } = options.context;
   const failures = counter(
     metrics.registry,
     'qed_archive_failures_total',
     'Failed publications and sweeps of the archive. They are retried.',
   );
+  const upload = duties.start('upload', everyMs);
+  const backlog = duties.start('backlog', 2 * everyMs);
+  const sweep = duties.start('sweep', everyMs);
+  const lock = duties.start('lock', everyMs);
+  // A round performs these two when they are due. If one hangs, the upload becomes overdue.
+  for (const duty of [sweep, lock]) duty.succeed(Infinity);
   const stop = new AbortController();
   let lastError: unknown;
   /** Failed publications in a row. A failed sweep does not stop them. */
   let attempts = 0;
   let { term } = node.cluster.status();
   let isLost = false;
-  let failed = { firstAt: 0, lastAt: 0 };
-  const logSize = (): number => (node.reader.version ?? -1) + 1;
-  const archivedSize = (): number => writer.contents?.size ?? 0;
-  /** The size of the log at a past time. It is renewed once the archive has reached it. */
-  let goal = { size: 0, at: monotonic() };
+  /** Remembered, because the writer has no contents during an outage. */
+  let archivedSize = 0;
+  /** The size of the log at a past time, and how far the archive was then behind. */
+  let goal = { size: 0, behind: 0 };
 
-  function delay(): Warning | undefined {
-    const isLate = monotonic() - goal.at > DELAY_MINUTES_MAX * 60_000 + 2 * everyMs;
-    if (!isLate || !mayWrite() || archivedSize() >= logSize()) return undefined;
-    return {
-      code: 'archive-behind',
-      message: `${store.name} is more than ${DELAY_MINUTES_MAX} minutes behind`,
-      hint: 'Check the connection to the archive. If the log has witnesses, check that a quorum cosigns.',
-    };
+  /** The backlog is in order if the archive reaches an earlier size of the log, or gains on it. */
+  function checkBacklog(isWriter: boolean): void {
+    archivedSize = writer.contents?.size ?? archivedSize;
+    const size = (node.reader.version ?? -1) + 1;
+    const behind = size - archivedSize;
+    if (isWriter && archivedSize < goal.size && behind >= goal.behind) return;
+    goal = { size, behind };
+    backlog.succeed();
   }
 
-  function failureOf(error: unknown): Warning {
-    const { message, hint } = error instanceof QedError ? error : { message: String(error) };
+  function describe(error: unknown): string {
     const subject = attempts > 0 ? 'cannot archive to' : 'new events are archived, but a check failed for';
-    return { code: 'archive-failing', message: `${subject} ${store.name}: ${message}`, hint };
+    return `${subject} ${store.name}: ${error instanceof QedError ? error.message : String(error)}`;
   }
 
   function report(error: unknown): void {
@@ -74,12 +76,20 @@ export function startPublishLoop(
     if (error === undefined) logger.info(`archiving to ${store.name} recovered`);
     else {
       failures.inc();
-      const lastAt = monotonic();
-      failed = { firstAt: lastError === undefined ? lastAt : failed.firstAt, lastAt };
-      const { message } = failureOf(error);
-      if (message !== failureOf(lastError).message) logger.error({ err: error }, `${message}; retrying`);
+      const message = describe(error);
+      if (message !== describe(lastError)) logger.error({ err: error }, `${message}; retrying`);
     }
     lastError = error;
+  }
+
+  function reportRound({ pauseMs, lockError, sweepError }: Round): void {
+    attempts = 0;
+    upload.succeed(pauseMs);
+    if (lockError === undefined) lock.succeed(Infinity);
+    else lock.fail(lockError);
+    if (sweepError === undefined) sweep.succeed(Infinity);
+    else sweep.fail(sweepError);
+    report(lockError ?? sweepError);
   }
 
   function mayWrite(): boolean {
@@ -95,20 +105,21 @@ export function startPublishLoop(
   async function step(): Promise<number> {
     if (isLost) onReopenDue?.();
     const isWriter = mayWrite();
-    if (!isWriter || archivedSize() >= goal.size) goal = { size: logSize(), at: monotonic() };
+    checkBacklog(isWriter);
     if (!isWriter) {
       writer.release();
       lastError = undefined;
+      upload.succeed();
+      for (const duty of [sweep, lock]) duty.succeed(Infinity);
       return Math.min(POLL_MS, everyMs);
     }
     // Another node may have led during the pause.
     if (term !== node.cluster.status().term) writer.release();
     term = node.cluster.status().term;
     try {
-      const { pauseMs, maintenanceError } = await round(stop.signal.aborted);
-      attempts = 0;
-      report(maintenanceError);
-      return pauseMs;
+      const outcome = await round(stop.signal.aborted);
+      if (!outcome.isPostponed) reportRound(outcome);
+      return outcome.pauseMs;
     } catch (error) {
       if (onLost && hasCode(error, 'archive-foreign')) {
         health.hold(new QedError('busy', 'this node has stopped: another machine has taken its archive'));
@@ -117,6 +128,7 @@ export function startPublishLoop(
         return 0;
       }
       attempts++;
+      upload.fail(error);
       if (mayWrite()) report(health.reportReadError(error));
       return backoffMs(attempts - 1, { initialMs: everyMs, maxMs: BACKOFF_INTERVALS * everyMs });
     }
@@ -131,9 +143,7 @@ export function startPublishLoop(
 
   const running = run();
   return {
-    failure: (graceMs) =>
-      lastError === undefined || failed.lastAt - failed.firstAt < graceMs ? undefined : failureOf(lastError),
-    delay,
+    advance: () => upload.advance(),
     close: async () => {
       stop.abort();
       await waitAtMost(GRACE_MS, running);

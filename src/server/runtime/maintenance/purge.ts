@@ -6,6 +6,8 @@
 // these reasons. It never uses the bucket, so an outage of the archive cannot delay it.
 // The archive's copies are deleted by payload-rewriter.ts.
 import { repeat, sleep } from '../../../core/base/sleep.ts';
+import { noCutoff } from '../safety/expiry-cutoff.ts';
+import { type Duty } from '../duties.ts';
 import { type Node, type NodeContext, type Service } from '../node.ts';
 import { SKEW_MS } from '../../../core/protocol/limits.ts';
 import { createPurgeLease } from '../catch-up/purge-lease.ts';
@@ -19,12 +21,12 @@ const RETRY_MS = 10_000;
 const EXPIRE_MS = 1_000;
 
 export function purgeService(node: Node, context: NodeContext): Service {
-  const { state, pipeline, now, metrics, health, logger } = context;
+  const { state, pipeline, now, metrics, health, duties, logger } = context;
   const { maintenance } = state;
   const lease = createPurgeLease(() => performance.now());
 
-  async function purgeSegments(signal: AbortSignal): Promise<void> {
-    if (maintenance.needsPurge) await maintenance.removeErased(signal);
+  async function purgeSegments(signal: AbortSignal, duty: Duty): Promise<void> {
+    if (maintenance.needsPurge) await maintenance.removeErased(signal, () => duty.advance());
   }
 
   async function purgeLog(signal: AbortSignal): Promise<void> {
@@ -44,13 +46,18 @@ export function purgeService(node: Node, context: NodeContext): Service {
     return true;
   }
 
-  async function run(signal: AbortSignal): Promise<void> {
+  async function run(duty: Duty, signal: AbortSignal): Promise<void> {
     try {
       // First, because they need no quorum.
-      await despiteDamage([purgeSegments, purgeLog], (purge) => purge(signal));
+      await despiteDamage([purgeSegments, purgeLog], (purge) => purge(signal, duty));
       if (signal.aborted) return;
-      metrics.purgeFailing.set((await expire(signal)) ? 0 : 1);
+      const hasExpired = await expire(signal);
+      metrics.purgeFailing.set(hasExpired ? 0 : 1);
+      if (hasExpired) duty.succeed();
+      else if (health.status().isStateUsable) duty.fail(noCutoff());
+      else duty.wait();
     } catch (error) {
+      duty.fail(error);
       metrics.purgeFailing.set(1);
       if (!signal.aborted)
         logThrottled(logger, 'error', 'cannot purge payloads; retrying', health.reportReadError(error));
@@ -59,5 +66,11 @@ export function purgeService(node: Node, context: NodeContext): Service {
     }
   }
 
-  return { routes: [lease.route], start: () => ({ close: repeat(POLL_MS, run) }) };
+  return {
+    routes: [lease.route],
+    start() {
+      const duty = duties.start('purge');
+      return { close: repeat(POLL_MS, (signal) => run(duty, signal)) };
+    },
+  };
 }

@@ -6,10 +6,12 @@
 import { Gauge } from 'prom-client';
 import { type ArchiveWriter } from '../../archive/publish/archive-writer.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
+import { watchProgress } from '../../archive/store/watch-progress.ts';
 import { waitAtMost } from '../../../core/base/clock.ts';
 import { backoffMs } from '../../../core/base/retry.ts';
 import { stopAll, repeat, sleep } from '../../../core/base/sleep.ts';
 import { KIND } from '../../../core/protocol/entry-kinds.ts';
+import { type Duty, type DutyName } from '../duties.ts';
 import { type BackgroundTask, type Node, type NodeContext } from '../node.ts';
 import { createPeerPayloads } from './peer-payloads.ts';
 import { findPayloads } from './missing-payloads.ts';
@@ -26,6 +28,9 @@ export interface TieringOptions {
   readonly everyMs: number;
 }
 
+/** One attempt at a task. Resolves with a pause before the next one, if the task needs one. */
+type Attempt = (signal: AbortSignal) => Promise<number | void>;
+
 /** In publishing intervals: a minute and an hour by default. */
 const RETRY_INTERVALS_MAX = 12;
 const FILL_INTERVALS_MAX = 720;
@@ -35,16 +40,8 @@ const GRACE_MS = 10_000;
 
 export function startTiering(options: TieringOptions): BackgroundTask {
   const { node, context, store, writer, everyMs } = options;
-  const { state, health, now, cacheBytes, metrics, logger } = context;
+  const { state, health, duties, now, cacheBytes, metrics, logger } = context;
   const fetchPage = createPeerPayloads(context.engine);
-  const rewriter = new PayloadRewriter({
-    state,
-    store,
-    writer,
-    now,
-    expiryCutoff: node.expiryCutoff,
-    findPayloads: (versions) => findPayloads(context, fetchPage, versions),
-  });
   const failing = new Gauge({
     name: 'qed_archive_task_failing',
     help: '1 if the last attempt failed, by task: eviction, or erasure, expiry or backfill in the archive.',
@@ -55,16 +52,28 @@ export function startTiering(options: TieringOptions): BackgroundTask {
   const backoff = (attempt: number, intervals: number): number =>
     backoffMs(attempt, { initialMs: everyMs, maxMs: intervals * everyMs });
 
-  function start(task: string, pollMs: number, run: (signal: AbortSignal) => Promise<void>) {
+  /** `prepare` gets a store whose finished requests advance the task's duty. */
+  function start(task: DutyName, pollMs: number, prepare: (watched: ObjectStore, duty: Duty) => Attempt) {
+    const duty = duties.start(task, everyMs);
+    const attempt = prepare(
+      watchProgress(store, () => duty.advance()),
+      duty,
+    );
     let failures = 0;
     return repeat(pollMs, async (signal) => {
-      if (!health.status().isStateUsable) return;
+      if (!health.status().isStateUsable) return duty.wait(pollMs);
+      // A leader that has lost its claim cannot know whether there is work.
+      if (task !== 'eviction' && node.cluster.status().isLeader && !writer.contents) return duty.wait(pollMs);
       try {
-        await run(signal);
+        const pauseMs = (await attempt(signal)) ?? 0;
         failures = 0;
         failing.set({ task }, 0);
+        duty.succeed(pauseMs + pollMs);
+        if (pauseMs > 0) await sleep(pauseMs, signal);
       } catch (error) {
-        if (signal.aborted || hasCode(error, 'busy')) return;
+        if (signal.aborted) return;
+        duty.fail(error);
+        if (hasCode(error, 'busy')) return;
         failing.set({ task }, 1);
         logger.error({ err: health.reportReadError(error) }, `${task} failed for ${store.name}; retrying`);
         await sleep(backoff(failures++, RETRY_INTERVALS_MAX), signal);
@@ -72,25 +81,53 @@ export function startTiering(options: TieringOptions): BackgroundTask {
     });
   }
 
+  function startRewrites(
+    task: DutyName,
+    pollMs: number,
+    run: (rewriter: PayloadRewriter, signal: AbortSignal) => ReturnType<Attempt>,
+  ) {
+    return start(task, pollMs, (watched, duty) => {
+      const rewriter = new PayloadRewriter({
+        state,
+        store: watched,
+        writer,
+        now,
+        expiryCutoff: node.expiryCutoff,
+        findPayloads: (versions) => findPayloads(context, fetchPage, versions),
+        onRewritten: () => duty.succeed(),
+      });
+      return (signal) => run(rewriter, signal);
+    });
+  }
+
   let misses = 0;
   const stops = [
-    start('erasure', Math.min(ERASURE_POLL_MS, everyMs), (signal) => rewriter.erase(signal)),
-    start('expiry', everyMs, (signal) => rewriter.expire(signal)),
-    start('backfill', everyMs, async (signal) => {
-      if ((await rewriter.fill(signal)) === 0) misses = 0;
-      else await sleep(backoff(misses++, FILL_INTERVALS_MAX), signal);
+    startRewrites('erasure', Math.min(ERASURE_POLL_MS, everyMs), (rewriter, signal) =>
+      rewriter.erase(signal),
+    ),
+    startRewrites('expiry', everyMs, (rewriter, signal) => rewriter.expire(signal)),
+    startRewrites('backfill', everyMs, async (rewriter, signal) => {
+      if ((await rewriter.fill(signal)) > 0) return backoff(misses++, FILL_INTERVALS_MAX);
+      misses = 0;
+      return 0;
     }),
   ];
   if (cacheBytes !== undefined) {
     const eviction = {
       state,
-      store,
       cacheBytes,
       key: node.identity.signer.verifier,
       readFloor: node.archiveFloor.read,
       expiryTime: node.clock.expiryTime,
     };
-    stops.push(start('eviction', everyMs, (signal) => evictExcess(eviction, signal)));
+    stops.push(
+      start(
+        'eviction',
+        everyMs,
+        (watched, duty) => (signal) =>
+          evictExcess({ ...eviction, store: watched, onEvicted: () => duty.succeed() }, signal),
+      ),
+    );
   }
   return { close: () => waitAtMost(GRACE_MS, stopAll(stops)) };
 }

@@ -18,6 +18,13 @@ const REUSE_MS = 1_000;
 const TIMEOUT_MS = 5_000;
 const POLL_MS = 10;
 
+/** The error of an expiry that is due, but gets no cutoff. */
+export function noCutoff(): QedError {
+  return new QedError('no-leader', 'expiry needs a quorum and a confirmed clock', {
+    hint: 'Solve the problem with the leader or the clock that qed status shows. Expiry then continues.',
+  });
+}
+
 export function createExpiryCutoff(context: Context): Service & { readonly request: Node['expiryCutoff'] } {
   const { engine, state, health, clock, checkClock } = context;
   let proposed = { cutoff: 0, at: -Infinity };

@@ -1,4 +1,5 @@
 // State snapshots that reach the manifest's limit of parts, with small limits.
+import { Registry } from 'prom-client';
 import { replaceMethod } from '../../../../testutils/fakes/replace-method.ts';
 import { openTestApi, type TestApi } from '../../../../testutils/fixtures/test-node.ts';
 import { loggerTo } from '../../../../testutils/fixtures/silent-logger.ts';
@@ -7,6 +8,7 @@ import { refOf, type Contents } from '../../archive/manifest.ts';
 import { type ArchiveWriter } from '../../archive/publish/archive-writer.ts';
 import { publishSnapshot } from '../../archive/snapshots.ts';
 import { sleep } from '../../../core/base/sleep.ts';
+import { createDuties } from '../duties.ts';
 import { type NodeContext } from '../node.ts';
 import { startSnapshots } from './publish.ts';
 
@@ -70,7 +72,12 @@ it('reports a state that is too large once, and does not upload it again', async
   const { writer, attempts } = countingWriter();
   const lines: string[] = [];
   const health = { status: () => ({ isStateUsable: true }), reportReadError: (error: unknown) => error };
-  const context = { state: api.state, health, logger: loggerTo((line) => void lines.push(line)) };
+  const context = {
+    state: api.state,
+    health,
+    duties: createDuties(new Registry()),
+    logger: loggerTo((line) => void lines.push(line)),
+  };
   const task = startSnapshots(writer, context as unknown as NodeContext, 1, LIMITS);
   await until('the failure is logged', () => lines.length > 0);
   // Dozens of rounds pass meanwhile.

@@ -14,20 +14,24 @@ const BACKOFF_MS_MAX = 6 * 3_600_000;
 
 export function startSnapshots(
   writer: ArchiveWriter,
-  { state, health, logger }: Pick<NodeContext, 'state' | 'health' | 'logger'>,
+  { state, health, duties, logger }: Pick<NodeContext, 'state' | 'health' | 'duties' | 'logger'>,
   everyMs: number,
   limits?: SnapshotLimits,
 ): BackgroundTask {
+  const duty = duties.start('snapshot', everyMs);
   let failures = 0;
   let isTooLarge = false;
 
   async function round(signal: AbortSignal): Promise<void> {
     const { contents } = writer;
-    if (isTooLarge || !contents || !health.status().isStateUsable) return;
-    if (!isSnapshotDue(contents, state.sealed.segmentLength)) return;
+    // Without a claim, there is nothing to publish to. The upload's duty reports a lost one.
+    if (isTooLarge || !contents || !health.status().isStateUsable) return duty.succeed(everyMs);
+    if (!isSnapshotDue(contents, state.sealed.segmentLength)) return duty.succeed(everyMs);
     try {
-      await publishSnapshot(writer, state, { pollMs: everyMs, signal, limits });
+      const onProgress = () => duty.advance();
+      await publishSnapshot(writer, state, { pollMs: everyMs, signal, limits, onProgress });
       failures = 0;
+      duty.succeed(everyMs);
     } catch (error) {
       if (signal.aborted) return;
       if (error instanceof SnapshotTooLarge) {
@@ -35,6 +39,7 @@ export function startSnapshots(
         logger.error({ err: error }, 'the state is too large for a snapshot; this node publishes no more');
         return;
       }
+      duty.fail(error);
       logger.warn({ err: health.reportReadError(error) }, 'could not publish a state snapshot');
       await sleep(backoffMs(failures++, { initialMs: everyMs, maxMs: BACKOFF_MS_MAX }), signal);
     }

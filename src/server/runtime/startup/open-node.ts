@@ -83,6 +83,7 @@ import { Cleanup } from '../../../core/base/cleanup.ts';
 import { type PeerRoute } from '../../consensus/peers/peer-call.ts';
 import { type ArchiveConfig } from '../archive/node-archive.ts';
 import { watchUnconfigured, type UnconfiguredWatch } from '../archive/unconfigured.ts';
+import { probeDirectory } from '../maintenance/disk-probe.ts';
 import { createMaintenance, type Maintenance } from '../maintenance/maintenance.ts';
 
 export interface OpenNodeOptions
@@ -232,7 +233,12 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenedNode> {
 async function startNode(parts: NodeParts, data: NodeData, options: OpenNodeOptions): Promise<OpenedNode> {
   const { node, context, start } = await composeNode(parts, options);
   const { archive, isArchiveDisabled, peerRoutes = [] } = options;
-  const maintenance = createMaintenance(node, context, { data, archive, reserve: parts.reserve });
+  const maintenance = createMaintenance(node, context, {
+    data,
+    archive,
+    reserve: parts.reserve,
+    probeDisk: () => probeDirectory(data.path),
+  });
   const unconfigured = archive || isArchiveDisabled ? undefined : watchUnconfigured(node, context);
   await start([{ routes: peerRoutes }, maintenance, unconfigured ?? {}]);
   return { ...maintenance, node, unconfigured };

@@ -227,11 +227,11 @@ export class Payloads {
    * Flushes durably, then rewrites the files that contain erased payloads. Stops after the current
    * segment once the signal aborts. The next call resumes, also after a failure.
    */
-  purge(signal?: AbortSignal): Promise<void> {
+  purge(signal?: AbortSignal, onSegment?: () => void): Promise<void> {
     return this.#purging.run(async () => {
       // An empty rewrite flushes the jobs, and deletes the files that a failed one has left.
       await this.#parts.rewrites.run(() => Promise.resolve());
-      await despiteDamage(this.#purgePasses(signal), (pass) => this.#purgeSome(pass, signal));
+      await despiteDamage(this.#purgePasses(signal), (pass) => this.#purgeSome(pass, signal, onSegment));
     });
   }
 
@@ -394,11 +394,16 @@ export class Payloads {
   }
 
   /** Each segment is one rewrite, so that sealing and the archive continue in between. */
-  async #purgeSome({ jobs, versions }: PurgePass, signal?: AbortSignal): Promise<void> {
+  async #purgeSome(
+    { jobs, versions }: PurgePass,
+    signal?: AbortSignal,
+    onSegment?: () => void,
+  ): Promise<void> {
     const { sealed, rewrites } = this.#parts;
     const segments = groupBy(versions, (version) => sealed.firstOf(version));
     await despiteDamage(segments, async ([first, erased]) => {
       if (!signal?.aborted) await rewrites.run(() => this.#purgeSegment(first, new Set(erased)));
+      onSegment?.();
     });
     if (signal?.aborted) return;
     this.#buffer.add(jobs.map(del));

@@ -145,8 +145,8 @@ export class Sealer {
   }
 
   /** Seals every full segment and settles the others. Needs no I/O if there is nothing to do. */
-  seal(signal?: AbortSignal): Promise<void> {
-    return despiteDamage(this.#dueSegments(), (first) => this.#settleIfDue(first, signal));
+  seal(signal?: AbortSignal, onSegment?: () => void): Promise<void> {
+    return despiteDamage(this.#dueSegments(), (first) => this.#settleIfDue(first, signal).then(onSegment));
   }
 
   /**

@@ -11,6 +11,7 @@ import { assert } from '../../../../core/base/errors.ts';
 import { backoffMs } from '../../../../core/base/retry.ts';
 import { type Damage } from '../../../storage/sealed/damage.ts';
 import { type VersionRange } from '../../../storage/sealed/object.ts';
+import { type Duty } from '../../duties.ts';
 import { type NodeContext } from '../../node.ts';
 import { checkObjects, repairDerived, repairObjects, type ArchiveContext } from './archive-repair.ts';
 import { splitRange, checkFiles, repairFiles, refillFromAnywhere, segmentOf } from './local-repair.ts';
@@ -33,7 +34,10 @@ const BACKOFF = { initialMs: 1_000, maxMs: 600_000 };
 export class Scrubber {
   readonly #options: ScrubberOptions;
   /** The backoff of each damaged file and of each cursor. */
-  readonly #retries = new WeakMap<object, { readonly attempts: number; readonly at: number }>();
+  readonly #retries = new WeakMap<
+    object,
+    { readonly attempts: number; readonly at: number; readonly error: unknown }
+  >();
   /** Loaded by the first `save`, with which every step begins. */
   #progress: ScrubState | undefined;
   #saved = '';
@@ -47,12 +51,23 @@ export class Scrubber {
   }
 
   /** Never rejects. */
-  async step(): Promise<void> {
+  async step(duty: Duty): Promise<void> {
+    await this.#checkAndRepair(duty);
+    // A check that succeeds replaces its cursor. Failed repairs are reported as damage instead.
+    const checks = [...this.#unchecked, this.#progress?.local, this.#writer() && this.#progress?.archive];
+    const [failed] = checks.flatMap((subject) => (subject && this.#retries.get(subject)) ?? []);
+    if (failed) duty.fail(failed.error);
+    else duty.succeed();
+  }
+
+  async #checkAndRepair(duty: Duty): Promise<void> {
     const { health, state } = this.#options;
     await this.save();
     if (health.status().isStateUsable) await this.#checkUnsealed();
     for (const damage of health.status().damage)
-      await this.#attempt(damage, `repair ${damage.name}`, () => this.#repair(damage));
+      await this.#attempt(damage, `repair ${damage.name}`, () =>
+        this.#repair(damage).then(() => duty.advance()),
+      );
     if (!health.status().isStateUsable) return;
     const local = { first: state.sealed.evictedEnd, end: state.entries.size };
     await this.#scrub('local', local, async (segment) => {
@@ -122,7 +137,8 @@ export class Scrubber {
     const progress = this.#progress;
     assert(progress !== undefined, 'scrubbing began before its progress was loaded');
     const first = dueSegment(progress[place], { ...range, segmentLength, periodMs: PERIOD_MS[place] }, now());
-    if (first === undefined) return;
+    // Eviction may have taken the segment whose check has failed.
+    if (first === undefined) return void this.#retries.delete(progress[place]);
     await this.#attempt(progress[place], `check the ${place} segment at version ${first}`, async () => {
       const damage = await check(segmentOf(state, first));
       if (damage) health.reportDamage(damage);
@@ -134,7 +150,7 @@ export class Scrubber {
   async #scrubDerived(context: ArchiveContext): Promise<void> {
     const { logger, signal, onRepaired } = this.#options;
     if (await repairDerived(context)) onRepaired();
-    const { repaired, corrupt } = await context.writer.repairCheckpoints(signal);
+    const { repaired, corrupt } = await context.writer.repairCheckpoints(signal, context.store);
     if (repaired > 0) logger.warn(`replaced corrupt objects in checkpoints/: ${repaired}`);
     for (const name of corrupt) logger.error(`${name} is corrupt, and cannot be signed again`);
   }
@@ -147,6 +163,7 @@ export class Scrubber {
     await work().catch((error: unknown) => {
       if (!signal.aborted) logger.error({ err: health.reportReadError(error) }, `cannot ${action}; retrying`);
       this.#retries.set(subject, {
+        error,
         attempts: attempts + 1,
         at: performance.now() + backoffMs(attempts, BACKOFF),
       });

@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { parseObjectName } from '../../../archive/object-names.ts';
 import { openStore } from '../../../archive/store/open-store.ts';
+import { watchProgress } from '../../../archive/store/watch-progress.ts';
 import { waitAtMost } from '../../../../core/base/clock.ts';
 import { QedError } from '../../../../core/base/errors.ts';
 import { counter, gauge } from '../../../../core/base/metrics.ts';
@@ -58,11 +59,16 @@ export function createRepairService(
     () => health.status().damage.length,
   );
   const stop = new AbortController();
+  const duty = context.duties.start('scrub');
+  const watched = archive && {
+    store: watchProgress(archive.store, () => duty.advance()),
+    writer: archive.writer,
+  };
   const options: ScrubberOptions = {
     ...context,
     expiryCutoff,
-    archive: archive && { store: archive.store, writer: archive.writer },
-    store: archive?.store,
+    archive: watched,
+    store: watched?.store,
     path: path === undefined ? undefined : join(path, 'scrub.json'),
     signal: stop.signal,
     onRepaired: () => repairs.inc(),
@@ -70,6 +76,13 @@ export function createRepairService(
   const scrubber = new Scrubber(options);
   const turns = new Mutex();
   let latest: { readonly job: RepairJob; readonly done: Promise<void> } | undefined;
+
+  /** Scrubbing waits for a requested repair, which checks everything and reports by itself. */
+  async function repairInstead(request: RepairRequest, job: RepairJob): Promise<void> {
+    duty.succeed(Infinity);
+    await runJob(options, request, job);
+    duty.succeed();
+  }
 
   return {
     request(request) {
@@ -94,7 +107,7 @@ export function createRepairService(
         isManifestRebuilt: false,
         isArchiveCreated: false,
       };
-      latest = { job, done: turns.run(() => runJob(options, request, job)) };
+      latest = { job, done: turns.run(() => repairInstead(request, job)) };
       return job;
     },
     async poll() {
@@ -110,7 +123,9 @@ export function createRepairService(
       }),
     ],
     start() {
-      const stopSteps = repeat(STEP_MS, () => turns.run(() => scrubber.step()));
+      // Applying the log may have taken long.
+      duty.succeed();
+      const stopSteps = repeat(STEP_MS, () => turns.run(() => scrubber.step(duty)));
       return {
         async close() {
           stop.abort();
