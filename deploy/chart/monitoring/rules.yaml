@@ -217,20 +217,13 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} lacks {{ $value }} payloads that it must store'
           runbook: docs/reference/alerts.md#qedpayloadswithheld
-      - alert: QedPurgeFailing
-        expr: qed_purge_failing > 0
-        for: 15m
+      - alert: QedDutyOverdue
+        expr: qed_duty_overdue > 0
+        for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} cannot delete erased or expired payloads'
-          runbook: docs/reference/alerts.md#qedpurgefailing
-      - alert: QedArchiveTaskFailing
-        expr: qed_archive_task_failing > 0
-        for: 15m
-        labels: { severity: warning }
-        annotations:
-          summary: 'The {{ $labels.task }} task of {{ $labels.instance }} is failing'
-          runbook: docs/reference/alerts.md#qedarchivetaskfailing
+          summary: 'The duty {{ $labels.duty }} of {{ $labels.instance }} is overdue'
+          runbook: docs/reference/alerts.md#qeddutyoverdue
       - alert: QedErasureUnpurged
         expr: qed_unpurged_erasure_seconds > 86400
         for: 10m

@@ -75,6 +75,15 @@ async function open(view: string, tenant: string | null = 'acme') {
 const newestFirst = (isMatch: (i: number) => boolean) => [...Array(SIZE).keys()].filter(isMatch).reverse();
 
 it.each([
+  ['q=i=7', 'that the events shown are unchanged since they were recorded, and that none is missing.'],
+  ['q=i=3000', 'that no event matches.'],
+])('says what the browser has checked for the single match, or none, of "%s"', async (view, checked) => {
+  const { summary, results } = await open(view, 'small');
+  const { explanation } = plainVerdict(summary().status, results(), undefined, false);
+  expect(explanation[0]).toBe(`Your browser has checked ${checked}`);
+});
+
+it.each([
   ['', '3,000 events | Verified | the newest 100 of 3,000'],
   ['q=action=step1', '1,000 events | Verified | the newest 100 of 1,000'],
   [PERSON, '1,200 events (count not verified) | Verified | the newest 100'],

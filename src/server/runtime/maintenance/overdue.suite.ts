@@ -85,8 +85,10 @@ export async function watch({ node, skip }: LoneMember, ms: number): Promise<str
 }
 
 export async function until(condition: () => boolean, limitMs = 30 * MINUTE_MS): Promise<void> {
-  for (const end = performance.now() + limitMs; !condition(); await sleep(SECOND_MS))
+  for (const end = performance.now() + limitMs; !condition();) {
     if (performance.now() > end) throw new Error('the condition never holds');
+    await sleep(SECOND_MS);
+  }
 }
 
 /** Moves the clocks, and lets every loop look at its work, as it would have meanwhile. */
@@ -216,7 +218,7 @@ export const CASES: Record<string, Case> = {
   'a scrub of the archive': {
     duty: 'scrub',
     hits: to('get', 'entries/'),
-    cause: ({ skip }) => skip(31 * DAY_MS),
+    cause: (lone) => jump(lone, 31 * DAY_MS),
   },
 };
 

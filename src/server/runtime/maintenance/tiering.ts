@@ -28,8 +28,8 @@ export interface TieringOptions {
   readonly everyMs: number;
 }
 
-/** One attempt at a task. Resolves with a pause before the next one, if the task needs one. */
-type Attempt = (signal: AbortSignal) => Promise<number | void>;
+/** One attempt at a task. Resolves with the milliseconds by which to delay the next one. */
+type Attempt = (signal: AbortSignal) => Promise<number>;
 
 /** In publishing intervals: a minute and an hour by default. */
 const RETRY_INTERVALS_MAX = 12;
@@ -61,11 +61,14 @@ export function startTiering(options: TieringOptions): BackgroundTask {
     );
     let failures = 0;
     return repeat(pollMs, async (signal) => {
-      if (!health.status().isStateUsable) return duty.wait(pollMs);
       // A leader that has lost its claim cannot know whether there is work.
-      if (task !== 'eviction' && node.cluster.status().isLeader && !writer.contents) return duty.wait(pollMs);
+      const lacksClaim = task !== 'eviction' && node.cluster.status().isLeader && !writer.contents;
+      if (lacksClaim || !health.status().isStateUsable) {
+        duty.wait(pollMs);
+        return;
+      }
       try {
-        const pauseMs = (await attempt(signal)) ?? 0;
+        const pauseMs = await attempt(signal);
         failures = 0;
         failing.set({ task }, 0);
         duty.succeed(pauseMs + pollMs);
@@ -103,9 +106,9 @@ export function startTiering(options: TieringOptions): BackgroundTask {
   let misses = 0;
   const stops = [
     startRewrites('erasure', Math.min(ERASURE_POLL_MS, everyMs), (rewriter, signal) =>
-      rewriter.erase(signal),
+      rewriter.erase(signal).then(() => 0),
     ),
-    startRewrites('expiry', everyMs, (rewriter, signal) => rewriter.expire(signal)),
+    startRewrites('expiry', everyMs, (rewriter, signal) => rewriter.expire(signal).then(() => 0)),
     startRewrites('backfill', everyMs, async (rewriter, signal) => {
       if ((await rewriter.fill(signal)) > 0) return backoff(misses++, FILL_INTERVALS_MAX);
       misses = 0;

@@ -25,8 +25,11 @@ export function startSnapshots(
   async function round(signal: AbortSignal): Promise<void> {
     const { contents } = writer;
     // Without a claim, there is nothing to publish to. The upload's duty reports a lost one.
-    if (isTooLarge || !contents || !health.status().isStateUsable) return duty.succeed(everyMs);
-    if (!isSnapshotDue(contents, state.sealed.segmentLength)) return duty.succeed(everyMs);
+    const isDue = contents !== undefined && isSnapshotDue(contents, state.sealed.segmentLength);
+    if (!isDue || isTooLarge || !health.status().isStateUsable) {
+      duty.succeed(everyMs);
+      return;
+    }
     try {
       const onProgress = () => duty.advance();
       await publishSnapshot(writer, state, { pollMs: everyMs, signal, limits, onProgress });
