@@ -143,6 +143,7 @@ export const CASES: Record<string, Case> = {
     async prepare({ append, member, node, state }) {
       await append(SEGMENT_EVENTS - 1);
       await sleep(MINUTE_MS);
+      // Otherwise the upload would wait for the sealing, and be overdue first.
       member.stuckCheckpoint = node.reader.latest().signedSnapshot.checkpoint;
       await append(1);
       await state.flush({ durable: true });
@@ -247,6 +248,7 @@ export function testEveryDuty(faults: readonly Fault[]): void {
         if (duty === one.duty)
           for (const codes of await watch(lone, 3 * MINUTE_MS)) expect(codes).toContain(`${duty}-overdue`);
         end();
+        lone.member.stuckCheckpoint = undefined;
         await until(() => lone.node.duties.report().overdue.length === 0);
       }),
     );

@@ -1,4 +1,4 @@
-// When a real node's duties are overdue, in virtual time. The second tier has more kinds of failure.
+// When a real node's duties are overdue, in virtual time. The second tier has more failures.
 import { LOCK_END } from '../../../../testutils/fakes/memory-object-store.ts';
 import { SEGMENT_EVENTS } from '../../../../testutils/maintenance-sim/lone-member.ts';
 import { sleep } from '../../../core/base/sleep.ts';
