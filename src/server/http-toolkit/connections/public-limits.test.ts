@@ -77,8 +77,11 @@ it("compresses an owner's response without waiting for all those of another", as
   const large = randomBytes(2 ** 20);
   const releases: (() => void)[] = [];
   const { app: own } = await open({}, (key) => {
-    const payload = key === 'one' ? large : large.subarray(0, 2_000);
-    return new Promise((resolve) => releases.push(() => resolve(payload)));
+    // The small response becomes due last, although its handler starts early.
+    return new Promise((resolve) => {
+      if (key === 'one') releases.unshift(() => resolve(large));
+      else releases.push(() => resolve(large.subarray(0, 2_000)));
+    });
   });
   const finished: string[] = [];
   const senders = [...Array<string>(12).fill('one'), 'other'];
