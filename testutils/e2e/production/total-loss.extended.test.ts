@@ -51,9 +51,18 @@ describeMachine('a total loss', (step) => {
   });
 
   step('rehearses beside the running log, from the bucket and from the backup', async (machine) => {
-    const rehearse = commandsUnder('Rehearse a recovery');
-    for (const source of ['', '--from other/backup/log'])
-      expect(await machine.run(`${rehearse} ${source} 2>&1`)).toMatch('Dry run: nothing was changed.');
+    // The other machine lacks the node's data directory, and has audited more than the backup holds.
+    await machine.run(`cp -a qed-keys other/ && echo QED_PATH=$PWD/other/no-data >> other/qed-keys/node.env
+      ${QED} add later; docker compose restart node; docker compose up --detach --wait`);
+    const onOther = (command: string) =>
+      machine.run(`cd other; export XDG_CONFIG_HOME=$PWD; ${command} 2>&1`);
+    const reader = 'AWS_REGION=eu-west-1 AWS_ACCESS_KEY_ID=reader AWS_SECRET_ACCESS_KEY=reader';
+    await onOther(`${reader} qed audit s3://example-audit/log --trust trust.txt`);
+    for (const source of ['', '--from backup/log'])
+      expect(await onOther(`${commandsUnder('Rehearse a recovery')} ${source}`)).toMatch(
+        source === '' ? 'Dry run: nothing was changed.' : 'has later events than the source',
+      );
+    await machine.run('rm -r other/qed-keys');
     await expectEvent(machine);
   });
 
