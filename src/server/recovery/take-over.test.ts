@@ -12,9 +12,13 @@ import { encodeManifest } from '../archive/manifest.ts';
 import { MANIFEST } from '../archive/object-names.ts';
 import { archiveFiles } from '../archive/open-archive.ts';
 import { emptyManifest } from '../archive/publish/ownership.ts';
+import { SILENCE_MS } from '../archive/publish/sole-writer.ts';
+import { parseTrust } from '../../core/verify/trust.ts';
+import { type StateReader } from '../state/state-machine.ts';
 import { readLogKey } from '../runtime/startup/identity.ts';
 import { append, consent } from './recover.suite.ts';
 import { type RecoverOptions } from './recover.ts';
+import { checkTakeover } from './take-over.ts';
 
 const CHANGED = 'another machine has written memory during this recovery';
 
@@ -157,6 +161,43 @@ it('yields before it changes the data of a plain node, too', () =>
     const returning = interrupted('after the restore', () => run('old', { adds: ['after'] }));
     await expect(recover('spare', returning, plain)).rejects.toThrow(CHANGED);
     expect(await recover('spare', connect(), plain)).toMatchObject({ cut: 2 });
+  }));
+
+it('refuses before the restore if the manifest changes while it waits for silence', () =>
+  withLog(async ({ store, launch, recover }) => {
+    await (
+      await launch('old')
+    ).started;
+    let tag = 'first';
+    const get: typeof store.get = async (name) => {
+      const stored = await store.get(name);
+      return stored && { ...stored, tag, ageMs: SILENCE_MS - 1 };
+    };
+    const recovering = recover('spare', { ...store, get }, { onWait: () => void (tag = 'second') });
+    await expect(recovering).rejects.toThrow('another machine writes memory');
+  }));
+
+it('fails without a takeover for a sole writer, and only warns for a plain node', () =>
+  withLog(async ({ connect, recover }) => {
+    const readOnly = connect();
+    readOnly.onCall = ({ method }) => (method === 'checkWritable' ? 'lost' : undefined);
+    await expect(recover('old', readOnly)).rejects.toThrow('has not taken over the archive');
+    const { warnings } = await recover('old', readOnly, { isForSoleWriter: false });
+    expect(warnings).toEqual([expect.stringMatching('has not taken over the archive')]);
+  }));
+
+it('fails without a takeover for a plain node that has evicted events', () =>
+  withLog(async ({ cluster, connect, key }) => {
+    const archive = connect();
+    archive.onCall = () => 'lost';
+    const signer = readLogKey(key.logKeyPath, {});
+    const trustRoot = parseTrust(readFileSync(join(cluster.path, 'log_key.pem.pub'), 'utf8'));
+    const state = { balloon: { size: 1 }, archiveFloor: 1, sealed: { evictedEnd: 256 } } as StateReader;
+    const takeover = { path: cluster.path, archive, signer, key: signer.verifier, trustRoot, watched: [] };
+    const checking = checkTakeover(state, { ...takeover, archiveState: { kind: 'omitted' } });
+    await expect(checking).rejects.toMatchObject({
+      hint: expect.stringMatching('for its evicted events') as unknown,
+    });
   }));
 
 it('signs nothing in a dry run, and writes only a probe', () =>
