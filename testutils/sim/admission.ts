@@ -5,6 +5,7 @@ import { type ReplicatedLog } from '../../src/server/consensus/embedded/replicat
 import { PeerDirectory } from '../../src/server/consensus/peers/peer-directory.ts';
 import { mayParticipate } from '../../src/server/runtime/safety/disk-rollback-detector.ts';
 import { type MemberRecord } from '../../src/server/consensus/peers/members.ts';
+import { leaderOf } from '../../src/server/consensus/raft/state.ts';
 
 export interface AdmissionOptions {
   readonly record: MemberRecord;
@@ -29,7 +30,7 @@ export class Admission {
     this.#options = options;
     this.directory = new PeerDirectory({
       local: log.memberState,
-      leader: () => log.driver.leader,
+      leader: () => leaderOf(log.driver.state),
       electionTicks,
     });
     this.participates = options.isNew;

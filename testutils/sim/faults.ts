@@ -1,17 +1,18 @@
 // Injected faults and concurrent operator actions. They are temporary and can overlap.
 import {
-  isJoint,
-  memberIds,
-  noMembers,
+  isMember,
+  NO_MEMBERS,
   type Change,
-  type ConfChange,
   type Membership,
 } from '../../src/server/consensus/raft/membership.ts';
-import { noBytes } from '../../src/server/consensus/raft/message.ts';
-import { ascending } from '../../src/server/consensus/raft/quorum.ts';
+import { NO_BYTES } from '../../src/server/consensus/raft/wal.ts';
 import { Member, type Cluster } from './member.ts';
 
 const MOST_MEMBERS = 7;
+/** This many removed members keep running, and campaign if they have missed their removal. */
+const MOST_REMOVED = 2;
+/** An operator repeats a refused change this often. */
+const CHANGE_ATTEMPTS = 20;
 
 type Fault = (cluster: Cluster) => void;
 
@@ -27,8 +28,7 @@ const faults: readonly (readonly [number, Fault])[] = [
   [1, breakDisk],
   [2, skewClock],
   [3, transferLeadership],
-  [1, forgetLeader],
-  [1, reportUnreachable],
+  [2, reportUnreachable],
   [5, changeMembership],
   [2, compareStates],
 ];
@@ -104,7 +104,7 @@ function targetLeaders(cluster: Cluster): void {
   let over = false;
   const look = (): void => {
     for (const leader of leaders(cluster)) {
-      const term = leader.status?.hardState.term ?? 0;
+      const { term } = leader;
       if (struck.has(term)) continue;
       struck.add(term);
       if (env.random.chance(0.8))
@@ -197,25 +197,34 @@ function leaders(cluster: Cluster): readonly Member[] {
 
 function transferLeadership(cluster: Cluster): void {
   const to = cluster.env.random.pick([...cluster.members.keys()]);
-  for (const member of leaders(cluster)) member.order((node) => node.transferLeadership(to));
-}
-
-function forgetLeader(cluster: Cluster): void {
-  cluster.env.random.pick([...cluster.members.values()]).order((node) => node.forgetLeader());
+  for (const member of leaders(cluster)) member.driver?.transferLeadership(to);
 }
 
 function reportUnreachable(cluster: Cluster): void {
   const id = cluster.env.random.pick([...cluster.members.keys()]);
-  for (const leader of leaders(cluster)) leader.order((node) => node.reportUnreachable(id));
+  for (const leader of leaders(cluster)) leader.driver?.disconnected(id);
 }
 
+/**
+ * An operator asks for several changes in a row, each as early as a leader takes it. So leaders also
+ * get changes while another is pending, and just after their election.
+ */
 function changeMembership(cluster: Cluster): void {
-  for (const leader of leaders(cluster)) {
-    const change = randomChange(cluster, leader.membership);
-    for (const { id } of change.changes) startMember(cluster, id);
-    cluster.env.note(() => `an operator asks ${leader.id} for ${JSON.stringify(change.changes)}`);
-    leader.order((node) => node.proposeConfChange(change));
-  }
+  const { env } = cluster;
+  let changesLeft = env.random.pick([1, 2, 4]);
+  let attemptsLeft = CHANGE_ATTEMPTS;
+  const attempt = (): void => {
+    for (const leader of leaders(cluster)) {
+      const change = randomChange(cluster, leader.membership);
+      if (leader.driver?.proposeChange(change) !== undefined) continue;
+      env.note(() => `${leader.id} takes the change ${change.kind} ${change.id}`);
+      changesLeft -= 1;
+      if (change.kind === 'addLearner') addMachine(cluster, change.id);
+      if (change.kind === 'replace') addMachine(cluster, change.successor);
+    }
+    if (changesLeft > 0 && --attemptsLeft > 0) env.later(env.between(1, 40), attempt);
+  };
+  attempt();
 }
 
 /** Makes the leader compare states. Members without a bug find no difference. */
@@ -223,46 +232,40 @@ function compareStates(cluster: Cluster): void {
   for (const leader of leaders(cluster)) leader.compare();
 }
 
-function startMember(cluster: Cluster, id: number): void {
-  if (cluster.members.has(id)) return;
+/** Starts a new member, and gives up the machines of the members that were removed first. */
+function addMachine(cluster: Cluster, id: number): void {
+  const { members, checks } = cluster;
   const member = new Member(id, cluster);
-  cluster.members.set(id, member);
+  members.set(id, member);
   member.start();
+  for (const removed of [...checks.removed].slice(0, -MOST_REMOVED)) {
+    members.get(removed)?.crash();
+    members.delete(removed);
+  }
 }
 
-/** Always leaves at least two voters. If the membership is joint, the change is to leave it. */
-function randomChange(cluster: Cluster, membership: Membership): ConfChange {
-  if (isJoint(membership)) return { transition: 'auto', changes: [], context: noBytes };
-  const { random } = cluster.env;
-  const count = random.chance(0.6) ? 1 : 2 + random.below(3);
-  let voters = membership.voters;
-  const changes: Change[] = [];
-  for (let left = count; left > 0; left -= 1) {
-    const id = 1 + random.below(MOST_MEMBERS);
-    const others = voters.filter((voter) => voter !== id);
-    const type = others.length < 2 ? 'voter' : random.pick(['voter', 'voter', 'learner', 'remove'] as const);
-    voters = type === 'voter' ? ascending([...voters, id]) : others;
-    changes.push({ type, id });
-  }
-  return { transition: random.pick(['auto', 'auto', 'implicit', 'explicit']), changes, context: noBytes };
-}
-
-/** Leaves a joint membership, so that the run does not end with one. */
-export function settleMembership(cluster: Cluster): void {
-  for (const leader of leaders(cluster)) {
-    if (isJoint(leader.membership)) {
-      leader.order((node) => node.proposeConfChange({ transition: 'auto', changes: [], context: noBytes }));
-    }
-  }
+/** Always leaves at least two voters. A learner is promoted whether or not it has caught up. */
+function randomChange({ env, members }: Cluster, { voters, learners }: Membership): Change {
+  const { random } = env;
+  const data = NO_BYTES;
+  const newId = Math.max(...members.keys()) + 1;
+  if (learners.length > 0 && random.chance(0.7)) return { kind: 'promote', id: random.pick(learners), data };
+  const all = [...voters, ...learners];
+  const removable = voters.length > 2 ? all : learners;
+  if (removable.length === 0 || (all.length < MOST_MEMBERS && random.chance(0.35)))
+    return { kind: 'addLearner', id: newId, data };
+  const id = random.pick(removable);
+  const kind = random.pick(['remove', 'remove', 'remove', 'replace', 'replace', 'update'] as const);
+  return kind === 'replace' ? { kind, id, successor: newId, data } : { kind, id, data };
 }
 
 /** Starts all members and stops removed ones, which would otherwise campaign forever. */
 export function matchProcesses(cluster: Cluster): void {
-  const ids = memberIds(mostAdvanced(cluster)?.membership ?? noMembers);
+  const membership = mostAdvanced(cluster)?.membership ?? NO_MEMBERS;
   // No running member has opened its log yet.
-  if (ids.length === 0) return;
+  if (membership.voters.length === 0) return;
   for (const member of cluster.members.values()) {
-    if (!ids.includes(member.id)) member.crash();
-    else member.start();
+    if (isMember(membership, member.id)) member.start();
+    else member.crash();
   }
 }

@@ -2,10 +2,17 @@
 import { versionsFrom } from '../../src/server/state/payloads.ts';
 import { type Added } from '../../src/server/runtime/write/proposer.ts';
 import { encodeHex, equalBytes, readU64 } from '../../src/core/crypto/encoding.ts';
-import { type RaftLog } from '../../src/server/consensus/raft/log.ts';
-import { type Entry } from '../../src/server/consensus/raft/message.ts';
-import { type Status } from '../../src/server/consensus/raft/node.ts';
-import { type Ready } from '../../src/server/consensus/raft/ready.ts';
+import { type Action } from '../../src/server/consensus/raft/actions.ts';
+import { compactedIndex, entryAt, termAt } from '../../src/server/consensus/raft/log.ts';
+import {
+  applyChange,
+  decodeChange,
+  NO_MEMBERS,
+  type Membership,
+} from '../../src/server/consensus/raft/membership.ts';
+import { type Message } from '../../src/server/consensus/raft/messages.ts';
+import { type RaftState } from '../../src/server/consensus/raft/state.ts';
+import { type Entry, type WalView, type Write } from '../../src/server/consensus/raft/wal.ts';
 import { type StateMachine } from '../../src/server/state/state-machine.ts';
 import { digestsOf } from '../fakes/memory-state.ts';
 import { type AppendRequest } from '../../src/server/state/request.ts';
@@ -26,6 +33,24 @@ interface Committed {
   by: number;
   /** How many records have taken effect up to this entry. */
   readonly count: number;
+  /** The membership after this entry. */
+  readonly membership: Membership;
+  /** The index of the last change up to this entry. */
+  readonly lastChange: number;
+}
+
+interface Appended {
+  readonly data: Uint8Array;
+  /** The term of the entry before this one. */
+  readonly previous: number;
+  /** The index of the last change that the leader had applied when it appended this entry. */
+  readonly lastChange: number;
+}
+
+/** A member's core, with its view of the WAL. */
+export interface Core {
+  readonly state: Readonly<RaftState>;
+  readonly wal: WalView;
 }
 
 /** A node repeats a record at most 20 times in 10 s, and the network may duplicate some of them. */
@@ -36,9 +61,11 @@ export class Invariants {
   readonly #fail: (why: string) => void;
   readonly #recordWindow: number;
   readonly #leaders = new Map<number, number>();
+  /** The candidate that each member has voted for, by member and term. */
+  readonly #votes = new Map<string, number>();
   /** The commit index of each term's leader. */
   readonly #leaderCommits = new Map<number, number>();
-  readonly #entries = new Map<string, { readonly data: Uint8Array; readonly previous: number }>();
+  readonly #entries = new Map<string, Appended>();
   readonly #committed = new Map<number, Committed>();
   /** How often each record occurs in the log. */
   readonly #copies = new Map<string, number>();
@@ -48,6 +75,10 @@ export class Invariants {
   #seen = 0;
   /** Index of the last record that is known to be committed. */
   lastRecord = 0;
+  /** How many committed changes have added or removed a voter. */
+  voterChanges = 0;
+  /** The members whose removal is committed. */
+  readonly removed = new Set<number>();
 
   constructor(fail: (why: string) => void, recordWindow: number) {
     this.#fail = fail;
@@ -64,24 +95,53 @@ export class Invariants {
 
   // --- the log
 
-  /** Checks a core's output before the driver processes it. */
-  decides({ id, hardState, softState }: Status, ready: Ready, log: RaftLog): void {
-    const [first] = ready.entries;
-    if (first) this.#appends(id, ready.entries, log.term(first.index - 1) ?? 0);
-    for (const entry of ready.committedEntries) this.#commits(id, entry, hardState.term);
-    if (softState.role !== 'leader') return;
-    this.#leads(id, hardState.term, log);
-    this.#advances(id, hardState.term, log);
+  /** Checks a core's actions before the driver performs them. `appliedBefore` is from before the input. */
+  decides(core: Core, actions: readonly Action[], appliedBefore: number): void {
+    const { state, wal } = core;
+    const { id, currentTerm, role, lastApplied } = state;
+    let applied = appliedBefore;
+    for (const action of actions) {
+      if (action.type === 'write') this.#appends(core, action.write);
+      else if (action.type === 'send') this.#sends(action.message);
+      else if (action.type === 'installed') applied = action.snapshot.index;
+      else if (action.type === 'apply')
+        while (applied < action.applied.index)
+          this.#commits(id, entryAt(state, wal, ++applied)!, currentTerm);
+    }
+    this.#hasMembers(state, this.#committed.get(lastApplied)?.membership ?? NO_MEMBERS);
+    if (role.kind !== 'leader') return;
+    this.#leads(core);
+    this.#advances(core);
+  }
+
+  /** A member votes once in a term, even across restarts. */
+  #sends(m: Message): void {
+    if (m.type !== 'RequestVote' && !(m.type === 'RequestVoteResponse' && m.voteGranted)) return;
+    const candidate = m.type === 'RequestVote' ? m.from : m.to;
+    const key = `${m.from}/${m.term}`;
+    const earlier = this.#votes.get(key) ?? candidate;
+    if (earlier !== candidate)
+      this.#fail(`${m.from} votes for ${earlier} and ${candidate} in term ${m.term}`);
+    this.#votes.set(key, candidate);
+  }
+
+  /** A member uses the membership as of its last applied entry, which all members agree on. */
+  #hasMembers({ id, membership, lastApplied }: Core['state'], { voters, learners }: Membership): void {
+    if (isSameList(membership.voters, voters) && isSameList(membership.learners, learners)) return;
+    const expected = JSON.stringify({ voters, learners });
+    this.#fail(`${id} has the members ${JSON.stringify(membership)} at ${lastApplied}, and not ${expected}`);
   }
 
   /**
    * A leader commits up to an entry of its own term. A violation loses an entry only after two more
    * elections in a particular order, which few seeds have.
    */
-  #advances(id: number, term: number, log: RaftLog): void {
-    const { committed } = log;
-    if (committed > (this.#leaderCommits.get(term) ?? Infinity) && log.term(committed) !== term)
-      this.#fail(`${id} commits up to ${log.term(committed)}/${committed} as the leader of term ${term}`);
+  #advances({ state, wal }: Core): void {
+    const { id, currentTerm: term, commitIndex: committed } = state;
+    if (committed > (this.#leaderCommits.get(term) ?? Infinity) && termAt(state, wal, committed) !== term)
+      this.#fail(
+        `${id} commits up to ${termAt(state, wal, committed)}/${committed} as the leader of term ${term}`,
+      );
     this.#leaderCommits.set(term, committed);
   }
 
@@ -89,28 +149,36 @@ export class Invariants {
    * Election safety: a term has at most one leader. Leader completeness: a leader has all entries
    * that were committed in earlier terms.
    */
-  #leads(id: number, term: number, log: RaftLog): void {
+  #leads({ state, wal }: Core): void {
+    const { id, currentTerm: term } = state;
     const other = this.#leaders.get(term);
     if (other === id) return;
     if (other !== undefined) this.#fail(`both ${other} and ${id} are leader in term ${term}`);
     this.#leaders.set(term, id);
     for (const [index, { entry, by }] of this.#committed) {
       // Entries that were dropped from the log were committed, so there is nothing to compare.
-      if (by >= term || index < log.firstIndex() - 1 || log.term(index) === entry.term) continue;
+      if (by >= term || index < compactedIndex(state, wal) || termAt(state, wal, index) === entry.term)
+        continue;
       this.#fail(`${id} leads term ${term} without entry ${entry.term}/${index}, committed by term ${by}`);
     }
   }
 
   /**
    * Log matching: if two logs have an entry with the same index and term, the entries are equal,
-   * and so are all entries before them.
+   * and so are all entries before them. Also, a change is stored with a commit index that covers
+   * the previous change.
    */
-  #appends(id: number, entries: readonly Entry[], previous: number): void {
-    let before = previous;
-    for (const { term, index, data } of entries) {
+  #appends({ state, wal }: Core, { entries, commitIndex }: Write): void {
+    const { id, lastApplied } = state;
+    let before = entries[0] ? termAt(state, wal, entries[0].index - 1)! : 0;
+    for (const { term, index, kind, data } of entries) {
       const key = `${term}/${index}`;
       const known = this.#entries.get(key);
-      if (known === undefined) this.#entries.set(key, { data, previous: before });
+      const lastChange =
+        known?.lastChange ?? this.#committed.get(Math.min(lastApplied, index - 1))?.lastChange ?? 0;
+      if (kind === 'change' && commitIndex < lastChange)
+        this.#fail(`${id} stores change ${key} with a commit index before the change at ${lastChange}`);
+      if (known === undefined) this.#entries.set(key, { data, previous: before, lastChange });
       else if (known.previous !== before || !isSame(known.data, data))
         this.#fail(`entry ${key} of ${id} follows term ${before}, and another one term ${known.previous}`);
       if (term < before) this.#fail(`entry ${key} of ${id} follows one of term ${before}`);
@@ -123,16 +191,31 @@ export class Invariants {
     const { index } = entry;
     const known = this.#committed.get(index);
     if (known === undefined) {
-      const count = this.#committed.get(index - 1)?.count ?? 0;
-      this.#committed.set(index, { entry, by: term, count: count + (this.#isNew(entry, count) ? 1 : 0) });
+      const { count = 0, membership = NO_MEMBERS, lastChange = 0 } = this.#committed.get(index - 1) ?? {};
+      this.#committed.set(index, {
+        entry,
+        by: term,
+        count: count + (this.#isNew(entry, count) ? 1 : 0),
+        membership: this.#membershipAfter(entry, membership),
+        lastChange: entry.kind === 'change' ? index : lastChange,
+      });
     } else if (known.entry.term !== entry.term || !isSame(known.entry.data, entry.data))
       this.#fail(`${id} commits ${entry.term}/${index}, where ${known.entry.term}/${index} was committed`);
     else known.by = Math.min(known.by, term);
   }
 
+  #membershipAfter({ kind, data }: Entry, before: Membership): Membership {
+    const change = kind === 'change' ? decodeChange(data) : undefined;
+    if (change === undefined) return before;
+    const after = applyChange(before, change);
+    if (after.voters.length !== before.voters.length) this.voterChanges += 1;
+    if (change.kind === 'remove' || change.kind === 'replace') this.removed.add(change.id);
+    return after;
+  }
+
   /** The rule of applied-records.ts, except that this table never forgets a record. */
-  #isNew({ type, data, index }: Entry, count: number): boolean {
-    if (type !== 'EntryNormal' || data.length === 0) return false;
+  #isNew({ kind, data, index }: Entry, count: number): boolean {
+    if (kind !== 'record') return false;
     this.lastRecord = index;
     if (data[0] !== RECORD) return false;
     const name = encodeHex(data);
@@ -220,3 +303,6 @@ export class Invariants {
 }
 
 const isSame = (a: Uint8Array, b: Uint8Array): boolean => a === b || equalBytes(a, b);
+
+const isSameList = (a: readonly number[], b: readonly number[]): boolean =>
+  a.length === b.length && a.every((id, at) => id === b[at]);

@@ -14,7 +14,7 @@ import {
   type LogOptions,
 } from '../../src/server/consensus/embedded/replicated-log.ts';
 import { type Engine } from '../../src/server/consensus/engine.ts';
-import { QedError, type ErrorCode } from '../../src/core/base/errors.ts';
+import { hasCode, QedError, type ErrorCode } from '../../src/core/base/errors.ts';
 import { type Added, type Proposer } from '../../src/server/runtime/write/proposer.ts';
 import { catchUpRoutes } from '../../src/server/runtime/catch-up/catch-up-server.ts';
 import { catchUp } from '../../src/server/runtime/catch-up/catch-up.ts';
@@ -22,16 +22,17 @@ import { type Applier } from '../../src/server/runtime/write/applier.ts';
 import { openPipeline } from '../../src/server/runtime/write/pipeline.ts';
 import { emptyTable, type MemberRecord, type MemberTable } from '../../src/server/consensus/peers/members.ts';
 import { type Peer } from '../../src/server/consensus/peers/peer.ts';
-import { noMembers, type Membership } from '../../src/server/consensus/raft/membership.ts';
-import { type Message } from '../../src/server/consensus/raft/message.ts';
-import { type RaftNode, type Status } from '../../src/server/consensus/raft/node.ts';
+import { type RaftDriver } from '../../src/server/consensus/embedded/driver.ts';
+import { decodeMessage, encodeMessage } from '../../src/server/consensus/raft/codec.ts';
+import { NO_MEMBERS, type Membership } from '../../src/server/consensus/raft/membership.ts';
+import { type Message } from '../../src/server/consensus/raft/messages.ts';
 import { type StateMachine } from '../../src/server/state/state-machine.ts';
 import { openStateMachine } from '../../src/server/state/open-state-machine.ts';
 import { crashDisk, memoryDisk, openMemoryStore } from '../../src/server/storage/memory.ts';
 import { type Disk } from '../../src/server/storage/disk.ts';
 import { openWal } from '../../src/server/consensus/wal/wal.ts';
 import { createFakeDisk } from '../fakes/fake-disk.ts';
-import { describeMessage } from '../raft-conformance/format-output.ts';
+import { describeMessage } from '../raft/describe-message.ts';
 import { Admission } from './admission.ts';
 import { type Invariants } from './invariants.ts';
 import { type MutationHooks } from './mutation-hooks.ts';
@@ -86,6 +87,11 @@ export class Member {
   /** How fast its clock runs; 1 is normal. */
   speed = 1;
   isRunning = false;
+  /** The bytes of the entries that the member has sent. */
+  sentBytes = 0;
+  /** The error with which a scenario expects the node to end. */
+  expectedFailure: ErrorCode | undefined;
+  hasFailedAsExpected = false;
   /** Counts the starts of the process, so that callbacks of an earlier one are ignored. */
   #lives = 0;
   #log: ReplicatedLog | undefined;
@@ -118,8 +124,13 @@ export class Member {
     return this.#log?.memberState().table ?? emptyTable;
   }
 
-  get status(): Status | undefined {
-    return this.#log?.driver.status;
+  /** For the commands that an operator can give a node. Undefined while the node is down. */
+  get driver(): RaftDriver | undefined {
+    return this.#log?.driver;
+  }
+
+  get term(): number {
+    return this.driver?.state.currentTerm ?? 0;
   }
 
   get leads(): boolean {
@@ -127,7 +138,7 @@ export class Member {
   }
 
   get membership(): Membership {
-    return this.#log?.memberState().membership ?? noMembers;
+    return this.#log?.memberState().membership ?? NO_MEMBERS;
   }
 
   /** The member's commit index. */
@@ -142,7 +153,8 @@ export class Member {
   // --- lifecycle
 
   start(): void {
-    if (this.isRunning) return;
+    // A removed member's machine may have been given up.
+    if (this.isRunning || this.cluster.members.get(this.id) !== this) return;
     this.isRunning = true;
     this.#lives += 1;
     const lives = this.#lives;
@@ -235,6 +247,10 @@ export class Member {
   /** Restarts the node after a fatal error, which only a disk fault may cause. */
   #end(error: unknown): void {
     const { env } = this.cluster;
+    if (this.expectedFailure !== undefined && hasCode(error, this.expectedFailure)) {
+      this.hasFailedAsExpected = true;
+      return;
+    }
     if (this.disk.faults.failSync === undefined) env.fail(`${this.id} ended: ${describe(error)}`);
     this.#note(() => `ends: ${describe(error)}`);
     env.later(env.between(100, 2_000), () => {
@@ -337,24 +353,29 @@ export class Member {
   }
 
   #send(m: Message): boolean {
-    const { hooks, env, members } = this.cluster;
+    const { env, members } = this.cluster;
     const admission = this.#admission;
     if (admission && !(admission.participates && admission.directory.maySend(m) && admission.connect(m.to)))
       return false;
-    const sent = hooks.send?.(this, m) ?? m;
-    const what = (): string => describeMessage(sent);
-    env.send(this.id, sent.to, what, () => members.get(sent.to)?.receive(sent));
-    return this.#isConnected(sent.to);
+    if (m.type === 'AppendEntries') for (const { data } of m.entries) this.sentBytes += data.length;
+    // The codec is part of the run, because it must accept whatever an honest member sends.
+    const arrive = (): void => {
+      const decoded = decodeMessage(encodeMessage(m));
+      if (decoded) members.get(m.to)?.receive(decoded);
+      else env.fail(`the codec rejects ${describeMessage(m)}`);
+    };
+    env.send(this.id, m.to, () => describeMessage(m), arrive);
+    return this.#isConnected(m.to);
   }
 
   receive(m: Message): void {
-    const { hooks, env } = this.cluster;
-    if (m.type === 'MsgSnap') env.count('Raft snapshot received');
+    const { env } = this.cluster;
+    if (m.type === 'InstallSnapshot') env.count('Raft snapshot received');
     this.#whenAwake(() => {
       const admission = this.#admission;
       if (admission && !(admission.directory.receive(m) && admission.participates)) return;
       if (admission?.directory.isMember(m.from) === false) env.count(`${m.type} from a guest`);
-      this.#log?.receive(hooks.receive?.(this, m) ?? m);
+      this.#log?.receive(m);
     });
   }
 
@@ -422,11 +443,6 @@ export class Member {
     const { state, engine } = this.#life ?? {};
     const stateDigest = state?.stateDigest(state.count);
     if (state && stateDigest) engine?.submit(encodeComparison({ number: state.count, stateDigest }));
-  }
-
-  /** For all other commands that an operator can give a node. */
-  order(run: (node: RaftNode) => void): void {
-    this.#log?.driver.withNode(run);
   }
 }
 

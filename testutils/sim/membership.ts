@@ -1,9 +1,9 @@
 // Liveness with peer admission: after any sequence of joins and removals, which some members miss,
 // any majority of the voters elects a leader and appends. Unlike in faults.ts, membership changes
-// follow the rules of the admin commands: they carry member records and never reuse an id.
+// follow the rules of the admin commands: they carry member records, and no leader removes itself.
 import { formatMember } from '../../src/server/consensus/peers/members.ts';
 import { type Change } from '../../src/server/consensus/raft/membership.ts';
-import { noBytes } from '../../src/server/consensus/raft/message.ts';
+import { NO_BYTES } from '../../src/server/consensus/raft/wal.ts';
 import { requestOf } from '../fixtures/records.ts';
 import { Member, type Cluster } from './member.ts';
 
@@ -70,7 +70,7 @@ async function runOnlyMajority(cluster: Cluster, voters: readonly Member[]): Pro
 
 async function addLearner(cluster: Cluster): Promise<Member> {
   const id = cluster.members.size + 1;
-  await commit(cluster, { type: 'learner', id }, formatMember(Member.recordOf(id)));
+  await commit(cluster, { kind: 'addLearner', id, data: formatMember(Member.recordOf(id)) });
   const member = new Member(id, cluster, { id, members: running(cluster)[0]!.table.members });
   cluster.members.set(id, member);
   return member;
@@ -79,31 +79,30 @@ async function addLearner(cluster: Cluster): Promise<Member> {
 async function addVoter(cluster: Cluster): Promise<Member> {
   const member = await addLearner(cluster);
   member.start();
-  await commit(cluster, { type: 'voter', id: member.id });
+  await commit(cluster, { kind: 'promote', id: member.id, data: NO_BYTES });
   return member;
 }
 
 async function remove(cluster: Cluster, member: Member): Promise<void> {
   const successor = running(cluster).find((other) => other !== member)!;
   await retry(cluster, `${successor.id} takes over`, () => {
-    leader(cluster)?.order((node) => node.transferLeadership(successor.id));
+    leader(cluster)?.driver?.transferLeadership(successor.id);
     return successor.leads;
   });
-  await commit(cluster, { type: 'remove', id: member.id });
+  await commit(cluster, { kind: 'remove', id: member.id, data: NO_BYTES });
   member.crash();
   await expectAppend(cluster);
 }
 
-async function commit(cluster: Cluster, change: Change, context: Uint8Array = noBytes): Promise<void> {
-  const { type, id } = change;
+async function commit(cluster: Cluster, change: Change): Promise<void> {
+  const { kind, id } = change;
   const isApplied = ({ id: own, membership: { voters, learners } }: Member): boolean =>
-    type === 'remove'
+    kind === 'remove'
       ? own === id || !voters.includes(id)
-      : (type === 'voter' ? voters : learners).includes(id);
-  await retry(cluster, `${type} ${id} is applied`, () => {
+      : (kind === 'promote' ? voters : learners).includes(id);
+  await retry(cluster, `${kind} ${id} is applied`, () => {
     const proposer = leader(cluster);
-    if (proposer && !isApplied(proposer))
-      proposer.order((node) => node.proposeConfChange({ transition: 'auto', changes: [change], context }));
+    if (proposer && !isApplied(proposer)) proposer.driver?.proposeChange(change);
     return running(cluster).every(isApplied);
   });
 }

@@ -7,15 +7,12 @@ import { AppliedRecords, RECORD_ROW_BYTES } from '../../src/server/state/applied
 import { Balloon } from '../../src/server/state/balloon.ts';
 import { IdempotencyIndex } from '../../src/server/state/idempotency-index.ts';
 import { encodeHex, readU64, writeU64 } from '../../src/core/crypto/encoding.ts';
-import { RaftStorage } from '../../src/server/consensus/embedded/raft-storage.ts';
 import { type Engine } from '../../src/server/consensus/engine.ts';
 import { decodeHead, encodeHead } from '../../src/server/runtime/catch-up/catch-up-protocol.ts';
-import { isTransfer } from '../../src/server/consensus/raft/campaign.ts';
-import { RaftLog } from '../../src/server/consensus/raft/log.ts';
-import { noBytes, NONE, message, type Message } from '../../src/server/consensus/raft/message.ts';
-import { RaftNode } from '../../src/server/consensus/raft/node.ts';
 import { type StateMachine } from '../../src/server/state/state-machine.ts';
 import { PeerDirectory } from '../../src/server/consensus/peers/peer-directory.ts';
+import * as faulty from '../raft/faulty-steps.ts';
+import { floodLeader, loseDisk } from './limits.ts';
 import { changeMembers } from './membership.ts';
 import { type Member } from './member.ts';
 import { replaceMethod } from '../fakes/replace-method.ts';
@@ -41,6 +38,10 @@ const bug = (name: string, make: () => MutationHooks, seed = 1, scenario?: Scena
   scenario,
 });
 
+/** A faulty behaviour of the Raft core. */
+const raftBug = (name: string, step: faulty.Step, seed = 1, scenario?: Scenario): Mutant =>
+  bug(name, () => ({ step }), seed, scenario);
+
 export const mutants: readonly Mutant[] = [
   // Peer admission
   bug(
@@ -55,42 +56,56 @@ export const mutants: readonly Mutant[] = [
     2,
     changeMembers,
   ),
-  // Votes
-  bug('gives a second vote in a term', voteTwice, 7),
-  bug(
-    'votes for a log that is behind its own',
-    () => ({
-      patch: () => replaceMethod(RaftLog.prototype, 'isUpToDate', () => true),
-    }),
-    7,
-  ),
-  bug('forgets its vote when it restarts', () => ({ patch: forgetVote }), 138),
-  bug(
-    'does not step down for a higher term',
-    () => ({
-      receive: (member, m) => (member.leads ? { ...m, term: Math.min(m.term, termOf(member)) } : m),
-    }),
-    41,
-  ),
+  // Elections
+  raftBug('gives a second vote in a term', faulty.votesTwice),
+  raftBug('votes for a log that is behind its own', faulty.votesForShorterLog),
+  raftBug('forgets its vote when it restarts', faulty.forgetsVote),
+  raftBug('does not step down for a higher term', faulty.ignoresHigherTerm),
+  raftBug('raises its term without a pre-vote', faulty.skipsPreVote),
+  raftBug('casts a vote before it is durable', faulty.grantsUnstoredVote),
+  raftBug('requests votes before its own is durable', faulty.requestsVotesEarly),
+  raftBug('votes although it has a live leader', faulty.votesDespiteLeader),
+  raftBug('refuses the votes of a transfer', faulty.refusesTransferVote),
+  raftBug('does not vote as a learner', faulty.learnerRefusesVote),
+  raftBug('ignores a candidate outside its membership', faulty.ignoresUnknownCandidate),
+  raftBug('ignores a leader outside its membership', faulty.ignoresUnknownLeader),
+  raftBug('is deposed by a removed node', faulty.yieldsToRemovedNode),
+  raftBug('leads after its own removal', faulty.leadsAfterRemoval),
+  raftBug('leads without contact with a majority', faulty.leadsWithoutMajority),
+  raftBug('waits for a timeout as the sole voter', faulty.soleVoterWaits),
   // Replication
-  bug('acknowledges before fsync completes', () => ({ syncsLate: true }), 4),
-  bug('commits an entry of an older term by counting', () => ({ patch: commitAnyTerm })),
-  bug('appends without checking the preceding entry', () => ({ patch: appendUnchecked }), 46),
-  bug('truncates its log after every append', () => ({ patch: appendAndCut }), 87),
-  bug('sends a commit index beyond the match index', () => ({
-    send: (member, m) =>
-      m.type === 'MsgHeartbeat' ? { ...m, commit: member.status?.hardState.commit ?? 0 } : m,
-  })),
-  bug('needs one acknowledgement less than a majority', () => ({ send: acknowledgeForOneOther })),
-  bug('ignores the term of an acknowledgement', ignoreAckTerm, 12),
-  bug('applies before it is committed', () => ({ patch: commitAtOnce }), 17),
+  bug('acknowledges before fsync completes', () => ({ syncsLate: true })),
+  raftBug('commits an entry of an older term by counting', faulty.commitsOlderTerm),
+  raftBug('appends without checking the preceding entry', faulty.skipsConsistencyCheck),
+  raftBug('truncates its log after every append', faulty.truncatesAfterAppend),
+  raftBug('commits beyond the entries that it shares with the leader', faulty.commitsUncomparedEntries),
+  raftBug('needs one acknowledgement less than a majority', faulty.needsOneCopyLess),
+  raftBug('ignores the term of an acknowledgement', faulty.ignoresTermOfResponse),
+  raftBug('applies before it is committed', faulty.appliesUncommitted),
+  raftBug('waits for each acknowledgement', faulty.sendsInLockstep, 1, floodLeader),
+  raftBug('sends entries without limit', faulty.sendsWithoutLimit, 1, floodLeader),
+  raftBug('holds uncommitted entries without limit', faulty.acceptsWithoutLimit, 1, floodLeader),
+  raftBug('appends a proposal that it refuses', faulty.appendsRefusedProposal),
+  raftBug('counts its own copy before its write completes', faulty.countsItselfEarly),
+  raftBug('acknowledges before its write completes', faulty.acknowledgesEarly),
+  raftBug('applies before its write completes', faulty.appliesEarly),
+  raftBug('counts a write for entries that were overwritten', faulty.trustsOverwrittenWrite),
+  raftBug('goes on without entries that it had acknowledged', faulty.overlooksLostEntries, 1, loseDisk),
   // Membership
-  bug('skips joint consensus', () => ({ patch: skipJoint }), 420),
+  raftBug('changes two voters at once', faulty.changesTwoVoters),
+  raftBug('lets a change take effect when it is appended', faulty.changesWhenAppending),
+  raftBug('appends a change while another is pending', faulty.overlapsChanges),
+  raftBug('appends a change before an entry of its term is applied', faulty.changesBeforeOwnEntry),
+  raftBug('stores a change without the commit index', faulty.storesChangeWithoutCommit),
+  raftBug('campaigns before it has applied a committed change', faulty.campaignsBeforeApplying),
+  // Raft snapshots
+  raftBug('keeps its membership after a Raft snapshot', faulty.keepsMembershipAfterSnapshot),
+  raftBug('never repeats a Raft snapshot', faulty.sendsOneSnapshot),
   // Reads
   bug('serves linearizable reads from local state', () => ({
     engine: (_, engine) => ({ ...engine, readIndex: () => Promise.resolve(0) }),
   })),
-  bug('serves reads without quorum confirmation', () => ({ send: confirmForOthers }), 40),
+  raftBug('serves reads without quorum confirmation', faulty.readsWithoutConfirmation),
   bug(
     'trusts a lease although clocks run at different speeds',
     () => ({
@@ -133,120 +148,6 @@ export const mutants: readonly Mutant[] = [
   ),
   bug('repeats a record so fast that a stalled engine never recovers', () => ({ engine: repeatFast })),
 ];
-
-const termOf = ({ status }: Member): number => status?.hardState.term ?? 0;
-
-// --- messages
-
-/** Treats a second candidate in a term as the one that received the first vote. */
-function voteTwice(): MutationHooks {
-  const candidates = new Map<string, number>();
-  return {
-    receive(member, m) {
-      const vote = member.status?.hardState.vote ?? NONE;
-      if (m.type !== 'MsgVote' || vote === NONE || vote === m.from || m.term !== termOf(member)) return m;
-      candidates.set(`${member.id} ${vote} ${m.term}`, m.from);
-      return { ...m, from: vote };
-    },
-    send(member, m) {
-      const { env, members } = member.cluster;
-      const to = candidates.get(`${member.id} ${m.to} ${m.term}`);
-      if (m.type === 'MsgVoteResp' && to !== undefined)
-        env.later(1, () => members.get(to)?.receive({ ...m, to }));
-      return m;
-    },
-  };
-}
-
-/**
- * The bug shows when one follower's term is ahead, which pre-vote makes rare. So the network loses
- * the vote requests of leadership transfers, which a correct cluster tolerates.
- */
-function ignoreAckTerm(): MutationHooks {
-  return {
-    send: (_, m) => (m.type === 'MsgVote' && isTransfer(m) ? { ...m, to: NONE } : m),
-    receive: (member, m) => (m.type === 'MsgAppResp' && m.term > 0 ? { ...m, term: termOf(member) } : m),
-  };
-}
-
-/** The leader assumes that one follower has stored the entries that are only now sent to it. */
-function acknowledgeForOneOther(member: Member, m: Message): Message {
-  const [first] = member.membership.voters.filter((id) => id !== member.id);
-  const last = m.entries.at(-1);
-  if (m.type === 'MsgApp' && m.to === first && last !== undefined)
-    forgeResponse(member, m, { type: 'MsgAppResp', index: last.index });
-  return m;
-}
-
-/** The leader assumes that all members have confirmed its leadership at once. */
-function confirmForOthers(member: Member, m: Message): Message {
-  if (m.type === 'MsgHeartbeat' && m.context.length > 0)
-    forgeResponse(member, m, { type: 'MsgHeartbeatResp', context: m.context });
-  return m;
-}
-
-function forgeResponse(
-  member: Member,
-  { from, to, term }: Message,
-  what: Parameters<typeof message>[0],
-): void {
-  member.cluster.env.later(0, () => member.receive(message({ ...what, term, from: to, to: from })));
-}
-
-// --- inside of the Raft core
-
-const forgetVote = (): (() => void) =>
-  replaceMethod(RaftStorage.prototype, 'initialState', (read) => {
-    const { hardState, membership } = read();
-    return { hardState: { ...hardState, vote: NONE }, membership };
-  });
-
-/** The bug shows only when entries travel one at a time, as large ones do. */
-function commitAnyTerm(): () => void {
-  const undo = [
-    replaceMethod(RaftLog.prototype, 'entriesFrom', (read, from) => read(from, 0)),
-    replaceMethod(RaftLog.prototype, 'commitInTerm', function (_, index) {
-      if (index <= this.committed || this.term(index) === undefined) return false;
-      this.commitTo(index);
-      return true;
-    }),
-  ];
-  return () => undo.forEach((one) => one());
-}
-
-const appendUnchecked = (): (() => void) =>
-  replaceMethod(RaftLog.prototype, 'appendAfter', function (_, previous, entries, commit) {
-    if (previous.index > this.lastIndex()) return undefined;
-    const fresh = entries.findIndex((entry) => !this.matches(entry));
-    if (fresh >= 0) this.unstable.append(entries.slice(fresh));
-    const last = previous.index + entries.length;
-    this.commitTo(Math.min(commit, last));
-    return last;
-  });
-
-const appendAndCut = (): (() => void) =>
-  replaceMethod(RaftLog.prototype, 'appendAfter', function (_, previous, entries, commit) {
-    if (!this.matches(previous)) return undefined;
-    if (entries.length > 0) this.unstable.append(entries);
-    const last = previous.index + entries.length;
-    this.commitTo(Math.min(commit, last));
-    return last;
-  });
-
-const commitAtOnce = (): (() => void) =>
-  replaceMethod(RaftLog.prototype, 'appendAfter', (append, previous, entries) =>
-    append(previous, entries, Infinity),
-  );
-
-const skipJoint = (): (() => void) =>
-  replaceMethod(RaftNode.prototype, 'applyConfChange', (apply, change, index) => {
-    if (change.changes.length < 2) return apply(change, index);
-    // The core ignores a change at an index that it has seen, so each gets a fraction of its own.
-    const memberships = change.changes.map((one, at) =>
-      apply({ transition: 'auto', changes: [one], context: noBytes }, index + at / 100),
-    );
-    return memberships.at(-1)!;
-  });
 
 // --- the engine
 

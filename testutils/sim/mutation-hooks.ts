@@ -2,15 +2,13 @@
 // in the real code itself. The bugs are in mutants.ts.
 import { type Engine } from '../../src/server/consensus/engine.ts';
 import { type ErrorCode } from '../../src/core/base/errors.ts';
-import { type Message } from '../../src/server/consensus/raft/message.ts';
 import { type StateMachine } from '../../src/server/state/state-machine.ts';
+import { type Step } from '../raft/faulty-steps.ts';
 import { type Member } from './member.ts';
 
 export interface MutationHooks {
-  /** Changes a message before the core of a member receives it. */
-  readonly receive?: (member: Member, m: Message) => Message;
-  /** Changes a message before it is sent to the others. */
-  readonly send?: (member: Member, m: Message) => Message;
+  /** Stands in for the Raft core of every member. */
+  readonly step?: Step;
   /** Wraps the engine of a node. */
   readonly engine?: (member: Member, engine: Engine) => Engine;
   /** Wraps the state machine of a node. */

@@ -48,9 +48,9 @@ class ScenarioRecorder {
       members: new Map<number, Member>(),
       watcher: {
         message: (kind, m) => this.#put(messageEvent(kind, this.#now(), m, nameOf)),
-        state: (status, log) => {
+        state: (state, applied) => {
           // A crashed process records nothing.
-          if (members.get(status.id)?.isRunning) this.#state(stateEvent(this.#now(), status, log, nameOf));
+          if (members.get(state.id)?.isRunning) this.#state(stateEvent(this.#now(), state, applied, nameOf));
         },
       },
     };
@@ -83,7 +83,7 @@ class ScenarioRecorder {
 
   get leader(): Member {
     const leaders = this.members.filter(({ leads }) => leads);
-    return leaders.sort((a, b) => b.status!.hardState.term - a.status!.hardState.term)[0]!;
+    return leaders.sort((a, b) => b.term - a.term)[0]!;
   }
 
   annotate(text: string): void {
@@ -152,7 +152,7 @@ interface Scenario {
 /** Plays a scenario on a new cluster, and returns the text of its file. */
 export async function recordScenario({ title, seed, size, play }: Scenario): Promise<string> {
   const stage = new ScenarioRecorder(seed);
-  const undo = watchCores(stage.cluster.checks);
+  const undo = watchCores(stage.cluster);
   try {
     await bootstrap(stage.cluster, size);
     await stage.wait(1_000);

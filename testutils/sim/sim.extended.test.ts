@@ -30,7 +30,9 @@ describe('a simulated cluster', () => {
       if (outcome.failure !== undefined) throw new Error(await describeFailure(outcome));
       runs.push(outcome);
     }
-    const fromGuests = ['MsgVote', 'MsgApp', 'MsgSnap'].map((type) => `${type} from a guest`);
+    const fromGuests = ['RequestVote', 'AppendEntries', 'InstallSnapshot'].map(
+      (type) => `${type} from a guest`,
+    );
     expect(fromGuests.filter((what) => !sumUp(runs).has(what))).toEqual([]);
   });
 

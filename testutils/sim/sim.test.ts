@@ -1,10 +1,18 @@
 // A few simulated runs. sim.extended.test.ts has more seeds, and the mutants.
+import { floodLeader, loseDisk } from './limits.ts';
 import { describeFailure, simulate } from './simulate.ts';
 
 describe('a simulated cluster', () => {
   it.each([2])('preserves its invariants for seed %d', async (seed) => {
     const outcome = await simulate(seed);
     if (outcome.failure !== undefined) throw new Error(await describeFailure(outcome));
+  });
+
+  it.each([
+    ['bounds what a leader holds and sends', floodLeader],
+    ['stops a member that has lost its disk', loseDisk],
+  ])('%s', async (_, scenario) => {
+    expect((await simulate(1, {}, false, scenario)).failure).toBeUndefined();
   });
 
   it('is deterministic for a given seed', async () => {

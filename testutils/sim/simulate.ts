@@ -5,15 +5,17 @@ import { DIGEST_BYTES } from '../../src/core/crypto/hash.ts';
 import { ENTRY_BYTES } from '../../src/core/trees/history/entry.ts';
 import { entryRuns } from '../../src/core/trees/history/reader.ts';
 import { formatMember } from '../../src/server/consensus/peers/members.ts';
-import { isJoint } from '../../src/server/consensus/raft/membership.ts';
-import { RaftLog } from '../../src/server/consensus/raft/log.ts';
-import { RaftNode } from '../../src/server/consensus/raft/node.ts';
+import { RaftDriver } from '../../src/server/consensus/embedded/driver.ts';
+import { type Change } from '../../src/server/consensus/raft/membership.ts';
+import { leaderOf } from '../../src/server/consensus/raft/state.ts';
+import { NO_BYTES } from '../../src/server/consensus/raft/wal.ts';
 import { Invariants } from './invariants.ts';
 import { Client } from './clients.ts';
-import { clearFaults, injectFaults, matchProcesses, mostAdvanced, settleMembership } from './faults.ts';
+import { clearFaults, injectFaults, matchProcesses, mostAdvanced } from './faults.ts';
 import { describe, Member, type Cluster, type Settings } from './member.ts';
 import { replaceMethod } from '../fakes/replace-method.ts';
 import { type MutationHooks } from './mutation-hooks.ts';
+import { NodeRules } from './node-rules.ts';
 import { Environment } from './environment.ts';
 
 const FAULT_PHASE_MS = 10_000;
@@ -54,7 +56,7 @@ export async function simulate(
   };
   const checks = new Invariants(env.fail, settings.recordWindow);
   const cluster: Cluster = { env, checks, settings, hooks, members: new Map() };
-  const undo = [watchCores(checks), hooks.patch?.()];
+  const undo = [watchCores(cluster), hooks.patch?.()];
   // An unhandled rejection would end the process of a real node.
   const onRejection = (error: unknown): void => env.fail(`unhandled rejection: ${describe(error)}`);
   process.on('unhandledRejection', onRejection);
@@ -69,6 +71,7 @@ export async function simulate(
     process.off('unhandledRejection', onRejection);
   }
   env.tally.set('elections', checks.electionCount);
+  env.tally.set('voters changed', checks.voterChanges);
   env.tally.set('acknowledged', checks.calls.filter(({ response }) => typeof response === 'object').length);
   return { scenario, seed, failure: env.failure, trace: env.trace, steps: env.steps, tally: env.tally };
 }
@@ -92,23 +95,18 @@ export async function describeFailure(
   return [result, ...trace, result, `Again: npm run chaos sim -- --from ${seed} --seeds 1`].join('\n');
 }
 
-/** Passes every core's output and log to the invariant checks. */
-export function watchCores(checks: Invariants): () => void {
-  let log: RaftLog;
-  const see = (one: RaftLog): void => void (log = one);
-  const undo = [
-    // The core calls this for each Ready, so the log at hand belongs to it.
-    replaceMethod(RaftLog.prototype, 'acceptApplying', function (accept, ...applying) {
-      see(this);
-      accept(...applying);
-    }),
-    replaceMethod(RaftNode.prototype, 'ready', function (take) {
-      const ready = take();
-      checks.decides(this.status(), ready, log);
-      return ready;
-    }),
-  ];
-  return () => undo.forEach((one) => one());
+/** Passes every input of every core, with its actions, to the checks. */
+export function watchCores({ checks, env, hooks }: Cluster): () => void {
+  const rules = new WeakMap<RaftDriver, NodeRules>();
+  return replaceMethod(RaftDriver.prototype, 'step', function (step, input) {
+    const { state, wal } = this;
+    if (!rules.has(this)) rules.set(this, new NodeRules(state, wal, env.fail));
+    const appliedBefore = state.lastApplied;
+    const actions = hooks.step ? hooks.step(state, wal, input) : step(input);
+    rules.get(this)!.check(input, actions);
+    checks.decides(this, actions, appliedBefore);
+    return actions;
+  });
 }
 
 export async function runFaults(cluster: Cluster): Promise<void> {
@@ -124,7 +122,6 @@ export async function runFaults(cluster: Cluster): Promise<void> {
   while (env.failure === undefined) {
     const lookAgainAt = env.clock.now() + 200;
     await env.run(() => env.clock.now() >= lookAgainAt);
-    settleMembership(cluster);
     matchProcesses(cluster);
     if (hasConverged(cluster, clients)) break;
     if (env.clock.now() > calmFrom + SETTLE_MS)
@@ -148,16 +145,21 @@ export async function bootstrap(cluster: Cluster, size: number): Promise<void> {
   const first = new Member(1, cluster, 'found');
   members.set(1, first);
   first.start();
-  await env.run(() => first.leads);
+  // The leader refuses a change until it has applied its whole log.
+  async function commit(change: Change, isApplied: () => boolean): Promise<void> {
+    await env.run(() => first.leads && first.driver!.state.lastApplied === first.driver!.state.log.lastIndex);
+    first.driver?.proposeChange(change);
+    await env.run(isApplied);
+  }
+  await env.run(() => first.leads && first.driver!.state.pendingWrites.length === 0);
   for (let id = 2; id <= size; id += 1) {
     const member = new Member(id, cluster);
     members.set(id, member);
     member.start();
-    const changes = [{ type: 'voter', id }] as const;
-    first.order((node) =>
-      node.proposeConfChange({ transition: 'auto', changes, context: formatMember(member.record) }),
+    await commit({ kind: 'addLearner', id, data: formatMember(member.record) }, () =>
+      member.membership.learners.includes(id),
     );
-    await env.run(() => member.membership.voters.includes(id));
+    await commit({ kind: 'promote', id, data: NO_BYTES }, () => member.membership.voters.includes(id));
   }
 }
 
@@ -169,14 +171,14 @@ function hasConverged(cluster: Cluster, clients: readonly Client[]): boolean {
     latest !== undefined &&
     clients.every(({ isBusy }) => !isBusy) &&
     members.some(({ leads }) => leads) &&
-    !isJoint(latest.membership) &&
     members.every(({ state }) => state && state.position >= cluster.checks.lastRecord)
   );
 }
 
 function describeState({ members, checks }: Cluster, clients: readonly Client[]): string {
-  const states = [...members.values()].map(({ id, isRunning, state, status }) => {
-    const { role = 'down', lead = 0 } = (isRunning && status?.softState) || {};
+  const states = [...members.values()].map(({ id, state, driver }) => {
+    const role = driver?.state.role.kind ?? 'down';
+    const lead = (driver && leaderOf(driver.state)) ?? 'nobody';
     return `${id} ${role} of ${lead}, applied ${state?.position ?? 'nothing'} of ${checks.lastRecord}`;
   });
   return `${states.join('; ')}; ${clients.filter(({ isBusy }) => isBusy).length} clients wait`;

@@ -18,7 +18,7 @@ import {
   type MemberRecord,
   type NodeRecord,
 } from '../../server/consensus/peers/members.ts';
-import { decodeMessage, encodeMessage } from '../../server/consensus/peers/message-codec.ts';
+import { decodeMessage, encodeMessage } from '../../server/consensus/raft/codec.ts';
 import { toQedError } from '../../server/consensus/peers/peer-error.ts';
 import type { Store } from '../../server/storage/store.ts';
 import type { WriteAheadLog } from '../../server/consensus/wal/wal.ts';
@@ -211,9 +211,9 @@ export class TabMember {
     return member && this.relay.peers.find((peer) => isOf(member, peer));
   }
 
-  #send(id: number, bytes: Uint8Array | undefined): boolean {
+  #send(id: number, bytes: Uint8Array): boolean {
     const peer = this.#peerOf(this.#memberWith(id));
-    return peer !== undefined && bytes !== undefined && this.relay.send(peer, 'message', bytes);
+    return peer !== undefined && this.relay.send(peer, 'message', bytes);
   }
 
   #receive(from: RelayPeer, bytes: Uint8Array): void {
@@ -281,7 +281,7 @@ export class TabMember {
  * tab keeps both in one store. Only the leader can tell whether a request is the first.
  */
 async function admit({ log, admin }: Member, record: NodeRecord): Promise<JoinResponse> {
-  if (!log.driver.isLeader) throw new QedError('no-leader', 'cannot join: this member is not the leader');
+  if (!log.status().isLeader) throw new QedError('no-leader', 'cannot join: this member is not the leader');
   const { members } = log.memberState().table;
   const admitted = members.find((member) => sameRecord(member, record));
   return admitted ? { id: admitted.id, members } : await admin.join(record);

@@ -1,4 +1,5 @@
 // View model for the member page.
+import { leaderOf } from '../../server/consensus/raft/state.ts';
 import { type Snapshot } from '../../core/protocol/proofs/proof.ts';
 import { encodeHex, equalBytes } from '../../core/crypto/encoding.ts';
 import { numberOf, type Member } from './member.ts';
@@ -36,7 +37,7 @@ export function viewOf({ member, relay, states, publicKey }: TabMember): View | 
   if (!member) return undefined;
   const { log, state } = member;
   const { membership } = log.memberState();
-  const { leader } = log.driver;
+  const leader = leaderOf(log.driver.state);
   const { balloon } = state;
   const known = member.known();
   return {

@@ -1,5 +1,5 @@
 // Renders the cluster at one point in time.
-import { type SentType } from '../../server/consensus/raft/message.ts';
+import { type MessageType } from '../../server/consensus/raft/messages.ts';
 import { linkName, type NodeView } from './cluster-view.ts';
 import { beside, isAbove, placeNodes, pointOn, segmentBetween, type Ring } from './layout.ts';
 import { describeRole } from './describe-events.ts';
@@ -61,10 +61,10 @@ export function ClusterDiagram({ timeline, time, shownMs }: ClusterDiagramProps)
 }
 
 /** CSS class and radius. Responses are smaller than requests. */
-function messageStyle(type: SentType): readonly [string, number] {
-  const size = type.endsWith('Resp') ? 4 : 6;
+function messageStyle(type: MessageType): readonly [string, number] {
+  const size = type.endsWith('Response') ? 4 : 6;
   if (/Heartbeat|ReadIndex/.test(type)) return ['beat', 2.5];
-  return [/^Msg(?:App|Prop|Snap)/.test(type) ? 'entries' : 'vote', size];
+  return [/^(?:AppendEntries|ForwardRecord|InstallSnapshot)/.test(type) ? 'entries' : 'vote', size];
 }
 
 interface NodeProps {

@@ -1,28 +1,29 @@
 // Text descriptions of trace events, for screen readers and the event list.
-import { type SentType } from '../../server/consensus/raft/message.ts';
 import { type MessageEvent, type StateEvent, type TraceEvent } from '../../server/consensus/trace/format.ts';
 import { formatCount } from '../shared/format.ts';
 import { type ClusterView, type NodeView } from './cluster-view.ts';
 
-const MESSAGES: Readonly<Record<SentType, (m: MessageEvent) => string>> = {
-  MsgProp: ({ entries }) => `forwards ${formatCount(entries, 'record')}`,
-  MsgApp: ({ entries, index }) =>
+const MESSAGES: Readonly<Record<MessageEvent['type'], (m: MessageEvent) => string>> = {
+  ForwardRecord: () => 'forwards a record',
+  AppendEntries: ({ entries, index }) =>
     entries === 0
-      ? `sends the commit index and probes entry ${index}`
+      ? 'sends the commit index'
       : `sends ${formatCount(entries, 'entry', 'entries')} after ${index}`,
-  MsgAppResp: ({ index, reject }) =>
-    reject ? `does not have entry ${index}` : `acknowledges entries up to ${index}`,
-  MsgVote: ({ term }) => `requests a vote in term ${term}`,
-  MsgVoteResp: ({ term, reject }) => `${reject ? 'rejects the vote' : 'grants the vote'} in term ${term}`,
-  MsgPreVote: ({ term }) => `requests a pre-vote for term ${term}`,
-  MsgPreVoteResp: ({ reject }) => (reject ? 'rejects the pre-vote' : 'grants the pre-vote'),
-  MsgSnap: ({ index }) => `sends a snapshot up to ${index}`,
-  MsgHeartbeat: () => 'sends a heartbeat',
-  MsgHeartbeatResp: () => 'acknowledges the heartbeat',
-  MsgReadIndex: () => 'requests a read index',
-  MsgReadIndexResp: ({ index }) => `returns read index ${index}`,
-  MsgTransferLeader: () => 'requests a leadership transfer',
-  MsgTimeoutNow: () => 'transfers leadership',
+  AppendEntriesResponse: ({ index, reject }) =>
+    reject ? 'refuses entries that do not continue its log' : `acknowledges entries up to ${index}`,
+  RequestVote: ({ term }) => `requests a vote in term ${term}`,
+  RequestVoteResponse: ({ term, reject }) =>
+    `${reject ? 'rejects the vote' : 'grants the vote'} in term ${term}`,
+  PreVote: ({ term }) => `requests a pre-vote for term ${term + 1}`,
+  PreVoteResponse: ({ reject }) => (reject ? 'rejects the pre-vote' : 'grants the pre-vote'),
+  InstallSnapshot: ({ index }) => `sends a Raft snapshot up to ${index}`,
+  Heartbeat: () => 'sends a heartbeat',
+  HeartbeatResponse: ({ index, reject }) =>
+    reject ? `does not have entry ${index}` : 'acknowledges the heartbeat',
+  ReadIndex: () => 'requests a read index',
+  ReadIndexResponse: ({ index }) => `returns read index ${index}`,
+  TimeoutNow: () => 'transfers leadership',
+  StaleTerm: ({ term }) => `answers that term ${term} has begun`,
 };
 const LIVES = { running: 'is running', paused: 'is paused', down: 'is down' } as const;
 
@@ -38,7 +39,7 @@ export function describeEvent(event: TraceEvent, before: ClusterView): string | 
       return undefined;
     case 'sent':
     case 'lost':
-      return /Heartbeat|ReadIndex/.test(event.type) ? undefined : describeMessage(event);
+      return /Heartbeat|ReadIndex/.test(event.type) && !event.reject ? undefined : describeMessage(event);
     case 'add':
       return `${event.node} receives ${formatCount(event.events, 'event')} from a ${event.by}`;
     case 'life':

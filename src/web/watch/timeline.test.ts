@@ -52,7 +52,7 @@ it('shows the same state at a time, however it was reached', () => {
 
 it('evicts the oldest events at the size limit', () => {
   const timeline = new Timeline(traceOf([{ kind: 'life', at: 0, node: 'n1', is: 'paused' }]));
-  const message = { from: 'n1', to: 'n2', type: 'MsgHeartbeat', term: 1, index: 0, entries: 0 } as const;
+  const message = { from: 'n1', to: 'n2', type: 'Heartbeat', term: 1, index: 0, entries: 0 } as const;
   for (let at = 0; at < 210; at += 1)
     timeline.add(
       Array.from({ length: 1_000 }, (_, more): TraceEvent => ({
@@ -67,7 +67,7 @@ it('evicts the oldest events at the size limit', () => {
 });
 
 describe('a message', () => {
-  const way = { from: 'n1', to: 'n2', type: 'MsgApp', term: 1, index: 5, entries: 1 } as const;
+  const way = { from: 'n1', to: 'n2', type: 'AppendEntries', term: 1, index: 5, entries: 1 } as const;
   const event = (kind: MessageEvent['kind'], at: number, more = {}): MessageEvent => ({
     kind,
     at,
@@ -109,7 +109,7 @@ describe('a message', () => {
 });
 
 it('steps between events, skipping heartbeats', () => {
-  const beat = { from: 'n1', to: 'n2', type: 'MsgHeartbeat', term: 1, index: 0, entries: 0 } as const;
+  const beat = { from: 'n1', to: 'n2', type: 'Heartbeat', term: 1, index: 0, entries: 0 } as const;
   const timeline = new Timeline(
     traceOf([
       { kind: 'note', at: 10, text: 'one' },

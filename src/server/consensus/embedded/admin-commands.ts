@@ -4,8 +4,9 @@
 import * as z from 'zod';
 import { equalBytes } from '../../../core/crypto/encoding.ts';
 import { QedError, hasCode } from '../../../core/base/errors.ts';
-import { type Change, type ConfChange } from '../raft/membership.ts';
-import { NONE, noBytes } from '../raft/message.ts';
+import { type Change } from '../raft/membership.ts';
+import { leaderOf, type Peer } from '../raft/state.ts';
+import { NO_BYTES } from '../raft/wal.ts';
 import {
   checkJoinResponse,
   checkMemberConflict,
@@ -20,7 +21,7 @@ import {
   type NodeRecord,
   type MembershipSnapshot,
 } from '../peers/members.ts';
-import { type RaftDriver } from './raft-driver.ts';
+import { type RaftDriver } from './driver.ts';
 
 export interface AdminCommandsOptions {
   readonly driver: RaftDriver;
@@ -75,9 +76,8 @@ export function createAdminCommands(options: AdminCommandsOptions): AdminCommand
   }
 
   function waitForLeader(signal?: AbortSignal): Promise<number> {
-    const check = (): number | undefined =>
-      driver.leader === NONE || !findRecord(memberState(), driver.leader) ? undefined : driver.leader;
-    return driver.until(check, TIMEOUT_ELECTIONS * electionTicks, signal).catch((error: unknown) => {
+    const check = (): number | undefined => findRecord(memberState(), leaderOf(driver.state))?.id;
+    return driver.waitFor(check, TIMEOUT_ELECTIONS * electionTicks, signal).catch((error: unknown) => {
       if (hasCode(error, 'busy'))
         throw new QedError('no-leader', 'the cluster has no leader', { hint: 'Try again soon.' });
       throw error;
@@ -88,7 +88,7 @@ export function createAdminCommands(options: AdminCommandsOptions): AdminCommand
     const parsed = commandSchema.safeParse(given);
     if (!parsed.success)
       throw new QedError('bad-request', `invalid admin command: ${z.prettifyError(parsed.error)}`);
-    if (!driver.isLeader)
+    if (!isLeader(driver))
       throw new QedError('no-leader', 'cannot run the command: the leader changed', { hint: 'Try again.' });
     const command = parsed.data;
     if (command.kind === 'join') return toJson(await asLeader.join(checkNode(command.record), signal));
@@ -112,7 +112,7 @@ export function createAdminCommands(options: AdminCommandsOptions): AdminCommand
       await run({ kind: 'transfer', nodeId }, signal);
     },
     update: async (record: NodeRecord, members: readonly MemberRecord[]) => {
-      if (driver.isLeader) {
+      if (isLeader(driver)) {
         await asLeader.update(memberState().id, record);
         return;
       }
@@ -134,8 +134,6 @@ interface LeaderOptions extends AdminCommandsOptions {
 /** The leader's side of the commands: it checks each change of membership, and proposes it. */
 class LeaderCommands {
   readonly #options: LeaderOptions;
-  /** The last proposed promotion. It blocks others until it is applied or times out. */
-  #promotion = { id: 0, timesOutAt: 0 };
 
   constructor(options: LeaderOptions) {
     this.#options = options;
@@ -150,22 +148,21 @@ class LeaderCommands {
       const member = memberByKey(memberState().table, record.nodeKey);
       return member && member.id !== oldId ? member : undefined;
     };
-    const { id } = await this.#change(joined, () => this.#additionOf(record, before), signal);
+    const { id } = await this.#change(joined, () => this.#additionOf(record), signal);
     return { id, members: memberState().table.members };
   }
 
-  #additionOf(record: NodeRecord, before: MemberRecord | undefined): ConfChange {
+  #additionOf(record: NodeRecord): Change {
     const { table } = this.#options.memberState();
     checkMemberConflict(table, record);
     if (table.members.length >= MEMBERS_MAX)
       throw new QedError('bad-request', `a cluster has at most ${MEMBERS_MAX} members`);
     const id = table.nextId;
-    const leaving: readonly Change[] = before ? [{ type: 'remove', id: before.id }] : [];
-    return {
-      transition: 'auto',
-      changes: [...leaving, { type: 'learner', id }],
-      context: formatMember({ ...record, id }),
-    };
+    const data = formatMember({ ...record, id });
+    const before = memberByKey(table, record.nodeKey);
+    return before
+      ? { kind: 'replace', id: before.id, successor: id, data }
+      : { kind: 'addLearner', id, data };
   }
 
   async update(id: number, record: NodeRecord): Promise<void> {
@@ -177,11 +174,7 @@ class LeaderCommands {
       sameRecord(recordOf(memberState(), id), record) ? true : undefined;
     await this.#change(isKnown, () => {
       checkMemberConflict(memberState().table, record);
-      return {
-        transition: 'auto',
-        changes: [{ type: 'update', id }],
-        context: formatMember({ ...record, id }),
-      };
+      return { kind: 'update', id, data: formatMember({ ...record, id }) };
     });
   }
 
@@ -197,11 +190,7 @@ class LeaderCommands {
       return;
     }
     const isGone = (): true | undefined => (findRecord(memberState(), member.id) ? undefined : true);
-    await this.#change(
-      isGone,
-      () => ({ transition: 'auto', changes: [{ type: 'remove', id: member.id }], context: noBytes }),
-      signal,
-    );
+    await this.#change(isGone, () => ({ kind: 'remove', id: member.id, data: NO_BYTES }), signal);
   }
 
   /**
@@ -238,61 +227,50 @@ class LeaderCommands {
         'bad-request',
         `cannot transfer leadership: ${nodeId === undefined ? 'there is no other voter' : `${nodeId} is not a voter`}`,
       );
-    driver.withNode((node) => node.transferLeadership(to));
-    await driver.until(() => (driver.leader === to ? true : undefined), 2 * electionTicks, signal);
+    driver.transferLeadership(to);
+    await driver.waitFor(() => (leaderOf(driver.state) === to ? true : undefined), 2 * electionTicks, signal);
   }
 
   /** The voter with the longest log, among the connected ones if there are any. */
   #bestTransferee(): number | undefined {
     const { driver, isConnected } = this.#options;
-    const { id: own, progress, membership } = driver.status;
-    const rank = (id: number): number => (isConnected(id) ? 2 ** 52 : 0) + (progress.get(id)?.match ?? 0);
+    const { id: own, membership } = driver.state;
+    const rank = (id: number): number =>
+      (isConnected(id) ? 2 ** 52 : 0) + (peerOf(driver, id)?.matchIndex ?? 0);
     const others = membership.voters.filter((id) => id !== own);
     return others.sort((a, b) => rank(b) - rank(a))[0];
   }
 
   /** Promotes learners that have caught up. Call after every tick. */
   promote(): void {
-    const { driver, electionTicks } = this.#options;
-    if (!driver.isLeader) return;
-    const { membership, progress, hardState } = driver.status;
-    if (membership.learners.includes(this.#promotion.id) && driver.ticks < this.#promotion.timesOutAt) return;
+    const { driver } = this.#options;
+    const { membership, commitIndex } = driver.state;
     const ready = membership.learners.find((id) => {
-      const member = progress.get(id);
-      return (
-        member?.state === 'replicate' &&
-        member.recentActive &&
-        member.match + PROMOTION_LAG >= hardState.commit
-      );
+      const { isKeepingUp = false, matchIndex = 0 } = peerOf(driver, id) ?? {};
+      return isKeepingUp && matchIndex > 0 && matchIndex + PROMOTION_LAG >= commitIndex;
     });
-    if (ready === undefined) return;
-    this.#promotion = { id: ready, timesOutAt: driver.ticks + electionTicks };
-    driver.proposeChange({ transition: 'auto', changes: [{ type: 'voter', id: ready }], context: noBytes });
+    if (ready !== undefined) driver.proposeChange({ kind: 'promote', id: ready, data: NO_BYTES });
   }
 
   /**
-   * Retries a proposal until `check` returns a value. Retries are safe: the core replaces a change
-   * with an empty entry while another is pending.
+   * Proposes a change until `check` returns a value. Each attempt is built from the applied
+   * members, and the core refuses it unless they are the newest ones.
    */
   #change<Found>(
     check: () => Found | undefined,
-    propose: () => ConfChange,
+    propose: () => Change,
     signal?: AbortSignal,
   ): Promise<Found> {
     const { driver, electionTicks } = this.#options;
-    let due = 0;
-    return driver.until(
+    return driver.waitFor(
       () => {
         const found = check();
         if (found !== undefined) return found;
-        if (!driver.isLeader)
+        if (!isLeader(driver))
           throw new QedError('no-leader', 'cannot change membership: leadership was lost', {
             hint: 'Try again.',
           });
-        if (driver.ticks >= due) {
-          due = driver.ticks + electionTicks;
-          driver.proposeChange(propose());
-        }
+        if (driver.state.log.changes.length === 0) driver.proposeChange(propose());
         return undefined;
       },
       TIMEOUT_ELECTIONS * electionTicks,
@@ -301,12 +279,19 @@ class LeaderCommands {
   }
 }
 
+const isLeader = ({ state }: RaftDriver): boolean => state.role.kind === 'leader';
+
+/** What this node knows about another member, if this node leads. */
+const peerOf = ({ state: { role } }: RaftDriver, id: number): Peer | undefined =>
+  role.kind === 'leader' ? role.peers.get(id) : undefined;
+
 const toJson = (value: unknown): unknown => JSON.parse(formatJson(value));
 
 const memberNamed = ({ table }: MembershipSnapshot, name: string) =>
   table.members.find(({ nodeId }) => nodeId === name);
 
-const findRecord = ({ table }: MembershipSnapshot, id: number) => table.members.find((one) => one.id === id);
+const findRecord = ({ table }: MembershipSnapshot, id: number | undefined) =>
+  table.members.find((one) => one.id === id);
 
 function recordOf(state: MembershipSnapshot, id: number): MemberRecord {
   const record = findRecord(state, id);

@@ -3,8 +3,7 @@
 import { equalBytes } from '../../../core/crypto/encoding.ts';
 import { QedError } from '../../../core/base/errors.ts';
 import { CORRUPT_HINT } from '../../storage/store.ts';
-import { encodeChange } from '../raft/conf-change-codec.ts';
-import { noMembers } from '../raft/membership.ts';
+import { encodeChange, NO_MEMBERS } from '../raft/membership.ts';
 import {
   emptyTable,
   formatMember,
@@ -15,6 +14,7 @@ import {
   type MembershipSnapshot,
 } from '../peers/members.ts';
 import type { WriteAheadLog } from '../wal/wal.ts';
+import { CHANGE_TYPE } from './raft-storage.ts';
 
 export interface BootstrapOptions {
   readonly directory: string;
@@ -30,13 +30,11 @@ export interface BootstrapOptions {
 }
 
 const BOOTSTRAP_ID = 1;
-/** The type of a membership change on disk. */
-const CHANGE = 2;
 
 const blank: Omit<MembershipSnapshot, 'id'> = {
   index: 0,
   term: 0,
-  membership: noMembers,
+  membership: NO_MEMBERS,
   table: emptyTable,
   seeds: [],
   floor: { database: 0, log: 0 },
@@ -120,18 +118,14 @@ async function bootstrapCluster(
 ): Promise<MembershipSnapshot> {
   const term = Math.max(1, wal.hardState.term);
   const firstMember = formatMember({ ...self, id: BOOTSTRAP_ID });
-  const payload = encodeChange({
-    transition: 'auto',
-    changes: [{ type: 'voter', id: BOOTSTRAP_ID }],
-    context: firstMember,
-  });
+  const payload = encodeChange({ kind: 'promote', id: BOOTSTRAP_ID, data: firstMember });
   const memberState = { ...blank, id: BOOTSTRAP_ID, index: after, term: after > 0 ? term : 0 };
   const hardState = { term, vote: BOOTSTRAP_ID, commit: after + 1 };
   const note = formatMemberState(memberState);
   // Both changes are in one atomic write.
   await Promise.all([
     after > 0 ? wal.reset({ index: after, term }, note) : undefined,
-    wal.append([{ type: CHANGE, index: after + 1, term, payload }], hardState, note),
+    wal.append([{ type: CHANGE_TYPE, index: after + 1, term, payload }], hardState, note),
   ]);
   return memberState;
 }

@@ -16,7 +16,8 @@ import {
   type MemberRecord,
   type MembershipSnapshot,
 } from '../peers/members.ts';
-import { decodeMessage, encodeMessage } from '../peers/message-codec.ts';
+import { decodeMessage, encodeMessage } from '../raft/codec.ts';
+import { leaderOf } from '../raft/state.ts';
 import { type Peer } from '../peers/peer.ts';
 import { PeerDirectory } from '../peers/peer-directory.ts';
 import { Strangers } from '../peers/strangers.ts';
@@ -78,13 +79,7 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
     clock,
     self,
     network: {
-      send(m) {
-        // The core relays requests under their sender's id, which `receive` rejects. Senders retry.
-        if (m.from !== ownId) return false;
-        if (!directory.maySend(m)) return false;
-        const bytes = encodeMessage(m);
-        return bytes !== undefined && canParticipate() && transport.send(m.to, bytes);
-      },
+      send: (m) => directory.maySend(m) && canParticipate() && transport.send(m.to, encodeMessage(m)),
       // Records wait until the log names the leader.
       isConnected: (id) => directory.isMember(id) && isConnected(id),
     },
@@ -99,14 +94,14 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
       discoverMembers();
     },
     onMembers,
-    onRaftEvent: (event) => logger.debug({ raft: event }, `raft: ${event.type}`),
+    onRaftEvent: (report) => logger.debug({ raft: report }, `raft: ${report.event}`),
     watcher: options.recorder && watchRaft(options.recorder, nameOf),
   });
   const { driver, memberState } = log;
   const { id: ownId } = memberState();
   const directory: PeerDirectory = new PeerDirectory({
     local: memberState,
-    leader: () => driver.leader,
+    leader: leaderId,
     electionTicks,
   });
   const strangers = new Strangers(clock.now);
@@ -118,6 +113,10 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
     isConnected,
   });
 
+  function leaderId(): number | undefined {
+    return leaderOf(driver.state);
+  }
+
   function isConnected(id: number): boolean {
     return transport.isConnected(id);
   }
@@ -127,7 +126,7 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
   const known = (): readonly MemberRecord[] => directory.connectable();
 
   function updatePeers(): void {
-    if (linked === known() || driver.end) return;
+    if (linked === known() || driver.stopReason) return;
     linked = known();
     transport.setPeers(linked);
   }
@@ -135,13 +134,13 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
   /** Asks the peers for their members, if this node may have missed a change. */
   function discoverMembers(): void {
     const suspects = strangers.suspects();
-    if (driver.isLeader) reportStrangers(suspects, memberState());
+    if (leaderId() === ownId) reportStrangers(suspects, memberState());
     else if (directory.mayBeStale() || suspects.length > 0)
       for (const peer of directory.peers()) if (isConnected(peer.id)) void askForMembers(peer, suspects);
   }
 
   async function askForMembers(peer: MemberRecord, suspects: readonly MemberRecord[]): Promise<void> {
-    const isLeader = peer.id === driver.leader && directory.isMember(peer.id);
+    const isLeader = peer.id === leaderId() && directory.isMember(peer.id);
     const report = await call(transport.peer(peer), ENGINE_API.membership, {}).catch(() => undefined);
     if (!report) return;
     directory.addReport(peer, report);
@@ -179,16 +178,21 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
   }
 
   function members(): readonly MemberStatus[] {
-    const { progress } = driver.status;
     const { table, membership } = memberState();
     return table.members.map((member) => ({
       ...member,
       isVoter: membership.voters.includes(member.id),
-      isLeader: driver.leader === member.id,
+      isLeader: leaderId() === member.id,
       roundTripMs: member.id === ownId ? undefined : transport.roundTripMs(member.id),
       isIncompatible: transport.isIncompatible(member.id),
-      matchIndex: progress.get(member.id)?.match,
+      matchIndex: matchIndexOf(member.id),
     }));
+  }
+
+  function matchIndexOf(id: number): number | undefined {
+    const { state } = driver;
+    if (state.role.kind !== 'leader') return undefined;
+    return id === ownId ? state.log.durableIndex : state.role.peers.get(id)?.matchIndex;
   }
 
   function onMembers({ table }: MembershipSnapshot): void {
@@ -235,7 +239,7 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
   }
 
   async function resign(signal?: AbortSignal): Promise<void> {
-    if (driver.isLeader && memberState().membership.voters.length > 1)
+    if (leaderId() === ownId && memberState().membership.voters.length > 1)
       await commands.transfer(undefined, signal);
   }
 
@@ -260,7 +264,7 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
     onFetch: createRouter([route(ENGINE_API.membership, memberState)], options.serve),
     logger,
     onConnected: log.refreshStatus,
-    onUnreachable: (id) => driver.withNode((node) => node.reportUnreachable(id)),
+    onUnreachable: (id) => driver.disconnected(id),
     onRemoved(reporter) {
       if (directory.isMember(reporter)) onRemoved();
     },
@@ -297,7 +301,7 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
         .map(peerOf),
     voters: () => directory.voters(),
     close: () => (closing ??= close()),
-    leader: () => known().find(({ id }) => id === driver.leader),
+    leader: () => known().find(({ id }) => id === leaderId()),
     members,
     quorumPeers: () => memberState().membership.voters.length >> 1,
     isStandalone: () => knownMembers(memberState()).length === 1,

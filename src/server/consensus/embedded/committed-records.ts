@@ -3,10 +3,10 @@
 // Raft snapshots contain no application state. An incoming snapshot is therefore withheld from the
 // core until the caller has fetched that state. To the core, this looks like network delay.
 import { parseTable } from '../peers/members.ts';
-import { type Message } from '../raft/message.ts';
+import { type InstallSnapshot } from '../raft/messages.ts';
 import { type Committed, type CommittedRecord } from '../engine.ts';
-import { type RaftDriver } from './raft-driver.ts';
-import { type RaftStorage } from './raft-storage.ts';
+import { type RaftDriver } from './driver.ts';
+import { type WalStorage } from './raft-storage.ts';
 
 /** Size limit for one result of `committed`. A single record may exceed it. */
 const GROUP_BYTES = 8 * 1024 * 1024;
@@ -15,12 +15,15 @@ export class CommittedRecords {
   /** The applied index last reported by the caller. */
   applied = 0;
   readonly #driver: RaftDriver;
-  readonly #storage: RaftStorage;
-  #pendingSnapshot: Message | undefined;
+  readonly #storage: WalStorage;
+  readonly #fail: (error: unknown) => never;
+  #pendingSnapshot: InstallSnapshot | undefined;
   /** The Raft snapshot whose state the caller is fetching. `pendingSnapshot` may be newer. */
-  #target: Message | undefined;
+  #target: InstallSnapshot | undefined;
 
-  constructor(driver: RaftDriver, storage: RaftStorage) {
+  /** `fail` stops the log after a failed write, and throws the cause. */
+  constructor(driver: RaftDriver, storage: WalStorage, fail: (error: unknown) => never) {
+    this.#fail = fail;
     this.#driver = driver;
     this.#storage = storage;
   }
@@ -29,26 +32,25 @@ export class CommittedRecords {
   async next(from: number): Promise<Committed> {
     this.applied = from;
     this.#maybeInstallSnapshot();
-    await this.#driver.until(
-      () => this.#pendingSnapshot !== undefined || this.#driver.applied > from || undefined,
+    await this.#driver.waitFor(
+      () => this.#pendingSnapshot !== undefined || this.#storage.memberState.index > from || undefined,
       Infinity,
     );
     // Read only after waiting, because several records may have been committed together.
     const next = this.#committedAfter(from);
     this.#target = this.#pendingSnapshot;
-    if ('missing' in next)
-      await this.#storage.beginCatchUp().catch((error: unknown) => Promise.reject(this.#driver.fail(error)));
+    if ('missing' in next) await this.#storage.beginCatchUp().catch(this.#fail);
     return next;
   }
 
   /** Keeps only the newest Raft snapshot. */
-  receiveSnapshot(m: Message): boolean {
-    if (!m.snapshot || !parseTable(m.snapshot.data)) return false;
-    if (m.snapshot.index < (this.#pendingSnapshot?.snapshot?.index ?? 0)) return true;
+  receiveSnapshot(m: InstallSnapshot): boolean {
+    if (!parseTable(m.snapshot.data)) return false;
+    if (m.snapshot.index < (this.#pendingSnapshot?.snapshot.index ?? 0)) return true;
     this.#pendingSnapshot = m;
     this.#maybeInstallSnapshot();
     // Wakes the caller that waits for records, because it must catch up first.
-    this.#driver.withNode(() => undefined);
+    this.#driver.recheck();
     return true;
   }
 
@@ -59,30 +61,30 @@ export class CommittedRecords {
    */
   #maybeInstallSnapshot(): void {
     if (!this.#pendingSnapshot) return;
-    const reached = Math.max(this.applied, this.#driver.status.hardState.commit);
+    const reached = Math.max(this.applied, this.#driver.state.commitIndex);
     const candidates =
       this.#target?.term === this.#pendingSnapshot.term
         ? [this.#pendingSnapshot, this.#target]
         : [this.#pendingSnapshot];
-    const m = candidates.find(({ snapshot }) => snapshot !== undefined && snapshot.index <= reached);
+    const m = candidates.find(({ snapshot }) => snapshot.index <= reached);
     if (!m) return;
     this.#pendingSnapshot = undefined;
     this.#target = undefined;
     this.#storage.expectSnapshot(this.applied);
-    this.#driver.step(m);
+    this.#driver.receive(m);
   }
 
   #committedAfter(from: number): Committed {
     const { index: end, floor } = this.#storage.memberState;
     const first = this.#storage.firstIndex();
-    if (this.#pendingSnapshot?.snapshot) return { missing: this.#pendingSnapshot.snapshot.index };
+    if (this.#pendingSnapshot) return { missing: this.#pendingSnapshot.snapshot.index };
     // A database may store the index of its last record, excluding later Raft-internal entries.
     const at = from >= floor.database ? Math.max(from, floor.log) : from;
     if (at + 1 < first) return { missing: first - 1 };
     const records: CommittedRecord[] = [];
     let upTo = at;
-    for (const { index, type, data } of at < end ? this.#storage.read(at + 1, end + 1, GROUP_BYTES) : []) {
-      if (type === 'EntryNormal' && data.length > 0) records.push({ index, payload: data });
+    for (const { index, kind, data } of at < end ? this.#storage.entries(at + 1, end, GROUP_BYTES) : []) {
+      if (kind === 'record') records.push({ index, payload: data });
       upTo = index;
     }
     return { records, upTo };

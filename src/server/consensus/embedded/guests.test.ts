@@ -10,10 +10,10 @@ import {
 } from '../../../../testutils/fixtures/engine-cluster.ts';
 import { createThief } from '../../../../testutils/fixtures/thief.ts';
 import { formatMember } from '../peers/members.ts';
-import { decodeMessage, encodeMessage } from '../peers/message-codec.ts';
+import { decodeMessage, encodeMessage } from '../raft/codec.ts';
 import { type Transport, type TransportOptions } from '../peers/transport.ts';
-import { encodeChange } from '../raft/conf-change-codec.ts';
-import { message, type MessageFields } from '../raft/message.ts';
+import { encodeChange } from '../raft/membership.ts';
+import { type Message } from '../raft/messages.ts';
 
 let nodes: TestNode[] = [];
 let transport: Transport;
@@ -21,40 +21,43 @@ afterEach(() => Promise.all([stopAll(nodes), transport.close()]));
 
 async function poseAsLeader(more: Partial<TransportOptions>) {
   nodes = await startCluster(['a', 'b']);
-  await stopAll(nodes);
+  // Each leader begins its term with an entry, so the last entry has this term.
+  const lastTerm = nodes[0]!.engine!.status().term;
+  for (const node of nodes.toReversed()) await stopAll([node]);
   const engine = await startNode(nodes[0]!);
   const victim = engine.members()[0]!;
   const { record, link } = await createThief(LOG_PRIVATE_KEY);
   transport = await link(victim, more);
 
-  function send(fields: MessageFields): void {
-    transport.send(
-      victim.id,
-      encodeMessage(message({ from: record.id, to: victim.id, term: 100, ...fields }))!,
-    );
-  }
+  const fromThief = { from: record.id, to: victim.id, term: 100 };
+  const atStart = { ...fromThief, prevLogIndex: 0, prevLogTerm: 0, leaderCommit: 0 };
+  const send = (m: Message): void => void transport.send(victim.id, encodeMessage(m));
 
   const leadUntil = (what: string, condition: () => boolean) =>
     until(() => {
-      send({ type: 'MsgHeartbeat' });
+      send({ type: 'Heartbeat', ...atStart, matchIndex: 0, round: 0 });
       return condition();
     }, what);
 
   await leadUntil('a follows the thief', () => engine.status().term === 100);
-  return { engine, record, victim, send, leadUntil };
+  return { engine, record, victim, fromThief, lastTerm, send, leadUntil };
 }
 
 it('sends a guest that leads neither records nor reads, and takes no command from it', async () => {
   const types: unknown[] = [];
   const onMessage = (_from: number, bytes: Uint8Array) => types.push(decodeMessage(bytes)?.type) > 0;
-  const { engine, victim, send, leadUntil } = await poseAsLeader({ onMessage });
+  const { engine, victim, fromThief, lastTerm, send, leadUntil } = await poseAsLeader({ onMessage });
   await leadUntil('a responds', () => types.length > 0 && engine.leader()?.nodeId === 'thief');
   expect(engine.submit(toBytes('secret'))).toBe(false);
   engine.readIndex().catch(() => undefined);
-  send({ type: 'MsgTimeoutNow' });
-  send({ type: 'MsgApp' });
-  await leadUntil('a responds again', () => types.includes('MsgAppResp'));
-  expect([...new Set(types)]).toEqual(['MsgHeartbeatResp', 'MsgAppResp']);
+  // The thief appends an entry of its own term, after which a member could hand over to the victim.
+  const lastLogIndex = engine.status().committed + 1;
+  const entries = [{ kind: 'empty', term: 100, index: lastLogIndex, data: new Uint8Array() }] as const;
+  const append = { ...fromThief, prevLogIndex: lastLogIndex - 1, leaderCommit: 0, entries };
+  send({ type: 'AppendEntries', ...append, prevLogTerm: lastTerm });
+  send({ type: 'TimeoutNow', ...fromThief, lastLogIndex, leaderCommit: 0 });
+  await leadUntil('a responds again', () => types.includes('AppendEntriesResponse'));
+  expect([...new Set(types)]).toEqual(['HeartbeatResponse', 'AppendEntriesResponse']);
   expect(engine.status().term).toBe(100);
   expect(engine.peers().map(({ nodeId }) => nodeId)).toEqual(['b']);
   await expect(transport.sendCommand(victim, { kind: 'remove', nodeId: 'b' })).rejects.toThrow('status 403');
@@ -62,17 +65,16 @@ it('sends a guest that leads neither records nor reads, and takes no command fro
 
 // A real leader sends the same messages. docs/design/security.md states this limit.
 it('serves a guest once the log names it, even by an entry of its own', async () => {
-  const { engine, record, victim, send, leadUntil } = await poseAsLeader({});
+  const { engine, record, victim, fromThief, lastTerm, send, leadUntil } = await poseAsLeader({});
   const fetchState = () => transport.peer(victim).fetch('state/0');
   await expect(fetchState()).rejects.toThrow('status 403');
-  const changes = [{ type: 'learner', id: record.id }] as const;
-  const data = encodeChange({ transition: 'auto', changes, context: formatMember(record) });
-  const index = engine.status().committed;
-  const entries = [{ type: 'EntryConfChangeV2', term: 100, index: index + 1, data }] as const;
+  const data = encodeChange({ kind: 'addLearner', id: record.id, data: formatMember(record) });
+  const prevLogIndex = engine.status().committed;
+  const index = prevLogIndex + 1;
+  const entries = [{ kind: 'change', term: 100, index, data }] as const;
   await leadUntil('the log names the thief', () => {
-    // The thief guesses the term of the last entry.
-    for (let logTerm = 1; logTerm < 100; logTerm++)
-      send({ type: 'MsgApp', index, logTerm, entries, commit: index + 1 });
+    const previous = { prevLogIndex, prevLogTerm: lastTerm };
+    send({ type: 'AppendEntries', ...fromThief, ...previous, entries, leaderCommit: index });
     return engine.members().length === 3;
   });
   await expect(fetchState()).resolves.toBeDefined();

@@ -2,18 +2,18 @@
 // lost or the leader may have failed. runtime/read/read-barrier.ts batches requests.
 import { QedError } from '../../../core/base/errors.ts';
 import { encodeHex } from '../../../core/crypto/encoding.ts';
-import { type ReadState } from '../raft/read-index.ts';
+import { READ_ID_BYTES } from '../raft/messages.ts';
 
 interface Read {
   readonly resolve: (index: number) => void;
   readonly reject: (error: QedError) => void;
-  readonly context: Uint8Array;
+  readonly readId: Uint8Array;
   sentAt: number;
 }
 
 export interface ReadRequestsOptions {
-  /** Issues a ReadIndex request. The response carries the same context. */
-  readonly request: (context: Uint8Array) => void;
+  /** Issues a ReadIndex request. The response carries the same id. */
+  readonly request: (readId: Uint8Array) => void;
   readonly random: (length: number) => Uint8Array;
   readonly ticks: () => number;
   readonly retryTicks: number;
@@ -21,12 +21,10 @@ export interface ReadRequestsOptions {
 }
 
 const READS_MAX = 65_536;
-/** Contexts are random so that a response from before a restart matches no request. */
-const CONTEXT_BYTES = 16;
 
 export class ReadRequests {
   readonly #options: ReadRequestsOptions;
-  /** By context, in hex. */
+  /** By id, in hex. */
   readonly #reads = new Map<string, Read>();
 
   constructor(options: ReadRequestsOptions) {
@@ -37,15 +35,16 @@ export class ReadRequests {
     if (this.#reads.size >= READS_MAX) throw new QedError('busy', 'too many pending linearizable reads');
     if (signal?.aborted) throw this.#timeoutError(signal);
     const { random, ticks, request } = this.#options;
-    const context = random(CONTEXT_BYTES);
-    const key = encodeHex(context);
+    // The id is random, so that a response from before a restart matches no request.
+    const readId = random(READ_ID_BYTES);
+    const key = encodeHex(readId);
     const abort = () => this.#reads.get(key)?.reject(this.#timeoutError(signal));
     signal?.addEventListener('abort', abort);
     try {
       return await new Promise((resolve, reject) => {
-        this.#reads.set(key, { context, sentAt: ticks(), resolve, reject });
+        this.#reads.set(key, { readId, sentAt: ticks(), resolve, reject });
         // Deferred, because the caller may be inside a callback of the driver.
-        queueMicrotask(() => request(context));
+        queueMicrotask(() => request(readId));
       });
     } finally {
       this.#reads.delete(key);
@@ -53,8 +52,8 @@ export class ReadRequests {
     }
   }
 
-  complete(states: readonly ReadState[]): void {
-    for (const { index, context } of states) this.#reads.get(encodeHex(context))?.resolve(index);
+  complete(readId: Uint8Array, index: number): void {
+    this.#reads.get(encodeHex(readId))?.resolve(index);
   }
 
   tick(): void {
@@ -62,7 +61,7 @@ export class ReadRequests {
     for (const read of this.#reads.values()) {
       if (ticks() - read.sentAt < retryTicks) continue;
       read.sentAt = ticks();
-      request(read.context);
+      request(read.readId);
     }
   }
 

@@ -2,17 +2,18 @@
 // overwritten ones do not, and the membership survives compactions and resets.
 import { createFakeDisk, type FakeDisk } from '../../../../testutils/fakes/fake-disk.ts';
 import { seededRandom, type Random } from '../../../../testutils/fixtures/random.ts';
-import { noMembers } from '../raft/membership.ts';
-import { type Entry, type HardState, type RaftSnapshot } from '../raft/message.ts';
+import { type Entry, type Snapshot } from '../raft/wal.ts';
+import { type HardState } from '../wal/segment.ts';
 import {
   emptyTable,
+  formatMember,
   formatMemberState,
   formatTable,
   parseMemberState,
   type MemberTable,
   type MembershipSnapshot,
 } from '../peers/members.ts';
-import { RaftStorage } from './raft-storage.ts';
+import { WalStorage } from './raft-storage.ts';
 import { crashDisk, memoryDisk, openMemoryStore } from '../../storage/memory.ts';
 import { openStoreBackedWal } from '../wal/store-backed-wal.ts';
 import { openWal, type WriteAheadLog } from '../wal/wal.ts';
@@ -22,24 +23,45 @@ const START: MembershipSnapshot = {
   id: 1,
   index: 0,
   term: 0,
-  membership: { ...noMembers, voters: [1] },
+  membership: { voters: [1], learners: [] },
   table: emptyTable,
   seeds: [],
   floor: { database: 0, log: 0 },
   isCatchingUp: false,
 };
 
-function open(disk: FakeDisk): Promise<RaftStorage> {
+function open(disk: FakeDisk): Promise<WalStorage> {
   const random = (length: number): Uint8Array => new Uint8Array(length).fill(7);
   return storageOn(openWal({ directory: '/raft', disk, random, segmentBytes: 3000 }));
 }
 
-async function storageOn(opening: Promise<WriteAheadLog>): Promise<RaftStorage> {
+async function storageOn(opening: Promise<WriteAheadLog>): Promise<WalStorage> {
   const wal = await opening;
   if (!wal.note) await wal.append([], undefined, formatMemberState(START));
   const memberState = parseMemberState(wal.note ?? formatMemberState(START));
   if (!memberState) throw new Error('the member state cannot be read');
-  return new RaftStorage(wal, memberState);
+  return new WalStorage(wal, memberState);
+}
+
+function save(
+  storage: WalStorage,
+  { term, vote, commit }: HardState,
+  entries: readonly Entry[] = [],
+  snapshot?: Snapshot,
+): Promise<void> {
+  const write = { currentTerm: term, votedFor: vote || undefined, commitIndex: commit, entries, snapshot };
+  return new Promise((resolve, reject: (error: unknown) => void) =>
+    storage.write(write, (error) => (error === undefined ? resolve() : reject(error))),
+  );
+}
+
+/** The entries from `first` to the end, which may take several reads. */
+function readFrom(storage: WalStorage, first: number): readonly Entry[] {
+  const { lastIndex } = storage.stored();
+  const entries: Entry[] = [];
+  while (first + entries.length <= lastIndex)
+    entries.push(...storage.entries(first + entries.length, lastIndex, Infinity));
+  return entries;
 }
 
 interface Reference {
@@ -62,7 +84,7 @@ const tableOf = (nextId: number): MemberTable => ({ ...emptyTable, nextId });
 function nextStep(
   reference: Reference,
   random: Random,
-): { model: Reference; run: (storage: RaftStorage) => Promise<void> } {
+): { model: Reference; run: (storage: WalStorage) => Promise<void> } {
   const { hardState } = reference;
   const kind = random.below(10);
   if (kind === 0) {
@@ -70,7 +92,7 @@ function nextStep(
     const term = hardState.term + 1;
     const tableId = reference.tableId + 1;
     const state = { term, vote: 0, commit: index };
-    const snapshot: RaftSnapshot = {
+    const snapshot: Snapshot = {
       index,
       term,
       membership: START.membership,
@@ -80,7 +102,7 @@ function nextStep(
       model: { base: index, entries: [], hardState: state, tableId },
       run(storage) {
         storage.expectSnapshot(index);
-        return storage.save({ hardState: state, entries: [], snapshot });
+        return save(storage, state, [], snapshot);
       },
     };
   }
@@ -89,7 +111,7 @@ function nextStep(
     return {
       model: reference,
       async run(storage) {
-        storage.advance({ ...storage.memberState, index, term: storage.term(index) ?? 0 });
+        storage.markApplied({ ...START, index, term: storage.termAt(index), change: undefined });
         await storage.compact(index, { records: random.below(4), bytes: 1e6 });
       },
     };
@@ -99,8 +121,12 @@ function nextStep(
     return {
       model: { ...reference, tableId },
       run(storage) {
-        storage.advance({ ...storage.memberState, table: tableOf(tableId) });
-        return storage.save({ hardState: undefined, entries: [], snapshot: undefined });
+        const id = tableId - 1;
+        const address = 'n:1';
+        const addresses = { raftAddr: address, httpAddr: address, mgmtAddr: address };
+        const data = formatMember({ id, nodeId: 'n', nodeKey: new Uint8Array(32), ...addresses });
+        storage.markApplied({ ...storage.memberState, change: { kind: 'update', id, data } });
+        return save(storage, hardState);
       },
     };
   }
@@ -108,7 +134,7 @@ function nextStep(
     const state = { ...hardState, term: hardState.term + 1, vote: random.below(3) };
     return {
       model: { ...reference, hardState: state },
-      run: (storage) => storage.save({ hardState: state, entries: [], snapshot: undefined }),
+      run: (storage) => save(storage, state),
     };
   }
   // Append anywhere after the commit index. A new term overwrites existing entries.
@@ -119,8 +145,9 @@ function nextStep(
   const entries = Array.from({ length: 1 + random.below(4) }, (_, at): Entry => ({
     term,
     index: from + at,
-    type: random.chance(0.1) ? 'EntryConfChangeV2' : 'EntryNormal',
-    data: random.bytes(random.below(200)),
+    ...(random.chance(0.1)
+      ? { kind: 'empty', data: new Uint8Array() }
+      : { kind: random.chance(0.1) ? 'change' : 'record', data: random.bytes(1 + random.below(200)) }),
   }));
   const commit = hardState.commit + random.below(from + entries.length - hardState.commit);
   const state = { term, vote: 1, commit };
@@ -130,7 +157,7 @@ function nextStep(
       entries: [...reference.entries.filter(({ index }) => index < from), ...entries],
       hardState: state,
     },
-    run: (storage) => storage.save({ hardState: state, entries, snapshot: undefined }),
+    run: (storage) => save(storage, state, entries),
   };
 }
 
@@ -138,10 +165,9 @@ function nextStep(
  * Describes a mismatch with the reference model, if any. Allows a lagging commit index and
  * compacted entries.
  */
-function difference(storage: RaftStorage, reference: Reference): string | undefined {
-  if (storage.lastIndex() !== lastOf(reference))
-    return `ends at ${storage.lastIndex()}, not ${lastOf(reference)}`;
-  const { term, vote, commit } = storage.initialState().hardState;
+function difference(storage: WalStorage, reference: Reference): string | undefined {
+  const { currentTerm: term, votedFor: vote = 0, commitIndex: commit, lastIndex } = storage.stored();
+  if (lastIndex !== lastOf(reference)) return `ends at ${lastIndex}, not ${lastOf(reference)}`;
   if (term !== reference.hardState.term || vote !== reference.hardState.vote)
     return `term ${term}, vote ${vote}`;
   if (commit > reference.hardState.commit)
@@ -151,17 +177,16 @@ function difference(storage: RaftStorage, reference: Reference): string | undefi
   const first = storage.firstIndex();
   if (first > Math.max(reference.base, reference.hardState.commit) + 1) return `begins at ${first}`;
   const expected = reference.entries.filter(({ index }) => index >= first);
-  const found =
-    first > lastOf(reference) ? [] : (storage.entries(first, lastOf(reference) + 1, Infinity) ?? []);
+  const found = readFrom(storage, first);
   const show = (entries: readonly Entry[]): string =>
     entries
-      .map(({ index, term, type, data }) => `${index} ${term} ${type} ${Buffer.from(data).toString('hex')}`)
+      .map(({ index, term, kind, data }) => `${index} ${term} ${kind} ${Buffer.from(data).toString('hex')}`)
       .join('\n');
   if (show(found) !== show(expected)) return 'other entries';
-  return expected.every(({ index, term }) => storage.term(index) === term) ? undefined : 'other terms';
+  return expected.every(({ index, term }) => storage.termAt(index) === term) ? undefined : 'other terms';
 }
 
-describe('RaftStorage', () => {
+describe('WalStorage', () => {
   it.each([1, 2, 3, 4, 5, 6, 7, 8])(
     'matches the reference model after crashes at any step (seed %i)',
     async (seed) => {
@@ -173,7 +198,7 @@ describe('RaftStorage', () => {
         expect(difference(storage, reference)).toBeUndefined();
         reference = {
           ...reference,
-          hardState: { ...reference.hardState, commit: storage.initialState().hardState.commit },
+          hardState: { ...reference.hardState, commit: storage.stored().commitIndex },
         };
         const references = [reference];
         let acknowledged = 0;
@@ -189,7 +214,7 @@ describe('RaftStorage', () => {
           underWay.push(done);
           // Raft reads terms before continuing, so not all writes can be in flight together.
           await done;
-          if (storage.failure) break;
+          if (storage.rootCause()) break;
           if (!disk.faults.powerOffAt) expect(difference(storage, step.model)).toBeUndefined();
         }
         await Promise.all(underWay);
@@ -215,7 +240,7 @@ describe('RaftStorage', () => {
       expect(difference(storage, reference)).toBeUndefined();
       reference = {
         ...reference,
-        hardState: { ...reference.hardState, commit: storage.initialState().hardState.commit },
+        hardState: { ...reference.hardState, commit: storage.stored().commitIndex },
       };
       for (let at = 1; at <= 12; at++) {
         const step = nextStep(reference, random);
@@ -231,7 +256,7 @@ describe('RaftStorage', () => {
       crashDisk(disk);
       // Some steps write nothing.
       if (await done) ({ model: reference } = last);
-      else expect(storage.failure?.code).toBe('store-failed');
+      else expect(storage.rootCause()?.code).toBe('store-failed');
     }
   });
 
@@ -242,26 +267,41 @@ describe('RaftStorage', () => {
     const entries = Array.from({ length: 100 }, (_, at): Entry => ({
       term: 1,
       index: at + 1,
-      type: 'EntryNormal',
+      kind: 'record',
       data: random.bytes(100),
     }));
-    for (const entry of entries)
-      await storage.save({
-        hardState: { term: 1, vote: 1, commit: 0 },
-        entries: [entry],
-        snapshot: undefined,
-      });
-    const queries = [0, 1, 99, 250, 5000, Infinity].flatMap((size) =>
-      [1, 50, 100].map((from) => [from, size] as const),
-    );
-    const request = (): string[] =>
-      queries.map(([from, size]) => String(storage.entries(from, 101, size)?.map(({ index }) => index)));
-    const fromMemory = request();
-    expect(fromMemory[0]).toBe('1');
+    for (const entry of entries) await save(storage, { term: 1, vote: 1, commit: 0 }, [entry]);
+    function expectLimits(): void {
+      for (const maxBytes of [0, 1, 99, 250, 5000, Infinity]) {
+        for (const first of [1, 50, 100]) {
+          const found = storage.entries(first, 100, maxBytes);
+          expect(found).toEqual(entries.slice(first - 1, first - 1 + Math.max(1, found.length)));
+          expect(100 * (found.length - 1)).toBeLessThanOrEqual(Math.max(0, maxBytes - 100));
+        }
+      }
+      expect(storage.entries(1, 3, 5000)).toHaveLength(3);
+    }
+    expectLimits();
     await storage.close();
     storage = await open(disk);
-    expect(request()).toEqual(fromMemory);
-    expect(storage.entries(0, 2, 10)).toBeUndefined();
+    expectLimits();
     await storage.close();
   });
+
+  it.each(['beginCatchUp', 'rollSegment', 'compact'] as const)(
+    'keeps the members of a Raft snapshot whose write overlaps %s',
+    async (method) => {
+      const disk = createFakeDisk();
+      let storage = await open(disk);
+      const snapshot = { index: 9, term: 2, membership: START.membership, data: formatTable(tableOf(5)) };
+      await Promise.all([
+        save(storage, { term: 2, vote: 0, commit: 9 }, [], snapshot),
+        storage[method](0, undefined),
+      ]);
+      await storage.close();
+      storage = await open(disk);
+      expect(storage.memberState).toMatchObject({ index: 9, table: { nextId: 5 } });
+      await storage.close();
+    },
+  );
 });

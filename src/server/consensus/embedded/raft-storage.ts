@@ -1,28 +1,21 @@
-// Raft storage on top of the WAL. The membership snapshot is stored as the WAL's note.
+// The Raft driver's storage, on top of the WAL. The membership snapshot is stored as the WAL's note.
 //
-// Saves are batched, resolve in call order, and are durable once resolved. A change to the commit
-// index alone is deferred to the next save, because it is recoverable after a crash. Recent entries
-// are cached, so replication and apply rarely read the disk.
+// The WAL batches writes, and completes them in order. Recent entries are cached, so replication
+// and apply rarely read the disk.
 import { assert, QedError } from '../../../core/base/errors.ts';
 import { memoryBudget } from '../../../core/base/memory/budget.ts';
-import { type Membership } from '../raft/membership.ts';
+import { type Applied } from '../raft/actions.ts';
+import { type Entry, type Snapshot, type StoredState, type Write } from '../raft/wal.ts';
 import {
-  entrySize,
-  limitSize,
-  type Entry,
-  type EntryType,
-  type HardState,
-  type RaftSnapshot,
-} from '../raft/message.ts';
-import { type LogStorage } from '../raft/storage.ts';
-import { formatMemberState, formatTable, parseTable, type MembershipSnapshot } from '../peers/members.ts';
+  changeTable,
+  formatMemberState,
+  formatTable,
+  parseTable,
+  type MembershipSnapshot,
+} from '../peers/members.ts';
+import { type HardState } from '../wal/segment.ts';
 import type { WriteAheadLog, WalRecord } from '../wal/wal.ts';
-
-export interface Save {
-  readonly hardState: HardState | undefined;
-  readonly entries: readonly Entry[];
-  readonly snapshot: RaftSnapshot | undefined;
-}
+import { type RaftStorage } from './driver.ts';
 
 export interface Retention {
   /** Number of applied records retained for lagging members. */
@@ -30,18 +23,28 @@ export interface Retention {
   readonly bytes: number;
 }
 
-const TYPES: readonly EntryType[] = ['EntryNormal', 'EntryConfChange', 'EntryConfChangeV2'];
+/** The WAL's type of a record, and of an empty entry. */
+const RECORD_TYPE = 0;
+/** The WAL's type of a membership change. */
+export const CHANGE_TYPE = 2;
+/** The WAL's value for a node that has not voted in its term. */
+const NO_VOTE = 0;
 const CACHE_ENTRIES = 16_384;
-const READ_BYTES = 8 * 1024 * 1024;
 
-export class RaftStorage implements LogStorage {
+export class WalStorage implements RaftStorage {
   readonly #wal: WriteAheadLog;
   #memberState: MembershipSnapshot;
-  /** The hard state that was written last. Only its commit index may be newer than on disk. */
-  #hardState: HardState;
+  /**
+   * The membership of the newest Raft snapshot, while its write is pending. The WAL has already
+   * been told to reset, so any later note must describe that snapshot.
+   */
+  #installing: MembershipSnapshot | undefined;
+  /** The database's applied index at the start, or 0 if that says nothing about this log. */
+  readonly #appliedAtStart: number;
   /** Index of the last record in the database when the next Raft snapshot is installed. */
   #database = 0;
-  #saved: Promise<void> = Promise.resolve();
+  /** The newest write. */
+  #written: Promise<unknown> = Promise.resolve();
   #cache: Entry[] = [];
   #cacheBytes = 0;
 
@@ -52,105 +55,97 @@ export class RaftStorage implements LogStorage {
   constructor(wal: WriteAheadLog, memberState: MembershipSnapshot, appliedIndex = 0) {
     this.#wal = wal;
     this.#memberState = memberState;
-    // Applied entries are committed even if the stored commit index is lower. Data fetched from
-    // peers is excluded, because this WAL may hold different entries at those indexes.
+    // Data fetched from peers is excluded, because this WAL may hold different entries at those
+    // indexes.
     const isFromPeers = memberState.isCatchingUp || appliedIndex <= memberState.floor.database;
-    const applied = isFromPeers ? 0 : Math.min(appliedIndex, wal.last.index);
-    this.#hardState = {
-      ...wal.hardState,
-      commit: Math.max(wal.hardState.commit, memberState.index, applied),
-    };
+    this.#appliedAtStart = isFromPeers ? 0 : Math.min(appliedIndex, wal.last.index);
   }
 
-  // --- LogStorage
+  get memberState(): MembershipSnapshot {
+    return this.#memberState;
+  }
 
-  initialState(): { readonly hardState: HardState; readonly membership: Membership } {
-    return { hardState: this.#hardState, membership: this.#memberState.membership };
+  // --- reading
+
+  stored(): StoredState {
+    const { hardState, last } = this.#wal;
+    const { index, membership } = this.#memberState;
+    return {
+      currentTerm: hardState.term,
+      votedFor: hardState.vote === NO_VOTE ? undefined : hardState.vote,
+      // Applied entries are committed even if the stored commit index is lower.
+      commitIndex: Math.max(hardState.commit, index, this.#appliedAtStart),
+      lastIndex: last.index,
+      lastApplied: index,
+      membership,
+    };
   }
 
   firstIndex(): number {
     return this.#wal.firstIndex;
   }
 
-  lastIndex(): number {
-    return this.#wal.last.index;
+  termAt(index: number): number {
+    const term = this.#wal.termAt(index);
+    assert(term !== undefined, `the WAL does not know the term of entry ${index}`);
+    return term;
   }
 
-  term(index: number): number | undefined {
-    return index + 1 < this.firstIndex() ? undefined : this.#wal.termAt(index);
+  entries(first: number, last: number, maxBytes: number): readonly Entry[] {
+    const offset = first - (this.#cache[0]?.index ?? Infinity);
+    if (offset < 0 || offset >= this.#cache.length) return this.#readFromDisk(first, last, maxBytes);
+    const end = Math.min(this.#cache.length, offset + last - first + 1);
+    let bytes = this.#cache[offset]!.data.length;
+    let at = offset + 1;
+    while (at < end && (bytes += this.#cache[at]!.data.length) <= maxBytes) at++;
+    return this.#cache.slice(offset, at);
   }
 
-  entries(from: number, to: number, maxSize: number): readonly Entry[] | undefined {
-    return from < this.firstIndex() ? undefined : this.read(from, to, maxSize);
-  }
-
-  /** A Raft snapshot that contains only the membership, not the state machine. */
-  snapshot(): RaftSnapshot | undefined {
+  /** A Raft snapshot contains only the membership, not the state machine. */
+  snapshot(): Snapshot {
     const { index, term, membership, table } = this.#memberState;
-    return index === 0 ? undefined : { index, term, membership, data: formatTable(table) };
+    return { index, term, membership, data: formatTable(table) };
   }
 
-  // --- driver accessors
-
-  get memberState(): MembershipSnapshot {
-    return this.#memberState;
-  }
-
-  get failure(): QedError | undefined {
+  rootCause(): QedError | undefined {
     return this.#wal.failure;
-  }
-
-  /** The entries [from, to) from the disk: at most `maxSize` bytes, but at least one entry. */
-  read(from: number, to: number, maxSize: number): readonly Entry[] {
-    const cached = this.#cached(from, to);
-    if (cached !== undefined) return limitSize(cached, maxSize);
-    const entries: Entry[] = [];
-    let size = 0;
-    for (let next = from; next < to && size <= maxSize;) {
-      const records = this.#wal.read(next, to - 1, Math.min(maxSize, READ_BYTES));
-      entries.push(...records.map(toEntry));
-      next += records.length;
-      size += records.reduce((sum, { payload }) => sum + payload.length, 0);
-      if (size >= READ_BYTES) break;
-    }
-    return limitSize(entries, maxSize);
   }
 
   // --- writing
 
-  save({ hardState, entries, snapshot }: Save): Promise<void> {
-    if (snapshot !== undefined) this.#install(snapshot);
-    const before = this.#hardState;
-    const { term, vote } = hardState ?? before;
-    this.#hardState = { term, vote, commit: Math.max(before.commit, hardState?.commit ?? 0) };
-    const hasChanged =
-      snapshot !== undefined || entries.length > 0 || term !== before.term || vote !== before.vote;
-    if (!hasChanged) return this.#saved;
-    const first = entries[0];
-    if (first !== undefined) this.#truncateCache(first.index);
-    return this.#write(this.#wal.append(entries.map(toRecord), this.#hardState), entries);
+  write(write: Write, done: (error?: unknown) => void): void {
+    const { currentTerm, votedFor = NO_VOTE, commitIndex, entries, snapshot } = write;
+    const hardState = { term: currentTerm, vote: votedFor, commit: commitIndex };
+    const written = snapshot ? this.#install(snapshot, hardState) : this.#append(entries, hardState);
+    this.#written = written.then(() => {
+      if (snapshot) this.#finishInstalling(snapshot);
+      this.#addToCache(entries);
+      done();
+    }, done);
+  }
+
+  /**
+   * Updates the membership snapshot. Stores it now if the members have changed, otherwise at the
+   * next compaction.
+   */
+  markApplied({ index, term, membership, change }: Applied): void {
+    const { table } = this.#memberState;
+    const changed = change ? changeTable(table, change) : table;
+    this.#memberState = { ...this.#memberState, index, term, membership, table: changed };
+    // The next write of the driver reports a failure.
+    if (change) this.#written = this.#writeNote().catch(() => undefined);
   }
 
   /**
    * Records the start of a catch-up. This must be durable before the database receives a
    * record that this log may not have.
    */
-  beginCatchUp(): Promise<void> {
-    if (this.#memberState.isCatchingUp) return this.#saved;
-    this.#memberState = { ...this.#memberState, isCatchingUp: true };
-    return this.#write(this.#wal.append([], undefined, formatMemberState(this.#memberState)), []);
-  }
-
-  /**
-   * Updates the membership snapshot. Persists it now if the members changed, otherwise at the next
-   * compaction.
-   */
-  advance(memberState: MembershipSnapshot): void {
-    const hasChanged =
-      memberState.membership !== this.#memberState.membership ||
-      memberState.table !== this.#memberState.table;
-    this.#memberState = memberState;
-    if (hasChanged) this.#writeInBackground(this.#wal.append([], undefined, formatMemberState(memberState)));
+  async beginCatchUp(): Promise<void> {
+    if (this.#newestState.isCatchingUp) await this.#written;
+    else {
+      this.#setCatchingUp(true);
+      await this.#writeNote();
+    }
   }
 
   /** Durably deletes applied entries up to `index`, retaining `tail` if given. */
@@ -158,69 +153,82 @@ export class RaftStorage implements LogStorage {
     const end = Math.min(index, this.#memberState.index);
     const to = tail ? this.#tailStart(end, tail) : end;
     if (tail && to <= this.#wal.firstIndex) return;
-    const { isCatchingUp } = this.#memberState;
-    this.#memberState = {
-      ...this.#memberState,
-      isCatchingUp: isCatchingUp && index > this.#memberState.index,
-    };
-    await this.#wal.append([], undefined, formatMemberState(this.#memberState));
+    // The log has everything that the database has, so any catch-up is over.
+    if (index <= this.#memberState.index) this.#setCatchingUp(false);
+    await this.#writeNote();
     await this.#wal.compact(to);
   }
 
   /** Starts a new segment. Compacting to the returned index deletes all older segments. */
   rollSegment(): Promise<number> {
-    return this.#wal.rollSegment(formatMemberState(this.#memberState));
+    return this.#wal.rollSegment(formatMemberState(this.#newestState));
   }
 
   /**
-   * Call this before a Raft snapshot is saved. The database has everything up to it, and `database`
-   * is the index of its last record.
+   * Call this before a Raft snapshot is written. The database has everything up to the snapshot,
+   * and `database` is the index of its last record.
    */
   expectSnapshot(database: number): void {
     this.#database = database;
   }
 
+  /** Completes the pending writes, and closes the WAL. */
   async close(): Promise<void> {
-    const state = this.#hardState;
-    const { failure, last, hardState } = this.#wal;
-    if (failure === undefined && state.commit > hardState.commit && state.commit <= last.index)
-      await this.#wal.append([], state).catch(() => undefined);
-    await this.#saved.catch(() => undefined);
+    await this.#written;
     await this.#wal.close();
   }
 
-  /**
-   * Replaces the log by the Raft snapshot, in one write with the hard state and the entries that
-   * are saved with it.
-   */
-  #install({ index, term, membership, data }: RaftSnapshot): void {
+  /** The membership snapshot that goes with the log once all pending writes are durable. */
+  get #newestState(): MembershipSnapshot {
+    return this.#installing ?? this.#memberState;
+  }
+
+  #writeNote(): Promise<void> {
+    return this.#wal.append([], undefined, formatMemberState(this.#newestState));
+  }
+
+  #setCatchingUp(isCatchingUp: boolean): void {
+    this.#memberState = { ...this.#memberState, isCatchingUp };
+    this.#installing &&= { ...this.#installing, isCatchingUp };
+  }
+
+  /** One read of the WAL ends with its file, so several may be needed. */
+  #readFromDisk(first: number, last: number, maxBytes: number): readonly Entry[] {
+    const entries: Entry[] = [];
+    let bytesLeft = maxBytes;
+    for (let next = first; next <= last && (next === first || this.#wal.bytesOf(next) <= bytesLeft);) {
+      for (const record of this.#wal.read(next, last, bytesLeft)) {
+        entries.push(toEntry(record));
+        bytesLeft -= this.#wal.bytesOf(next++);
+      }
+    }
+    return entries;
+  }
+
+  #append(entries: readonly Entry[], hardState: HardState): Promise<void> {
+    if (entries[0]) this.#truncateCache(entries[0].index);
+    return this.#wal.append(entries.map(toRecord), hardState);
+  }
+
+  #install(snapshot: Snapshot, hardState: HardState): Promise<void> {
+    const { index, term } = snapshot;
+    this.#installing = this.#stateAfter(snapshot);
+    return this.#wal.reset({ index, term }, formatMemberState(this.#installing), hardState);
+  }
+
+  #finishInstalling(snapshot: Snapshot): void {
+    this.#truncateCache(0);
+    if (this.#installing?.index === snapshot.index) {
+      this.#memberState = this.#installing;
+      this.#installing = undefined;
+    } else this.#memberState = this.#stateAfter(snapshot);
+  }
+
+  #stateAfter({ index, term, membership, data }: Snapshot): MembershipSnapshot {
     const table = parseTable(data);
     assert(table !== undefined, 'a Raft snapshot without members');
     const floor = { database: this.#database, log: index };
-    const memberState = {
-      ...this.#memberState,
-      index,
-      term,
-      membership,
-      table,
-      seeds: [],
-      floor,
-      isCatchingUp: false,
-    };
-    this.#truncateCache(0);
-    const reset = this.#wal.reset({ index, term }, formatMemberState(memberState));
-    this.#writeInBackground(reset.then(() => void (this.#memberState = memberState)));
-  }
-
-  /** A failure of this write is reported by the next save. */
-  #writeInBackground(written: Promise<void>): void {
-    void this.#write(written, []).catch(() => undefined);
-  }
-
-  #write(written: Promise<void>, entries: readonly Entry[]): Promise<void> {
-    const done = written.then(() => this.#addToCache(entries));
-    this.#saved = done;
-    return done;
+    return { ...this.#memberState, index, term, membership, table, seeds: [], floor, isCatchingUp: false };
   }
 
   #tailStart(index: number, { records, bytes }: Retention): number {
@@ -230,17 +238,11 @@ export class RaftStorage implements LogStorage {
     return start;
   }
 
-  // --- cache of the most recently saved consecutive entries
-
-  #cached(from: number, to: number): readonly Entry[] | undefined {
-    const first = this.#cache[0]?.index;
-    if (first === undefined || from < first || to > first + this.#cache.length) return undefined;
-    return this.#cache.slice(from - first, to - first);
-  }
+  // --- cache of the most recently written consecutive entries
 
   #truncateCache(from: number): void {
     const first = this.#cache[0]?.index ?? 0;
-    for (const entry of this.#cache.splice(Math.max(0, from - first))) this.#cacheBytes -= entrySize(entry);
+    for (const { data } of this.#cache.splice(Math.max(0, from - first))) this.#cacheBytes -= data.length;
   }
 
   #addToCache(entries: readonly Entry[]): void {
@@ -251,22 +253,22 @@ export class RaftStorage implements LogStorage {
       this.#truncateCache(last.index + 1 < first.index ? 0 : first.index);
     for (const entry of entries) {
       this.#cache.push(entry);
-      this.#cacheBytes += entrySize(entry);
+      this.#cacheBytes += entry.data.length;
     }
     if (this.#cacheBytes <= memoryBudget().raftEntries && this.#cache.length <= CACHE_ENTRIES) return;
     const keep = this.#cache.slice(this.#cache.length / 2);
     this.#cache = keep;
-    this.#cacheBytes = keep.reduce((sum, entry) => sum + entrySize(entry), 0);
+    this.#cacheBytes = keep.reduce((sum, { data }) => sum + data.length, 0);
   }
 }
 
-function toRecord({ type, index, term, data }: Entry): WalRecord {
-  return { type: TYPES.indexOf(type), index, term, payload: data };
+function toRecord({ kind, index, term, data }: Entry): WalRecord {
+  return { type: kind === 'change' ? CHANGE_TYPE : RECORD_TYPE, index, term, payload: data };
 }
 
 function toEntry({ type, index, term, payload }: WalRecord): Entry {
-  const name = TYPES[type];
-  if (name === undefined)
+  if (type !== RECORD_TYPE && type !== CHANGE_TYPE)
     throw new QedError('store-corrupt', `record ${index} of the WAL has unsupported type ${type}`);
-  return { type: name, index, term, data: payload };
+  const kind = type === CHANGE_TYPE ? 'change' : payload.length > 0 ? 'record' : 'empty';
+  return { kind, index, term, data: payload };
 }

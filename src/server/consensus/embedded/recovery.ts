@@ -2,10 +2,10 @@
 import { QedError } from '../../../core/base/errors.ts';
 import { type CommittedRecord } from '../engine.ts';
 import { parseMemberState } from '../peers/members.ts';
-import { decodeChange } from '../raft/conf-change-codec.ts';
-import { type Entry } from '../raft/message.ts';
+import { decodeChange } from '../raft/membership.ts';
+import { type Entry } from '../raft/wal.ts';
 import { type WriteAheadLog } from '../wal/wal.ts';
-import { RaftStorage } from './raft-storage.ts';
+import { WalStorage } from './raft-storage.ts';
 
 const GROUP_BYTES = 8 * 1024 * 1024;
 
@@ -31,14 +31,14 @@ export function readStoppedWal(wal: WriteAheadLog, nodeId: string, appliedIndex:
     throw new QedError('node-mismatch', `cannot recover ${nodeId}: its WAL does not list it as a member`, {
       hint: 'Check --raftpath, or recover another node.',
     });
-  const storage = new RaftStorage(wal, memberState, appliedIndex);
+  const storage = new WalStorage(wal, memberState, appliedIndex);
   const { floor, membership } = memberState;
 
   function* read(from: number, to: number) {
     for (let at = from; at < to;) {
-      const entries = storage.entries(at + 1, to + 1, GROUP_BYTES);
-      if (!entries)
+      if (at + 1 < wal.firstIndex)
         throw new QedError('store-corrupt', `cannot recover ${nodeId}: record ${at + 1} is missing`);
+      const entries = storage.entries(at + 1, to, GROUP_BYTES);
       at += entries.length;
       yield entries;
     }
@@ -50,7 +50,7 @@ export function readStoppedWal(wal: WriteAheadLog, nodeId: string, appliedIndex:
     return false;
   }
 
-  const voters = new Set([...membership.voters, ...membership.votersOutgoing]);
+  const voters = new Set(membership.voters);
   return {
     isOnlyVoter: voters.size === 1 && voters.has(memberState.id) && !hasUnappliedVoter(memberState.index),
     // After a catch-up from peers, the database can be ahead of the WAL.
@@ -58,17 +58,17 @@ export function readStoppedWal(wal: WriteAheadLog, nodeId: string, appliedIndex:
     isShort: !memberState.isCatchingUp && appliedIndex > Math.max(wal.last.index, floor.database),
     start: Math.max(wal.firstIndex - 1, floor.log),
     end: wal.last.index,
-    commitIndex: storage.initialState().hardState.commit,
+    commitIndex: storage.stored().commitIndex,
     *records(from: number, to: number): Iterable<readonly CommittedRecord[]> {
       for (const entries of read(from >= floor.database ? Math.max(from, floor.log) : from, to))
         yield entries
-          .filter(({ type, data }) => type === 'EntryNormal' && data.length > 0)
+          .filter(({ kind }) => kind === 'record')
           .map(({ index, data }) => ({ index, payload: data }));
     },
   };
 }
 
-function addsVoter({ type, data }: Entry): boolean {
-  if (type === 'EntryNormal') return false;
-  return decodeChange(data)?.changes.some((change) => change.type === 'voter') ?? true;
+/** A change that cannot be read counts too. A change of zero bytes has no effect. */
+function addsVoter({ kind, data }: Entry): boolean {
+  return kind === 'change' && data.length > 0 && (decodeChange(data)?.kind ?? 'promote') === 'promote';
 }

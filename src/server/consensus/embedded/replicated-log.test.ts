@@ -1,14 +1,15 @@
 // The replicated log on a simulated network, disk and clock. Runs are deterministic per seed.
 import { createFakeDisk, type FakeDisk } from '../../../../testutils/fakes/fake-disk.ts';
+import { replaceMethod } from '../../../../testutils/fakes/replace-method.ts';
 import { seededRandom } from '../../../../testutils/fixtures/random.ts';
 import { virtualClock } from '../../../../testutils/fakes/virtual-clock.ts';
 import { formatMember, type MemberRecord } from '../peers/members.ts';
-import { describeMessage } from '../../../../testutils/raft-conformance/format-output.ts';
-import { type Message } from '../raft/message.ts';
+import { describeMessage } from '../../../../testutils/raft/describe-message.ts';
+import { type Message } from '../raft/messages.ts';
 import { openWal } from '../wal/wal.ts';
 import { openLog, type ReplicatedLog, type LogOptions } from './replicated-log.ts';
-import { NOTICE_DELAY_MS } from './commit-notices.ts';
-import { RaftStorage } from './raft-storage.ts';
+import { COMMIT_NOTICE_MS } from './driver.ts';
+import { WalStorage } from './raft-storage.ts';
 
 interface Member {
   readonly record: MemberRecord;
@@ -91,9 +92,11 @@ async function formCluster(seed: number, onSend: (m: Message) => void = () => un
   await start(first, 'found');
   for (const member of members.slice(1)) {
     const { id } = member.record;
-    const changes = [{ type: 'voter', id }] as const;
-    first.log!.driver.proposeChange({ transition: 'auto', changes, context: formatMember(member.record) });
+    const { driver } = first.log!;
+    driver.proposeChange({ kind: 'addLearner', id, data: formatMember(member.record) });
     await start(member, { id, members: members.slice(0, id).map(({ record }) => record) });
+    await clock.run(() => driver.state.membership.learners.includes(id));
+    driver.proposeChange({ kind: 'promote', id, data: new Uint8Array() });
     await clock.run(() => member.log!.memberState().membership.voters.includes(id));
   }
   return { random, clock, trace, link, members, leader, start };
@@ -200,7 +203,7 @@ describe('the commit index', () => {
     const [leader, follower] = members as [Member, Member];
     link.jitterMs = 1;
     const settled = clock.now() + 1_000;
-    await clock.run(() => clock.now() > settled && sent.at(-1)?.type === 'MsgHeartbeatResp');
+    await clock.run(() => clock.now() > settled && sent.at(-1)?.type === 'HeartbeatResponse');
     sent.length = 0;
     async function elapsed(until: () => boolean): Promise<number> {
       const start = clock.now();
@@ -217,9 +220,9 @@ describe('the commit index', () => {
   it('rides on the next append, and reaches an idle follower after a short delay', async () => {
     const { sent, leader, follower, elapsed, append } = await quietCluster();
     for (let count = 0; count < 20; count++) await append(leader, `${count}`);
-    expect(sent.filter(({ type, to }) => type === 'MsgApp' && to === 2)).toHaveLength(20);
+    expect(sent.filter(({ type, to }) => type === 'AppendEntries' && to === 2)).toHaveLength(20);
     expect(follower.records).toHaveLength(19);
-    expect(await elapsed(() => follower.records.length === 20)).toBe(NOTICE_DELAY_MS + 1);
+    expect(await elapsed(() => follower.records.length === 20)).toBe(COMMIT_NOTICE_MS + 1);
   });
 
   it('is not delayed for a follower that has forwarded a record', async () => {
@@ -246,18 +249,19 @@ describe('the commit index', () => {
 
 it('requests votes only after its own vote is durable', async () => {
   const durable = new Map<number, number>();
-  const save = Reflect.get(RaftStorage.prototype, 'save');
-  RaftStorage.prototype.save = async function (state) {
-    await save.call(this, state);
-    if (state.hardState) durable.set(this.memberState.id, state.hardState.term);
-  };
+  const undo = replaceMethod(WalStorage.prototype, 'write', function (write, written, done) {
+    write(written, (error) => {
+      if (error === undefined) durable.set(this.memberState.id, written.currentTerm);
+      done(error);
+    });
+  });
   const requested: boolean[] = [];
   try {
-    await play(4, ({ type, from, term }) => {
-      if (type === 'MsgVote') requested.push((durable.get(from) ?? 0) >= term);
+    await play(4, (m) => {
+      if (m.type === 'RequestVote') requested.push((durable.get(m.from) ?? 0) >= m.term);
     });
   } finally {
-    RaftStorage.prototype.save = save;
+    undo();
   }
   expect(requested.length).toBeGreaterThan(5);
   expect(new Set(requested)).toEqual(new Set([true]));

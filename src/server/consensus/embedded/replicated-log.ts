@@ -4,16 +4,16 @@
 import { RECORD_BYTES_MAX } from '../../state/record.ts';
 import type { Clock } from '../../../core/base/clock.ts';
 import { assert, QedError } from '../../../core/base/errors.ts';
+import { memoryBudget } from '../../../core/base/memory/budget.ts';
 import { type NodeRecord, type MembershipSnapshot } from '../peers/members.ts';
-import { NONE, type Message } from '../raft/message.ts';
-import { type Status } from '../raft/node.ts';
-import { type RaftListener } from '../raft/events.ts';
+import { type Report } from '../raft/actions.ts';
+import { type Message } from '../raft/messages.ts';
+import { leaderOf, type RaftState } from '../raft/state.ts';
 import type { WriteAheadLog } from '../wal/wal.ts';
 import { type ClusterStatus } from '../cluster-engine.ts';
 import { type Engine } from '../engine.ts';
-import { CommitNotices } from './commit-notices.ts';
-import { RaftDriver } from './raft-driver.ts';
-import { RaftStorage, type Retention } from './raft-storage.ts';
+import { RaftDriver } from './driver.ts';
+import { WalStorage, type Retention } from './raft-storage.ts';
 import { ReadRequests } from './linearizable-reads.ts';
 import { loadMemberState, type BootstrapOptions } from './bootstrap.ts';
 import { CommittedRecords } from './committed-records.ts';
@@ -40,7 +40,7 @@ export interface LogWatcher {
   /** `lost` means that the message could not be sent. */
   readonly message: (kind: 'sent' | 'received' | 'lost', m: Message) => void;
   /** Called after every step, even if nothing has changed. */
-  readonly state: (status: Status, log: { readonly last: number; readonly applied: number }) => void;
+  readonly state: (state: Readonly<RaftState>, appliedToDatabase: number) => void;
 }
 
 export interface LogOptions extends BootstrapOptions, LogSettings {
@@ -53,7 +53,7 @@ export interface LogOptions extends BootstrapOptions, LogSettings {
   readonly onTick: () => void;
   readonly onMembers: (memberState: MembershipSnapshot) => void;
   /** Receives log lines from the Raft core. */
-  readonly onRaftEvent: RaftListener;
+  readonly onRaftEvent: (report: Report) => void;
   readonly watcher?: LogWatcher | undefined;
 }
 
@@ -82,8 +82,6 @@ export const TICK_MS = 150;
  */
 export const ELECTION_TICKS = 7;
 const DEFAULT_RETENTION: Retention = { records: 100_000, bytes: 64 * 1024 * 1024 };
-/** Number of election timeouts after which an unacknowledged Raft snapshot is resent. */
-const SNAPSHOT_TIMEOUT_ELECTIONS = 10;
 /** A WAL write that takes longer raises an alarm. It is half the timeout of an append. */
 const STALL_MS = 5_000;
 
@@ -108,54 +106,62 @@ function walStalled(): QedError {
 }
 
 function createLog(wal: WriteAheadLog, memberState: MembershipSnapshot, options: LogOptions): ReplicatedLog {
-  const { clock, random } = options;
+  const { clock, random, network, watcher, accepts = () => true } = options;
   const { tickMs = TICK_MS, electionTicks = ELECTION_TICKS, tail = DEFAULT_RETENTION } = options;
-  const storage = new RaftStorage(wal, memberState, options.appliedIndex);
-  let stopTicking = (): void => undefined;
+  const storage = new WalStorage(wal, memberState, options.appliedIndex);
 
   const driver: RaftDriver = new RaftDriver({
-    storage,
+    id: memberState.id,
     electionTicks,
-    random: (limit) => random(4).reduce((sum, byte) => 256 * sum + byte, 0) % limit,
-    onRaftEvent: options.onRaftEvent,
-    send: (m) => messages.notices.send(m),
-    onReads: (reads) => readRequests.complete(reads),
-    onStep: () => status.refresh(),
-    onMembers(members) {
-      // The change may close connections, or remove this leader.
-      messages.notices.flush();
-      options.onMembers(members);
+    maxBytesInFlight: memoryBudget().replication,
+    tickMs,
+    storage,
+    clock,
+    random: () => random(4).reduce((sum, byte) => 256 * sum + byte, 0) / 2 ** 32,
+    send(m) {
+      const isSent = network.send(m);
+      watcher?.message(isSent ? 'sent' : 'lost', m);
+      return isSent;
     },
-    onEnd(error) {
-      messages.notices.flush();
-      stopTicking();
-      readRequests.end(error);
-      status.refresh();
+    owner: {
+      onMembersChanged: () => options.onMembers(storage.memberState),
+      onRead: (readId, index) => readRequests.complete(readId, index),
+      onUpdate: () => status.refresh(),
+      onTick() {
+        readRequests.tick();
+        options.onTick();
+      },
+      onStop() {
+        readRequests.end(driver.stopReason!);
+        status.refresh();
+      },
+      onReport: options.onRaftEvent,
     },
   });
   const readRequests = new ReadRequests({
-    request: (context) => driver.withNode((node) => node.readIndex(context)),
+    request: (readId) => driver.requestRead(readId),
     random,
     ticks: () => driver.ticks,
     retryTicks: Math.ceil(electionTicks / 2),
-    hasLeader: () => driver.leader !== NONE,
+    hasLeader: () => leaderOf(driver.state) !== undefined,
   });
-  const records = new CommittedRecords(driver, storage);
-  const parts = { ...options, tickMs, electionTicks, driver, storage, records };
-  const messages = new Messages(parts);
-  const status = trackStatus(parts, memberState.id);
-
-  function tick(): void {
-    stopTicking = clock.after(tickMs, tick);
-    driver.tick();
-    readRequests.tick();
-    messages.expireSnapshots();
-    options.onTick();
-  }
+  const records = new CommittedRecords(driver, storage, fail);
+  const status = trackStatus({ driver, records, network, watcher, tickMs });
 
   /** A write failure is fatal, because the disk state is then unknown. */
   function fail(error: unknown): never {
-    throw driver.fail(error);
+    // A failed write only reports an unknown outcome. Prefer the WAL's root cause.
+    driver.stop(storage.rootCause() ?? error);
+    throw driver.stopReason!;
+  }
+
+  function receive(m: Message): boolean {
+    watcher?.message('received', m);
+    if (m.type === 'InstallSnapshot') return records.receiveSnapshot(m);
+    // Only a leader takes a forwarded record, so no other node spends time on validating one.
+    if (m.type !== 'ForwardRecord' || (driver.state.role.kind === 'leader' && accepts(m.record)))
+      driver.receive(m);
+    return true;
   }
 
   return {
@@ -164,25 +170,23 @@ function createLog(wal: WriteAheadLog, memberState: MembershipSnapshot, options:
     repair:
       wal.cut &&
       `truncated ${wal.cut.bytes} bytes of a torn write from ${wal.cut.path} at byte ${wal.cut.offset}`,
-    receive: (m) => messages.receive(m),
+    receive,
     refreshStatus: status.refresh,
-    announceCommit: () => messages.notices.flush(),
+    announceCommit: () => driver.announceCommit(),
     async start() {
-      if (driver.end) return;
-      stopTicking = clock.after(tickMs, tick);
-      // Apply the entries already committed, including the bootstrap membership change.
-      driver.withNode(() => undefined);
-      await driver.until(() => campaignIfSoleVoter(parts, memberState.id), Infinity);
+      if (driver.stopReason) return;
+      driver.start();
+      await driver.waitFor(() => hasStarted(driver.state) || undefined, Infinity);
     },
     status: status.current,
     onChange: status.onChange,
     submit(record) {
       assert(record.length > 0 && record.length <= RECORD_BYTES_MAX, `a record of ${record.length} bytes`);
-      return status.current().routeId !== undefined && driver.propose(record);
+      return status.current().routeId !== undefined && driver.propose(record) === undefined;
     },
     committed: (from) => records.next(from),
     async readIndex(signal) {
-      if (driver.end) throw driver.end;
+      if (driver.stopReason) throw driver.stopReason;
       return readRequests.read(signal);
     },
     compact: (upTo, isErased = false) => storage.compact(upTo, isErased ? undefined : tail).catch(fail),
@@ -194,52 +198,49 @@ function createLog(wal: WriteAheadLog, memberState: MembershipSnapshot, options:
   };
 }
 
-/** The options with their defaults, and the components of one log. */
-interface LogParts extends LogOptions {
-  readonly tickMs: number;
-  readonly electionTicks: number;
-  readonly driver: RaftDriver;
-  readonly storage: RaftStorage;
-  readonly records: CommittedRecords;
+/** A sole voter has started once it has applied its whole log as leader, and others at once. */
+function hasStarted({ id, membership, role, lastApplied }: Readonly<RaftState>): boolean {
+  if (membership.voters.length !== 1 || membership.voters[0] !== id) return true;
+  return role.kind === 'leader' && lastApplied >= role.termStartIndex;
 }
 
-/** Returns true once the whole log is committed, or immediately if there are other voters. */
-function campaignIfSoleVoter({ driver, storage }: LogParts, ownId: number): true | undefined {
-  const { voters, votersOutgoing } = storage.memberState.membership;
-  if (voters.length !== 1 || voters[0] !== ownId || votersOutgoing.length > 0) return true;
-  const { term, commit } = driver.status.hardState;
-  if (driver.role === 'follower') driver.withNode((node) => node.campaign());
-  const isConfirmed = driver.isLeader && storage.term(commit) === term;
-  return isConfirmed && driver.applied === commit ? true : undefined;
+interface StatusSources extends Pick<LogOptions, 'network' | 'watcher'> {
+  readonly driver: RaftDriver;
+  readonly records: CommittedRecords;
+  readonly tickMs: number;
 }
 
 /** Derives the engine's status from the Raft core, and tells listeners when it changes. */
-function trackStatus({ driver, storage, records, network, watcher, tickMs }: LogParts, ownId: number) {
+function trackStatus({ driver, records, network, watcher, tickMs }: StatusSources) {
+  const { state } = driver;
   const listeners = new Set<() => void>();
   let status = currentStatus();
 
   function currentRoute(): string | undefined {
-    const { leader, isTransferring } = driver;
-    const isOpen = leader === ownId ? !isTransferring : leader !== NONE && network.isConnected(leader);
-    return isOpen ? `${driver.status.hardState.term}/${leader}` : undefined;
+    const { role } = state;
+    const leader = leaderOf(state);
+    // A leader refuses records during a transfer.
+    const isOpen =
+      role.kind === 'leader' ? !role.transfer : leader !== undefined && network.isConnected(leader);
+    return isOpen ? `${state.currentTerm}/${leader}` : undefined;
   }
 
   function currentRole(): ClusterStatus['role'] {
-    return driver.role === 'pre-candidate' ? 'candidate' : driver.role;
+    return state.role.kind === 'preCandidate' ? 'candidate' : state.role.kind;
   }
 
   /** What changes with every record is read on demand. */
   function currentStatus(): ClusterStatus {
     return {
       routeId: currentRoute(),
-      isLeader: driver.isLeader,
+      isLeader: state.role.kind === 'leader',
       role: currentRole(),
-      term: driver.status.hardState.term,
+      term: state.currentTerm,
       get committed() {
-        return driver.status.hardState.commit;
+        return state.commitIndex;
       },
       get behind() {
-        return Math.max(0, driver.status.hardState.commit - records.applied);
+        return Math.max(0, state.commitIndex - records.applied);
       },
       get alarm() {
         return driver.stalledTicks * tickMs >= STALL_MS ? walStalled() : undefined;
@@ -248,11 +249,11 @@ function trackStatus({ driver, storage, records, network, watcher, tickMs }: Log
     };
   }
 
-  /** Called after every step. */
+  /** Called after every input. */
   function refresh(): void {
-    watcher?.state(driver.status, { last: storage.lastIndex(), applied: records.applied });
+    watcher?.state(state, records.applied);
     const { routeId, role, term, failure } = status;
-    const isSameTerm = driver.status.hardState.term === term && currentRole() === role;
+    const isSameTerm = state.currentTerm === term && currentRole() === role;
     if (isSameTerm && currentRoute() === routeId && driver.failure === failure) return;
     status = currentStatus();
     for (const listener of listeners) listener();
@@ -264,67 +265,4 @@ function trackStatus({ driver, storage, records, network, watcher, tickMs }: Log
   }
 
   return { current: () => status, refresh, onChange };
-}
-
-/** Passes messages between the network and the Raft core, and reports to the core what is lost. */
-class Messages {
-  /** Outgoing messages pass through here. */
-  readonly notices: CommitNotices;
-  readonly #options: LogParts;
-  /** Deadline tick of each in-flight Raft snapshot, by member id. */
-  readonly #snapshotsDue = new Map<number, number>();
-  /** The tick at which each member last forwarded a record. */
-  readonly #forwardedAt = new Map<number, number>();
-
-  constructor(options: LogParts) {
-    const { clock, driver, electionTicks } = options;
-    this.#options = options;
-    this.notices = new CommitNotices({
-      clock,
-      send: (m) => this.#send(m),
-      // Probes need their response, and a member that forwards records waits for their commit.
-      mayHold: (member) =>
-        driver.status.progress.get(member)?.state === 'replicate' &&
-        driver.ticks - (this.#forwardedAt.get(member) ?? -Infinity) > electionTicks,
-    });
-  }
-
-  /** Call after every tick. */
-  expireSnapshots(): void {
-    const { driver } = this.#options;
-    for (const [member, due] of this.#snapshotsDue) {
-      if (driver.ticks < due) continue;
-      this.#snapshotsDue.delete(member);
-      driver.withNode((node) => node.reportSnapshot(member, false));
-    }
-  }
-
-  #send(m: Message): void {
-    const { driver, network, watcher, electionTicks } = this.#options;
-    const isSent = network.send(m);
-    watcher?.message(isSent ? 'sent' : 'lost', m);
-    if (m.type === 'MsgSnap')
-      this.#snapshotsDue.set(m.to, isSent ? driver.ticks + SNAPSHOT_TIMEOUT_ELECTIONS * electionTicks : 0);
-    else if (!isSent) queueMicrotask(() => driver.withNode((node) => node.reportUnreachable(m.to)));
-  }
-
-  receive(m: Message): boolean {
-    const { driver, records, watcher } = this.#options;
-    watcher?.message('received', m);
-    if (m.type === 'MsgSnap') return records.receiveSnapshot(m);
-    if (m.type === 'MsgProp') {
-      if (!this.#isAcceptable(m)) return true;
-      this.#forwardedAt.set(m.from, driver.ticks);
-    }
-    driver.step(m);
-    return true;
-  }
-
-  /** Records are forwarded at most one hop. A former leader drops them, and the sender retries. */
-  #isAcceptable({ entries }: Message): boolean {
-    const { driver, accepts } = this.#options;
-    const [entry] = entries;
-    if (!driver.isLeader || !entry || entries.length > 1 || entry.type !== 'EntryNormal') return false;
-    return entry.data.length > 0 && entry.data.length <= RECORD_BYTES_MAX && (accepts?.(entry.data) ?? true);
-  }
 }

@@ -1,6 +1,6 @@
 // Peer stream framing: u32 length ‖ u8 kind ‖ payload. Oversized frames are rejected before they
 // are buffered.
-import { MESSAGE_BYTES_MAX } from './message-codec.ts';
+import { MAX_MESSAGE_BYTES } from '../raft/codec.ts';
 
 /** The `Upgrade` header of the request after which a connection carries only frames. */
 export const FRAMES_PROTOCOL = 'qed-frames';
@@ -66,7 +66,7 @@ export function createFrameReader(): (chunk: Uint8Array) => readonly Frame[] | u
 }
 
 const limits: Readonly<Record<number, number>> = {
-  [MESSAGE_FRAME]: MESSAGE_BYTES_MAX,
+  [MESSAGE_FRAME]: MAX_MESSAGE_BYTES,
   [PING_FRAME]: PING_BYTES_MAX,
   [PONG_FRAME]: PING_BYTES_MAX,
 };

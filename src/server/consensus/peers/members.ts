@@ -1,5 +1,5 @@
-// The member table maps Raft ids to node ids, keys and addresses. Updates are replicated in the
-// context of Raft membership changes, so all nodes have the same table. No I/O.
+// The member table maps Raft ids to node ids, keys and addresses. Updates are replicated as the
+// data of Raft membership changes, so all nodes have the same table. No I/O.
 //
 // Raft ids are never reused: a node that lost its WAL also lost its vote, so it rejoins with a new
 // id. A node id or Raft address is bound to one key at a time.
@@ -7,7 +7,7 @@ import * as z from 'zod';
 import { decodeHex, decodeJson, encodeHex, encodeUtf8, equalBytes } from '../../../core/crypto/encoding.ts';
 import { PUBLIC_KEY_BYTES } from '../../../core/crypto/ed25519.ts';
 import { QedError } from '../../../core/base/errors.ts';
-import { type ConfChange } from '../raft/membership.ts';
+import { MAX_MEMBERS, type Change, type Membership } from '../raft/membership.ts';
 
 /** A node's identity and advertised addresses. */
 export type NodeRecord = z.output<typeof nodeSchema>;
@@ -18,7 +18,7 @@ export type MemberTable = z.output<typeof tableSchema>;
 export type MembershipSnapshot = Omit<z.output<typeof memberStateSchema>, 'format'>;
 export type JoinResponse = z.output<typeof joinedSchema>;
 
-export const MEMBERS_MAX = 31;
+export const MEMBERS_MAX = MAX_MEMBERS;
 const REMOVED_MAX = 31;
 
 export const emptyTable: MemberTable = { members: [], nextId: 1, removed: [] };
@@ -27,16 +27,15 @@ export const emptyTable: MemberTable = { members: [], nextId: 1, removed: [] };
  * Returns the table after a committed membership change. Changes without a record, such as a
  * promotion, add no member.
  */
-export function changeTable(table: MemberTable, { changes, context }: ConfChange): MemberTable {
+export function changeTable(table: MemberTable, change: Change): MemberTable {
   let { members, removed } = table;
-  for (const { type, id } of changes) {
-    if (type !== 'remove') continue;
-    const gone = members.filter((member) => member.id === id);
-    removed = [...removed, ...gone.map(({ nodeKey }) => ({ id, nodeKey }))].slice(-REMOVED_MAX);
-    members = members.filter((member) => member.id !== id);
+  if (change.kind === 'remove' || change.kind === 'replace') {
+    const gone = members.filter(({ id }) => id === change.id);
+    removed = [...removed, ...gone.map(({ id, nodeKey }) => ({ id, nodeKey }))].slice(-REMOVED_MAX);
+    members = members.filter(({ id }) => id !== change.id);
   }
-  const record = context.length > 0 ? parseMember(context) : undefined;
-  if (record === undefined || !changes.some(({ id, type }) => id === record.id && type !== 'remove'))
+  const record = change.kind !== 'remove' && change.data.length > 0 ? parseMember(change.data) : undefined;
+  if (record?.id !== (change.kind === 'replace' ? change.successor : change.id))
     return { ...table, members, removed };
   members = [...members.filter(({ id }) => id !== record.id), record].sort((a, b) => a.id - b.id);
   return { members, removed, nextId: Math.max(table.nextId, record.id + 1) };
@@ -133,13 +132,11 @@ const numbers = z
   .array(number)
   .max(2 * MEMBERS_MAX)
   .readonly();
-const membershipSchema = z.strictObject({
-  voters: numbers,
-  votersOutgoing: numbers,
-  learners: numbers,
-  learnersNext: numbers,
-  autoLeave: z.boolean(),
-});
+/**
+ * Earlier builds stored further fields, for joint consensus. Their `voters` are the incoming ones,
+ * which is the membership after the same change as a single step.
+ */
+const membershipSchema: z.ZodType<Membership> = z.object({ voters: numbers, learners: numbers });
 const memberStateSchema = z.strictObject({
   format: z.literal('qed members v1'),
   /** This node's own numeric id. */

@@ -1,8 +1,7 @@
 // Who is admitted without being in the local member table. testutils/sim checks liveness.
 import { X509Certificate } from 'node:crypto';
 import { privateKeyFromSeed, publicKeyOf } from '../../../core/crypto/ed25519-node.ts';
-import { noMembers } from '../raft/membership.ts';
-import { NONE, SENT_TYPES } from '../raft/message.ts';
+import { MESSAGE_TYPES } from '../raft/messages.ts';
 import { MEMBERS_MAX, type MemberRecord, type MembershipSnapshot } from './members.ts';
 import { certifiedMember, createCredentials } from './mutual-tls.ts';
 import { PeerDirectory, STRANDED_ELECTIONS, type PeerDirectoryOptions } from './peer-directory.ts';
@@ -24,14 +23,19 @@ function member(id: number, address = `n${id}:1`): MemberRecord {
 function membershipAt(index: number, voters: readonly number[]): MembershipSnapshot {
   const table = { members: voters.map((id) => member(id)), nextId: Math.max(...voters) + 1, removed: [] };
   const rest = { term: 1, seeds: [], floor: { database: 0, log: 0 }, isCatchingUp: false };
-  return { id: 1, index, membership: { ...noMembers, voters }, table, ...rest };
+  return { id: 1, index, membership: { voters, learners: [] }, table, ...rest };
 }
 
 const local = membershipAt(10, [1, 3, 4]);
 
 /** A directory that has heard from no leader for this many election timeouts. */
 function directoryAfter(elections: number, more: Partial<PeerDirectoryOptions> = {}): PeerDirectory {
-  const directory = new PeerDirectory({ local: () => local, leader: () => NONE, electionTicks: 2, ...more });
+  const directory = new PeerDirectory({
+    local: () => local,
+    leader: () => undefined,
+    electionTicks: 2,
+    ...more,
+  });
   for (let tick = 0; tick < 2 * elections; tick++) directory.tick();
   return directory;
 }
@@ -51,9 +55,9 @@ it('accepts only a certificate that the signing key has signed for the same node
 });
 
 it.each([
-  ['a removed member', member(2), STRANDED_ELECTIONS, NONE],
-  ['another key for the id of a member', { ...member(5), id: 3 }, STRANDED_ELECTIONS, NONE],
-  ['an unknown node during a restart or an election', member(5), STRANDED_ELECTIONS - 1, NONE],
+  ['a removed member', member(2), STRANDED_ELECTIONS, undefined],
+  ['another key for the id of a member', { ...member(5), id: 3 }, STRANDED_ELECTIONS, undefined],
+  ['an unknown node during a restart or an election', member(5), STRANDED_ELECTIONS - 1, undefined],
   ['an unknown node while this node leads', member(5), STRANDED_ELECTIONS, 1],
 ])('rejects the certificate of %s', (_, record, elections, leader) => {
   const directory = directoryAfter(elections, { leader: () => leader });
@@ -64,29 +68,35 @@ it.each([
 it('lets a guest campaign and replicate, and sends it only responses', () => {
   const directory = directoryAfter(STRANDED_ELECTIONS);
   expect(directory.addCertified(member(5))).toBe('admitted');
-  const received = (from: number) => SENT_TYPES.filter((type) => directory.receive({ type, from }));
-  const sent = (to: number) => SENT_TYPES.filter((type) => directory.maySend({ type, to }));
-  expect(received(5)).toEqual(['MsgApp', 'MsgVote', 'MsgPreVote', 'MsgHeartbeat', 'MsgSnap']);
-  expect(sent(5)).toEqual(['MsgAppResp', 'MsgVoteResp', 'MsgPreVoteResp', 'MsgHeartbeatResp']);
+  const received = (from: number) => MESSAGE_TYPES.filter((type) => directory.receive({ type, from }));
+  const sent = (to: number) => MESSAGE_TYPES.filter((type) => directory.maySend({ type, to }));
+  expect(received(5)).toEqual(['PreVote', 'RequestVote', 'AppendEntries', 'Heartbeat', 'InstallSnapshot']);
+  expect(sent(5)).toEqual([
+    'PreVoteResponse',
+    'RequestVoteResponse',
+    'AppendEntriesResponse',
+    'HeartbeatResponse',
+    'StaleTerm',
+  ]);
   expect(received(6)).toEqual([]);
-  expect([received(3), sent(3)]).toEqual([SENT_TYPES, SENT_TYPES]);
+  expect([received(3), sent(3)]).toEqual([MESSAGE_TYPES, MESSAGE_TYPES]);
 });
 
 it('believes no report of a guest about who is admitted, and drops both once a member leads', () => {
   const directory = directoryAfter(STRANDED_ELECTIONS);
   directory.addCertified(member(5));
   directory.addReport(member(5), membershipAt(1e9, [1, 5, 6]));
-  directory.receive({ type: 'MsgPreVote', from: 3 });
+  directory.receive({ type: 'PreVote', from: 3 });
   expect([3, 5, 6].map((id) => roleOf(directory, id))).toEqual(['member', 'guest', undefined]);
   expect(idsOf(directory.voters())).toEqual([1, 5, 6]);
-  directory.receive({ type: 'MsgHeartbeat', from: 3 });
+  directory.receive({ type: 'Heartbeat', from: 3 });
   expect(idsOf(directory.peers())).toEqual([3, 4]);
   expect(idsOf(directory.voters())).toEqual([1, 3, 4]);
   expect(directory.addCertified(member(5))).toBe('refused');
 });
 
 it('drops its guests at the first tick after this node has won an election', () => {
-  let leader = NONE;
+  let leader: number | undefined = undefined;
   const directory = directoryAfter(STRANDED_ELECTIONS, { leader: () => leader });
   directory.addCertified(member(5));
   directory.tick();

@@ -11,7 +11,7 @@
 //
 // Raft believes any leader, so a thief of the signing key can write to the log of a stranded node.
 import { equalBytes } from '../../../core/crypto/encoding.ts';
-import { NONE, type Message, type MessageType } from '../raft/message.ts';
+import { type Message, type MessageType } from '../raft/messages.ts';
 import {
   isSameMember,
   knownMembers,
@@ -24,15 +24,21 @@ import { type Caller } from './peer-server.ts';
 /** The number of election timeouts without a known leader after which a node is stranded. */
 export const STRANDED_ELECTIONS = 5;
 
-const FROM_LEADER: readonly MessageType[] = ['MsgHeartbeat', 'MsgApp', 'MsgSnap'];
-const FROM_GUEST: readonly MessageType[] = ['MsgPreVote', 'MsgVote', ...FROM_LEADER];
-/** Responses hold only terms and indexes. A forwarded proposal would hold payloads. */
-const TO_GUEST: readonly MessageType[] = ['MsgPreVoteResp', 'MsgVoteResp', 'MsgHeartbeatResp', 'MsgAppResp'];
+const FROM_LEADER: readonly MessageType[] = ['Heartbeat', 'AppendEntries', 'InstallSnapshot'];
+const FROM_GUEST: readonly MessageType[] = ['PreVote', 'RequestVote', ...FROM_LEADER];
+/** Responses hold only terms and indexes. A forwarded record would hold payloads. */
+const TO_GUEST: readonly MessageType[] = [
+  'PreVoteResponse',
+  'RequestVoteResponse',
+  'HeartbeatResponse',
+  'AppendEntriesResponse',
+  'StaleTerm',
+];
 
 export interface PeerDirectoryOptions {
   /** The membership in this node's replicated log. */
   readonly local: () => MembershipSnapshot;
-  readonly leader: () => number;
+  readonly leader: () => number | undefined;
   readonly electionTicks: number;
 }
 
@@ -117,10 +123,10 @@ export class PeerDirectory {
     ];
   }
 
-  /** True unless a leader keeps the local table current. Only voters detect the loss of one. */
+  /** True unless a leader keeps the local table current. */
   mayBeStale(): boolean {
     const { id, membership, isCatchingUp } = this.#options.local();
-    return this.#options.leader() === NONE || isCatchingUp || !membership.voters.includes(id);
+    return this.#options.leader() === undefined || isCatchingUp || !membership.voters.includes(id);
   }
 
   /** The members, including this node, and then the guests. Any change yields a new array. */

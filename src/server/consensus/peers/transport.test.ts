@@ -4,7 +4,6 @@ import { once } from 'node:events';
 import { request } from 'node:http';
 import { connect as connectPlain, type AddressInfo, type Socket } from 'node:net';
 import { connect, createServer, type TLSSocket } from 'node:tls';
-import fc from 'fast-check';
 import {
   leaderOf,
   recordOf,
@@ -16,10 +15,9 @@ import {
 import { silent } from '../../../../testutils/fixtures/silent-logger.ts';
 import { seededRandom } from '../../../../testutils/fixtures/random.ts';
 import { publicKeyOf } from '../../../core/crypto/ed25519-node.ts';
-import { message, type Message, type MessageType } from '../raft/message.ts';
+import { encodeMessage } from '../raft/codec.ts';
 import { createFrameReader, formatFrame, MESSAGE_FRAME, PING_FRAME } from './frames.ts';
 import { connectTo, createCredentials, tlsOptions, type Credentials } from './mutual-tls.ts';
-import { decodeMessage, encodeMessage } from './message-codec.ts';
 import { openPeerServer, type Caller, type PeerServerOptions } from './peer-server.ts';
 import { tryParseAddress } from '../../../core/base/address.ts';
 
@@ -87,7 +85,7 @@ describe('peer authentication', () => {
       const received = drain(socket);
       socket.write(streamRequest(1));
       socket.write(
-        formatFrame(MESSAGE_FRAME, encodeMessage(message({ type: 'MsgApp', from: 1, to: 2, term: 1e9 }))!),
+        formatFrame(MESSAGE_FRAME, encodeMessage({ type: 'StaleTerm', from: 1, to: 2, term: 1e9 })),
       );
       expect(await received).toBe('');
     }
@@ -182,14 +180,8 @@ describe('peer authentication', () => {
       formatFrame(9, new Uint8Array(0)),
       formatFrame(PING_FRAME, new Uint8Array(17)),
       // A message that claims to come from another member, or is addressed to one.
-      formatFrame(
-        MESSAGE_FRAME,
-        encodeMessage(message({ type: 'MsgHeartbeat', from: own + 1, to, term: 1e6 }))!,
-      ),
-      formatFrame(
-        MESSAGE_FRAME,
-        encodeMessage(message({ type: 'MsgHeartbeat', from: own, to: to + 7, term: 1e6 }))!,
-      ),
+      formatFrame(MESSAGE_FRAME, encodeMessage({ type: 'StaleTerm', from: own + 1, to, term: 1e6 })),
+      formatFrame(MESSAGE_FRAME, encodeMessage({ type: 'StaleTerm', from: own, to: to + 7, term: 1e6 })),
     ];
     for (const frame of bad) {
       const socket = await connectTo(recordOf(a), createCredentials(b.nodeKey), { timeoutMs: 20_000 });
@@ -328,88 +320,5 @@ describe('peer server', () => {
         payloads.map((payload) => Buffer.from(payload).toString('hex')),
       );
     }
-  });
-});
-
-describe('message codec', () => {
-  const size = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER });
-  const id = fc.integer({ min: 1, max: 2 ** 40 });
-  const data = fc.uint8Array({ maxLength: 40 });
-  const types: MessageType[] = [
-    'MsgAppResp',
-    'MsgVote',
-    'MsgVoteResp',
-    'MsgPreVote',
-    'MsgHeartbeat',
-    'MsgHeartbeatResp',
-    'MsgTimeoutNow',
-    'MsgReadIndex',
-    'MsgProp',
-  ];
-  const plain = fc.record({
-    type: fc.constantFrom(...types),
-    from: id,
-    to: id,
-    term: size,
-    logTerm: size,
-    index: size,
-    commit: size,
-    vote: size,
-    reject: fc.boolean(),
-    rejectHint: size,
-    context: data,
-  });
-  const append = fc
-    .record({ from: id, to: id, index: fc.nat(1e9), datas: fc.array(data, { maxLength: 5 }) })
-    .map(({ from, to, index, datas }) => {
-      const entries = datas.map((one, at) => ({
-        type: 'EntryNormal' as const,
-        term: 3,
-        index: index + 1 + at,
-        data: one,
-      }));
-      return message({ type: 'MsgApp', from, to, term: 4, logTerm: 2, index, entries, commit: index });
-    });
-  const membership = {
-    voters: [1, 2],
-    votersOutgoing: [1, 5],
-    learners: [3],
-    learnersNext: [5],
-    autoLeave: true,
-  };
-  const snap = message({
-    type: 'MsgSnap',
-    from: 1,
-    to: 3,
-    term: 4,
-    snapshot: { index: 9, term: 3, membership, data: bytes('table') },
-  });
-  const messages = fc.oneof(
-    plain.map((fields) => message(fields)),
-    append,
-    fc.constant(snap),
-  );
-  const show = (m: Message | undefined): string =>
-    JSON.stringify(m, (_, value: unknown) => (value instanceof Uint8Array ? [...value] : value));
-
-  it('round-trips messages', () => {
-    fc.assert(fc.property(messages, (m) => expect(show(decodeMessage(encodeMessage(m)!))).toBe(show(m))));
-  });
-
-  it('rejects truncated, padded and invalid messages', () => {
-    fc.assert(
-      fc.property(messages, fc.nat(), (m, seed) => {
-        const whole = encodeMessage(m)!;
-        const cut = seed % whole.length;
-        expect(decodeMessage(whole.subarray(0, cut))).toBeUndefined();
-        expect(decodeMessage(Buffer.concat([whole, Buffer.alloc(1)]))).toBeUndefined();
-        // Any other change gives another valid message or undefined. It never throws.
-        const changed = whole.map((byte, at) => (at === cut ? byte ^ (1 << (seed % 8)) : byte));
-        const read = decodeMessage(changed);
-        if (read) expect(Buffer.from(encodeMessage(read)!)).toEqual(Buffer.from(changed));
-      }),
-    );
-    for (const type of ['MsgHup', 'MsgStorageAppend', 'MsgUnreachable'] as const)
-      expect(encodeMessage(message({ type, from: 1, to: 2 }))).toBeUndefined();
   });
 });

@@ -1,114 +1,122 @@
-// Follower handlers for messages of the current term, and the append, heartbeat and snapshot
-// handling shared with candidates.
-import { startCampaign } from './campaign.ts';
-import { checkMembership, memberIds } from './membership.ts';
-import { NONE, type Message, type RaftSnapshot } from './message.ts';
-import { send, type Handlers, type Raft, type StepError } from './raft.ts';
-import { restoreMembership } from './conf-change.ts';
+// The follower's side of replication: entries, heartbeats and snapshots from the leader.
+import { bisect } from '../../../core/base/bisect.ts';
+import { assert } from '../../../core/base/errors.ts';
+import { send, type Context } from './actions.ts';
+import { append, compactedIndex, damagedLog, discardAfter, knownTermAt, termAt } from './log.ts';
+import { isMember } from './membership.ts';
+import type { AppendEntries, Conflict, Heartbeat, InstallSnapshot } from './messages.ts';
+import type { Follower, RaftState } from './state.ts';
+import { isTermDurable, startWrite } from './writes.ts';
 
-export const followerHandlers: Handlers = {
-  MsgApp: followLeader,
-  MsgHeartbeat: followLeader,
-  MsgSnap: followLeader,
-  MsgTransferLeader: forward,
-  MsgReadIndex: forward,
-  MsgReadIndexResp: handleReadIndexResponse,
-  MsgForgetLeader: forgetLeader,
-  MsgTimeoutNow: (raft) => startCampaign(raft, 'transfer'),
-};
-
-function followLeader(raft: Raft, m: Message): void {
-  raft.electionElapsed = 0;
-  raft.lead = m.from;
-  handleLeaderMessage(raft, m);
-}
-
-export function forwardProposal(raft: Raft, m: Message): StepError | undefined {
-  if (raft.lead === NONE || raft.options.disableProposalForwarding) return 'proposal-dropped';
-  send(raft, { ...m, to: raft.lead, term: 0 });
-  return undefined;
-}
-
-function forward(raft: Raft, m: Message): void {
-  if (raft.lead === NONE) return;
-  const { type, from, entries } = m;
-  send(raft, { type, from, entries, to: raft.lead });
-}
-
-function handleReadIndexResponse(raft: Raft, m: Message): void {
-  const entry = m.entries[0];
-  if (entry === undefined || m.entries.length > 1) return;
-  raft.readStates.push({ index: m.index, context: entry.data });
-}
-
-/**
- * Allows voting for another node while the leader may be alive. Ignored with lease-based reads,
- * which it would make unsafe.
- */
-function forgetLeader(raft: Raft): void {
-  if (raft.options.readOnly !== 'lease-based') raft.lead = NONE;
-}
-
-// --- from the leader
-
-export function handleLeaderMessage(raft: Raft, m: Message): void {
-  if (m.type === 'MsgApp') {
-    handleAppendEntries(raft, m);
-  } else if (m.type === 'MsgHeartbeat') {
-    raft.log.commitTo(m.commit);
-    send(raft, { type: 'MsgHeartbeatResp', to: m.from, context: m.context });
-  } else {
-    handleSnapshot(raft, m);
-  }
-}
-
-function handleAppendEntries(raft: Raft, m: Message): void {
-  const { log } = raft;
-  if (m.index < log.committed) {
-    send(raft, { type: 'MsgAppResp', to: m.from, index: log.committed });
+/** Follows the paper's figure 2, except that `acknowledge` sends a successful response later. */
+export function onAppendEntries(context: Context, follower: Follower, request: AppendEntries): void {
+  const { state, wal } = context;
+  const { log } = state;
+  const { prevLogIndex, entries } = request;
+  if (!hasEntry(context, prevLogIndex, request.prevLogTerm)) {
+    respond(context, follower, request.from, false);
     return;
   }
-  const last = log.appendAfter({ term: m.logTerm, index: m.index }, m.entries, m.commit);
-  if (last !== undefined) {
-    send(raft, { type: 'MsgAppResp', to: m.from, index: last });
-    return;
+  let held = 0;
+  while (held < entries.length && hasEntry(context, entries[held]!.index, entries[held]!.term)) held++;
+  const missing = held === 0 ? entries : entries.slice(held);
+  const lastHeld = prevLogIndex + held;
+  if (missing.length > 0 && lastHeld < log.lastIndex) {
+    const lastTerm = knownTermAt(state, wal, lastHeld);
+    discardAfter(state, lastHeld);
+    log.lastIndex = lastHeld;
+    log.lastTerm = lastTerm;
   }
-  // Hint at where the logs may match. The leader's entries up to m.index have no higher
-  // term than m.logTerm, so entries of a higher term here cannot be among them.
-  const hint = log.findConflictByTerm(Math.min(m.index, log.lastIndex()), m.logTerm);
-  send(raft, {
-    type: 'MsgAppResp',
-    to: m.from,
-    index: m.index,
-    reject: true,
-    rejectHint: hint.index,
-    logTerm: hint.term,
+  for (const entry of missing) append(log, entry);
+  // The commit index moves before the write starts, so that the write covers earlier changes (M4).
+  agree(state, follower, prevLogIndex + entries.length, request.leaderCommit);
+  if (missing.length > 0) startWrite(context, missing);
+}
+
+/** Answers at once, with what is durable so far (R8). */
+export function onHeartbeat(context: Context, follower: Follower, request: Heartbeat): void {
+  const { state } = context;
+  const { prevLogIndex, matchIndex } = request;
+  const isHeld = hasEntry(context, prevLogIndex, request.prevLogTerm);
+  if (matchIndex > state.log.lastIndex || (!isHeld && prevLogIndex <= matchIndex)) {
+    throw damagedLog(`the log lacks entries up to index ${matchIndex}, which this node had acknowledged`);
+  }
+  if (isHeld) agree(state, follower, prevLogIndex, request.leaderCommit);
+  follower.acknowledgedIndex = durableMatch(state, follower);
+  send(context, {
+    type: 'HeartbeatResponse',
+    from: state.id,
+    to: request.from,
+    term: state.currentTerm,
+    round: request.round,
+    prevLogIndex,
+    matchIndex: follower.acknowledgedIndex,
+    conflict: isHeld ? undefined : conflictAt(context, prevLogIndex),
   });
 }
 
-function handleSnapshot(raft: Raft, m: Message): void {
-  const { log } = raft;
-  const restored = m.snapshot !== undefined && restore(raft, m.snapshot);
-  send(raft, { type: 'MsgAppResp', to: m.from, index: restored ? log.lastIndex() : log.committed });
+/** Replaces the log by the snapshot, unless the log already has the snapshot's last entry (S5). */
+export function onInstallSnapshot(context: Context, follower: Follower, { snapshot }: InstallSnapshot): void {
+  const { state } = context;
+  const { log } = state;
+  const { index, term } = snapshot;
+  if (hasEntry(context, index, term)) {
+    agree(state, follower, index, index);
+  } else if (isMember(snapshot.membership, state.id)) {
+    discardAfter(state, state.lastApplied);
+    log.pendingSnapshot = { index, term };
+    log.lastIndex = index;
+    log.lastTerm = term;
+    agree(state, follower, index, index);
+    startWrite(context, [], snapshot);
+  }
+}
+
+/** Tells the leader if more of its log has become durable here (R5). */
+export function acknowledge(context: Context, follower: Follower): void {
+  if (follower.leaderId !== undefined && durableMatch(context.state, follower) > follower.acknowledgedIndex) {
+    respond(context, follower, follower.leaderId, true);
+  }
+}
+
+/** Notes that the log equals the leader's up to `index`, and commits within that part. */
+export function agree(state: RaftState, follower: Follower, index: number, leaderCommit: number): void {
+  follower.agreedIndex = Math.max(follower.agreedIndex, index);
+  state.commitIndex = Math.max(state.commitIndex, Math.min(leaderCommit, index));
+}
+
+function respond(context: Context, follower: Follower, to: number, success: boolean): void {
+  const { state } = context;
+  const matchIndex = (follower.acknowledgedIndex = durableMatch(state, follower));
+  send(context, {
+    type: 'AppendEntriesResponse',
+    from: state.id,
+    to,
+    term: state.currentTerm,
+    success,
+    matchIndex,
+  });
 }
 
 /**
- * Replaces the log and the membership by the Raft snapshot. False if nothing was replaced: the
- * snapshot is not newer than what is committed here, this node is not one of its members, or the
- * log has its last entry already.
+ * How much of the leader's log survives a crash. Nothing is certain until the term is durable: back
+ * in an earlier term, the node could let an earlier leader overwrite its entries.
  */
-function restore(raft: Raft, snapshot: RaftSnapshot): boolean {
-  const { log } = raft;
-  const { index } = snapshot;
-  if (index <= log.committed) return false;
-  const membership = checkMembership(snapshot.membership);
-  if (!memberIds(membership).includes(raft.id)) return false;
-  if (log.matches(snapshot)) {
-    log.commitTo(index);
-    return false;
-  }
-  log.restore(snapshot);
-  restoreMembership(raft, membership, index);
-  raft.emit({ type: 'snapshot-restored', index });
-  return true;
+function durableMatch(state: RaftState, follower: Follower): number {
+  return isTermDurable(state) ? Math.min(follower.agreedIndex, state.log.durableIndex) : 0;
+}
+
+/** True if the log has the leader's entry. A compacted entry is committed, so the leader has it. */
+function hasEntry({ state, wal }: Context, index: number, term: number): boolean {
+  if (termAt(state, wal, index) === term || index < compactedIndex(state, wal)) return true;
+  assert(index > state.commitIndex, 'the leader contradicts a committed entry');
+  return false;
+}
+
+/** Describes a whole term of the log, which the leader can then skip (paper, section 5.3). */
+function conflictAt({ state, wal }: Context, prevLogIndex: number): Conflict {
+  const lastIndex = Math.min(prevLogIndex, state.log.lastIndex);
+  const term = knownTermAt(state, wal, lastIndex);
+  const firstIndex = bisect(state.commitIndex, lastIndex, (index) => termAt(state, wal, index) === term);
+  return { term, firstIndex, lastIndex };
 }

@@ -1,231 +1,95 @@
-// Leader handlers for messages of the current term.
-import {
-  appendEntries,
-  broadcastAppend,
-  broadcastHeartbeat,
-  commitAcked,
-  hasCommittedInTerm,
-  sendAppend,
-} from './append.ts';
-import { decodeChange } from './conf-change-codec.ts';
-import type { ChangeRejection } from './events.ts';
-import { isJoint, type ConfChange } from './membership.ts';
-import { NONE, noBytes, type Entry, type Message } from './message.ts';
-import type { Progress } from './progress.ts';
-import { voteResult } from './quorum.ts';
-import { send, type Handlers, type Raft, type StepError } from './raft.ts';
-import { becomeFollower } from './roles.ts';
+// The life of a leader: its start, its ticks, its own entries, and its set of peers.
+import { report, type Context } from './actions.ts';
+import { append, entriesAfter } from './log.ts';
+import { isMajority, isMember } from './membership.ts';
+import { becomeFollower, setRole } from './roles.ts';
+import { sendEntries, sendHeartbeat } from './sending.ts';
+import type { Leader } from './state.ts';
+import { NO_BYTES, type Entry } from './wal.ts';
+import { startWrite } from './writes.ts';
 
-export const leaderHandlers: Handlers = {
-  MsgBeat: (raft) => broadcastHeartbeat(raft),
-  MsgCheckQuorum: checkQuorum,
-  MsgReadIndex: handleReadIndex,
-  MsgAppResp: fromMember(handleAppendResponse),
-  MsgHeartbeatResp: fromMember(handleHeartbeatResponse),
-  MsgSnapStatus: fromMember(handleSnapshotStatus),
-  MsgUnreachable: fromMember(unreachable),
-  MsgTransferLeader: fromMember(transferLeadership),
-};
+/** A leader steps down after this many election timeouts without a majority (E8). */
+const CONTACT_TIMEOUTS = 3;
 
-/** Wraps a handler with a lookup of the sender's Progress. */
-function fromMember(
-  handler: (raft: Raft, m: Message, progress: Progress) => void,
-): (raft: Raft, m: Message) => void {
-  return (raft, m) => {
-    const progress = raft.progress.get(m.from);
-    if (progress !== undefined) handler(raft, m, progress);
+/** Takes office, greets every member, and appends the term's empty entry (E11). */
+export function becomeLeader(context: Context): void {
+  const { state, wal } = context;
+  const uncommittedSizes = Array.from(entriesAfter(state, wal, state.commitIndex), ({ data }) => data.length);
+  const leader: Leader = {
+    kind: 'leader',
+    termStartIndex: state.log.lastIndex + 1,
+    peers: new Map(),
+    uncommittedSizes,
+    uncommittedBytes: uncommittedSizes.reduce((sum, size) => sum + size, 0),
+    round: 0,
+    reads: [],
+    transfer: undefined,
   };
+  state.idleTicks = 0;
+  setRole(context, leader);
+  updatePeers(context, leader);
+  appendAsLeader(context, leader, 'empty', NO_BYTES);
 }
 
-// --- check quorum
-
-function checkQuorum(raft: Raft): void {
-  const active = new Map<number, boolean>();
-  for (const [id, { learner, recentActive }] of raft.progress) {
-    if (!learner) active.set(id, recentActive);
-  }
-  const hasQuorum = voteResult(raft.membership, active) === 'VoteWon';
-  raft.quorumMisses = hasQuorum ? 0 : raft.quorumMisses + 1;
-  if (raft.quorumMisses >= raft.options.quorumTimeouts) {
-    raft.emit({ type: 'quorum-lost', term: raft.term });
-    becomeFollower(raft, raft.term, NONE);
-  }
-  for (const [id, progress] of raft.progress) {
-    if (id !== raft.id) progress.recentActive = false;
-  }
+/** Appends an entry, and sends it while the leader's own write is still under way (R4). */
+export function appendAsLeader(
+  context: Context,
+  leader: Leader,
+  kind: Entry['kind'],
+  data: Uint8Array,
+): void {
+  const { log, currentTerm } = context.state;
+  const entry: Entry = { index: log.lastIndex + 1, term: currentTerm, kind, data };
+  append(log, entry);
+  leader.uncommittedSizes.push(data.length);
+  leader.uncommittedBytes += data.length;
+  startWrite(context, [entry]);
+  for (const peer of leader.peers.values()) sendEntries(context, leader, peer);
 }
 
-// --- proposals
-
-export function propose(raft: Raft, proposed: Message['entries']): StepError | undefined {
-  if (proposed.length === 0 || !raft.progress.has(raft.id)) return 'proposal-dropped';
-  if (raft.leadTransferee !== NONE) return 'proposal-dropped';
-  const entries: Pick<Entry, 'type' | 'data'>[] = [];
-  for (const entry of proposed) {
-    const change = entry.type === 'EntryNormal' ? undefined : decodeChange(entry.data);
-    if (entry.type !== 'EntryNormal' && change === undefined) return 'proposal-dropped';
-    const refused = change !== undefined && !admitChange(raft, change, entries.length);
-    entries.push(refused ? { type: 'EntryNormal', data: noBytes } : entry);
-  }
-  if (!appendEntries(raft, entries)) return 'proposal-dropped';
-  broadcastAppend(raft);
-  return undefined;
-}
-
-/**
- * Only one membership change may be pending. It is validated against the active membership,
- * although the log may contain a later one.
- */
-function admitChange(raft: Raft, change: ConfChange, position: number): boolean {
-  const problem = changeProblem(raft, change);
-  if (problem !== undefined && !raft.options.disableConfChangeValidation) {
-    raft.emit({ type: 'membership-change-rejected', reason: problem });
-    return false;
-  }
-  raft.pendingConfIndex = raft.log.lastIndex() + position + 1;
-  return true;
-}
-
-function changeProblem(raft: Raft, change: ConfChange): ChangeRejection | undefined {
-  const { pendingConfIndex, log, membership } = raft;
-  const leaves = change.changes.length === 0;
-  if (pendingConfIndex > log.applied) return 'change-pending';
-  if (isJoint(membership) && !leaves) return 'already-joint';
-  if (!isJoint(membership) && leaves) return 'not-joint';
-  return undefined;
-}
-
-// --- replication
-
-function handleAppendResponse(raft: Raft, m: Message, progress: Progress): void {
-  progress.recentActive = true;
-  if (m.reject) appendRejected(raft, m, progress);
-  else appendAccepted(raft, m, progress);
-}
-
-/**
- * The member's log does not match the preceding entry. Its rejection hints at an index where the
- * logs may match, optionally with the term at that index.
- *
- * Entries of the leader with a higher term than that cannot be in the member's log, so the leader
- * skips them. So each term costs at most one probe.
- */
-function appendRejected(raft: Raft, m: Message, progress: Progress): void {
-  const { log } = raft;
-  const hint = m.logTerm > 0 ? log.findConflictByTerm(m.rejectHint, m.logTerm).index : m.rejectHint;
-  if (!progress.rejected(m.index, hint)) return;
-  if (progress.state === 'replicate') progress.becomeProbe();
-  sendAppend(raft, m.from, true);
-}
-
-function appendAccepted(raft: Raft, m: Message, progress: Progress): void {
-  const advanced = progress.acked(m.index);
-  // A duplicate acknowledgement still ends probing, because it confirms the match index.
-  if (!advanced && !(progress.match === m.index && progress.state === 'probe')) return;
-  resumeReplication(raft, m, progress);
-  if (commitAcked(raft)) {
-    releaseWaitingReads(raft);
-    broadcastAppend(raft);
-  } else if (m.from !== raft.id && progress.canBumpCommit(raft.log.committed)) {
-    sendAppend(raft, m.from, true);
-  }
-  // The acknowledgement may have freed in-flight capacity.
-  if (m.from !== raft.id) while (sendAppend(raft, m.from, false));
-  if (m.from === raft.leadTransferee && progress.match === raft.log.lastIndex()) {
-    send(raft, { type: 'MsgTimeoutNow', to: m.from });
+/** Makes the peers match the membership. A new peer counts as heard, and gets a heartbeat (M6). */
+export function updatePeers(context: Context, leader: Leader): void {
+  const { membership, log, id: ownId } = context.state;
+  for (const id of leader.peers.keys()) if (!isMember(membership, id)) leader.peers.delete(id);
+  for (const id of [...membership.voters, ...membership.learners]) {
+    if (id === ownId || leader.peers.has(id)) continue;
+    const peer = {
+      id,
+      nextIndex: log.lastIndex + 1,
+      matchIndex: 0,
+      isKeepingUp: false,
+      inFlight: [],
+      bytesInFlight: 0,
+      sentCommit: 0,
+      answeredRound: 0,
+      correctedInRound: 0,
+      silentTicks: 0,
+      clientTicksLeft: 0,
+      sentSnapshot: undefined,
+    };
+    leader.peers.set(id, peer);
+    sendHeartbeat(context, leader, peer);
   }
 }
 
-function resumeReplication(raft: Raft, m: Message, progress: Progress): void {
-  if (progress.state === 'probe') {
-    progress.becomeReplicate();
-  } else if (progress.state === 'replicate') {
-    progress.inflights.freeUpTo(m.index);
-  } else if (progress.match + 1 >= raft.log.firstIndex()) {
-    // The member has applied some Raft snapshot, from any source. The leader's log reaches back to
-    // it, so entries can follow.
-    progress.becomeProbe();
-    progress.becomeReplicate();
+/** Counts a tick, and then sends the heartbeats (R8) or steps down (E8). */
+export function tickLeader(context: Context, leader: Leader): void {
+  const { membership, electionTicks, currentTerm } = context.state;
+  const contactTicks = CONTACT_TIMEOUTS * electionTicks;
+  let votersInContact = 1;
+  for (const peer of leader.peers.values()) {
+    peer.silentTicks = Math.min(peer.silentTicks + 1, contactTicks);
+    if (peer.silentTicks > electionTicks) peer.isKeepingUp = false;
+    if (peer.silentTicks < contactTicks && membership.voters.includes(peer.id)) votersInContact++;
+    if (peer.clientTicksLeft > 0) peer.clientTicksLeft--;
+    if (peer.sentSnapshot && peer.sentSnapshot.ticksLeft > 0) peer.sentSnapshot.ticksLeft--;
   }
-}
+  if (leader.transfer && --leader.transfer.ticksLeft <= 0) leader.transfer = undefined;
 
-function handleHeartbeatResponse(raft: Raft, m: Message, progress: Progress): void {
-  progress.recentActive = true;
-  progress.flowPaused = false;
-  // Earlier appends or probes may have been lost, so send another to resume replication.
-  if (progress.match < raft.log.lastIndex() || progress.state === 'probe') sendAppend(raft, m.from, true);
-  if (raft.options.readOnly !== 'safe' || m.context.length === 0) return;
-  raft.reads.acked(m.from, m.context);
-  for (const { request, index } of raft.reads.confirmed(raft.membership)) respondToRead(raft, request, index);
-}
-
-/**
- * Handles the result of sending a snapshot. Either way, replication pauses until the member
- * responds.
- */
-function handleSnapshotStatus(_raft: Raft, m: Message, progress: Progress): void {
-  if (progress.state !== 'snapshot') return;
-  // After a failure, probing starts at the last entry that the member is known to have.
-  if (m.reject) progress.pendingSnapshot = 0;
-  progress.becomeProbe();
-  progress.flowPaused = true;
-}
-
-/** Entries in flight to an unreachable member are probably lost. */
-function unreachable(_raft: Raft, _m: Message, progress: Progress): void {
-  if (progress.state === 'replicate') progress.becomeProbe();
-}
-
-// --- leadership transfer
-
-function transferLeadership(raft: Raft, m: Message, progress: Progress): void {
-  const to = m.from;
-  if (progress.learner || raft.leadTransferee === to) return;
-  // A transfer to the leader itself only aborts the one in progress.
-  raft.leadTransferee = NONE;
-  if (to === raft.id) return;
-  raft.emit({ type: 'transfer-started', to });
-  // The transfer has one election timeout to succeed.
-  raft.electionElapsed = 0;
-  raft.leadTransferee = to;
-  if (progress.match === raft.log.lastIndex()) {
-    send(raft, { type: 'MsgTimeoutNow', to });
+  if (isMajority(membership, votersInContact)) {
+    for (const peer of leader.peers.values()) sendHeartbeat(context, leader, peer);
   } else {
-    sendAppend(raft, to, true);
-  }
-}
-
-// --- reads
-
-function handleReadIndex(raft: Raft, m: Message): void {
-  const { voters, votersOutgoing } = raft.membership;
-  const alone = voters.length === 1 && votersOutgoing.length === 0;
-  if (alone) respondToRead(raft, m, raft.log.committed);
-  // The commit index may be stale until the leader commits an entry in its own term.
-  else if (!hasCommittedInTerm(raft)) raft.waitingReads.push(m);
-  else confirmRead(raft, m);
-}
-
-function confirmRead(raft: Raft, m: Message): void {
-  if (raft.options.readOnly === 'lease-based') {
-    respondToRead(raft, m, raft.log.committed);
-    return;
-  }
-  raft.reads.addRequest(m, raft.log.committed);
-  raft.reads.acked(raft.id, raft.reads.context());
-  broadcastHeartbeat(raft);
-}
-
-function releaseWaitingReads(raft: Raft): void {
-  const waiting = raft.waitingReads;
-  raft.waitingReads = [];
-  for (const request of waiting) confirmRead(raft, request);
-}
-
-function respondToRead(raft: Raft, request: Message, index: number): void {
-  if (request.from === NONE || request.from === raft.id) {
-    raft.readStates.push({ index, context: request.entries[0]?.data ?? noBytes });
-  } else {
-    send(raft, { type: 'MsgReadIndexResp', to: request.from, index, entries: request.entries });
+    report(context, { event: 'majority-lost', term: currentTerm });
+    becomeFollower(context, currentTerm);
   }
 }

@@ -1,160 +1,270 @@
-// Membership changes must never allow two disjoint quorums.
-import fc from 'fast-check';
-import { decodeChange, encodeChange } from './conf-change-codec.ts';
+// The contract's rules for membership, and the scenarios of the README's argument for them.
+import { codeOf } from '../../../../testutils/fixtures/error-code.ts';
+import { MemoryWal } from '../../../../testutils/raft/memory-wal.ts';
 import {
-  changeMembership,
-  checkMembership,
-  isJoint,
-  memberIds,
-  noMembers,
-  type ConfChange,
-  type Membership,
-} from './membership.ts';
-import { noBytes } from './message.ts';
-import { ascending, committedIndex } from './quorum.ts';
+  change,
+  changeEntry,
+  ELECTION_TICKS,
+  entry,
+  TestCluster,
+} from '../../../../testutils/raft/test-cluster.ts';
+import { appendEntries, installSnapshot } from '../../../../testutils/raft/test-messages.ts';
+import { applyChange, decodeChange, encodeChange, type Change } from './membership.ts';
+import { NO_BYTES } from './wal.ts';
 
-const change = fc.record({
-  type: fc.constantFrom('voter', 'learner', 'remove', 'update'),
-  id: fc.integer({ min: 0, max: 5 }),
+const replace = (id: number, successor: number): Change => ({
+  kind: 'replace',
+  id,
+  successor,
+  data: NO_BYTES,
 });
-const confChange: fc.Arbitrary<ConfChange> = fc.record({
-  transition: fc.constantFrom('auto', 'implicit', 'explicit'),
-  changes: fc.array(change, { maxLength: 4 }),
-  context: fc.uint8Array({ maxLength: 3 }),
-});
+const hex = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text.replaceAll(' ', ''), 'hex'));
 
-/** The memberships that a sequence of changes leads to, in order. Rejected changes are left out. */
-function history(changes: readonly ConfChange[]): readonly Membership[] {
-  const memberships: Membership[] = [{ ...noMembers, voters: [1, 2, 3] }];
-  for (const one of changes) {
-    const changed = changeMembership(memberships.at(-1)!, one);
-    if ('membership' in changed) memberships.push(changed.membership);
-  }
-  return memberships;
-}
-
-/** True if this group alone could commit an entry, or elect a leader. */
-const suffices = (membership: Membership, group: readonly number[]): boolean =>
-  committedIndex(membership, (id) => (group.includes(id) ? 1 : 0)) >= 1;
-
-describe('changeMembership', () => {
-  it('keeps the quorums of consecutive memberships overlapping', () => {
-    fc.assert(
-      fc.property(fc.array(confChange, { maxLength: 12 }), (changes) => {
-        const memberships = history(changes);
-        for (const [at, next] of memberships.entries()) {
-          const before = memberships[Math.max(0, at - 1)]!;
-          const all = ascending([...memberIds(before), ...memberIds(next)]);
-          for (let mask = 0; mask < 1 << all.length; mask += 1) {
-            const group = all.filter((_, bit) => (mask & (1 << bit)) !== 0);
-            const others = all.filter((id) => !group.includes(id));
-            expect(suffices(before, group) && suffices(next, others)).toBe(false);
-          }
-        }
-      }),
-    );
+describe('changes', () => {
+  test.each([
+    [change('addLearner', 1), [2, 4], [1, 3]],
+    [replace(2, 5), [4], [3, 5]],
+    [change('promote', 3), [2, 3, 4], []],
+    [change('remove', 4), [2], [3]],
+    [change('remove', 3), [2, 4], []],
+    [change('update', 2), [2, 4], [3]],
+    [replace(2, 4), [4], [3]],
+  ])('M1: %j', (content, voters, learners) => {
+    expect(applyChange({ voters: [2, 4], learners: [3] }, content)).toEqual({ voters, learners });
   });
 
-  it('preserves the membership invariants', () => {
-    fc.assert(
-      fc.property(fc.array(confChange, { maxLength: 12 }), (changes) => {
-        for (const membership of history(changes)) {
-          expect(checkMembership(membership)).toEqual(membership);
-          expect(membership.voters.length).toBeGreaterThan(0);
-          if (!isJoint(membership)) expect(membership.learnersNext).toEqual([]);
-        }
-      }),
-    );
+  test('M1: the first entry makes the founder a voter', () => {
+    const cluster = new TestCluster(0);
+    cluster.add(7).restartWith([changeEntry(1, 1, change('promote', 7))], 1, 1);
+    cluster.run();
+    expect(cluster.node(7).role).toBe('leader');
   });
 
-  it('reaches the requested membership through joint consensus', () => {
-    const from = { ...noMembers, voters: [1, 2, 3], learners: [4] };
-    const joint = changeMembership(from, {
-      transition: 'implicit',
-      changes: [
-        { type: 'learner', id: 1 },
-        { type: 'voter', id: 4 },
-        { type: 'remove', id: 2 },
-      ],
-      context: noBytes,
+  test.each([
+    [change('promote', 1), '00 0001 00 0000000000000001'],
+    [change('remove', 258), '00 0001 01 0000000000000102'],
+    [{ ...change('update', 1), data: hex('abcd') }, '00 0001 02 0000000000000001 abcd'],
+    [change('addLearner', 1), '00 0001 03 0000000000000001'],
+    [{ ...replace(1, 2), data: hex('ef') }, '00 0002 01 0000000000000001 03 0000000000000002 ef'],
+  ])('a change keeps its encoding on disk: %#', (content, bytes) => {
+    expect(encodeChange(content)).toEqual(hex(bytes));
+    expect(decodeChange(hex(bytes))).toEqual(content);
+  });
+
+  test.each([
+    '01 0001 00 0000000000000001',
+    '00 0000',
+    '00 0001 04 0000000000000001',
+    '00 0001 00 0000000000000000',
+    '00 0001 00 0020000000000000',
+    '00 0002 01 0000000000000001 00 0000000000000002',
+    '00 0002 00 0000000000000001 03 0000000000000002',
+    '00 0002 01 0000000000000001 03 0000000000000001',
+    '00 0003 01 0000000000000001 03 0000000000000002 03 0000000000000003',
+  ])('%s is no change', (bytes) => {
+    expect(decodeChange(hex(bytes))).toBeUndefined();
+  });
+
+  test('a stored change of zero bytes has no effect, and a malformed one stops the start', () => {
+    const node = new TestCluster(3).node(1);
+    const start = (data: Uint8Array): void =>
+      node.restartWith([{ index: 1, term: 1, kind: 'change', data }], 1, 1);
+    start(NO_BYTES);
+    expect(node.state).toMatchObject({ lastApplied: 1, membership: { voters: [1, 2, 3] } });
+    expect(codeOf(() => start(hex('ff')))).toBe('store-corrupt');
+  });
+});
+
+describe('changing the membership', () => {
+  test('M2: a change takes effect when it is applied', () => {
+    const cluster = TestCluster.led(3);
+    cluster.loses = ({ type }) => type === 'AppendEntriesResponse';
+    cluster.node(1).propose(change('remove', 3));
+    cluster.run();
+    for (const { state } of cluster.nodes.values()) expect(state.membership.voters).toEqual([1, 2, 3]);
+    cluster.tick();
+    for (const { state } of cluster.nodes.values()) expect(state.membership.voters).toEqual([1, 2]);
+  });
+
+  test('M2: a change that was overwritten never takes effect', () => {
+    const node = new TestCluster(3).node(2);
+    node.receive(appendEntries({ entries: [changeEntry(1, 1, change('remove', 3))] }));
+    node.receive(appendEntries({ term: 2, entries: [entry(1, 2)], leaderCommit: 1 }));
+    node.flush();
+    expect(node.state).toMatchObject({ lastApplied: 1, membership: { voters: [1, 2, 3] } });
+  });
+
+  test('M3: a change waits for an entry of the term, and for the previous change', () => {
+    const cluster = new TestCluster(3);
+    const leader = cluster.node(1);
+    cluster.campaign(1);
+    cluster.run(() => leader.role === 'leader');
+    expect(leader.propose(change('addLearner', 4))).toBe('change-pending');
+    cluster.run();
+    expect(leader.propose(change('addLearner', 4))).toBeUndefined();
+    expect(leader.propose(change('addLearner', 5))).toBe('change-pending');
+    cluster.run();
+    expect(leader.propose(change('addLearner', 5))).toBeUndefined();
+  });
+
+  test.each([
+    change('remove', 1),
+    replace(1, 3),
+    change('promote', 1),
+    change('promote', 3),
+    change('addLearner', 2),
+    change('addLearner', 0),
+    replace(2, 1),
+    replace(3, 4),
+    change('remove', 3),
+    change('update', 3),
+  ])('M3: with the voter 1 and the learner 2, $kind of $id is refused', (content) => {
+    const leader = TestCluster.led(1, 1).node(1);
+    expect([leader.propose(content), leader.state.log.lastIndex]).toEqual(['invalid', 1]);
+  });
+
+  test('M3: a full cluster takes a successor, but no further member', () => {
+    const leader = TestCluster.led(1, 30).node(1);
+    expect([leader.propose(change('addLearner', 32)), leader.propose(replace(2, 32))]).toEqual([
+      'invalid',
+      undefined,
+    ]);
+  });
+
+  test('M4: a change is stored with a commit index that covers the previous change', () => {
+    const cluster = TestCluster.led(3);
+    cluster.connectOnly(1, 2);
+    for (const id of [4, 5]) {
+      cluster.node(1).propose(change('addLearner', id));
+      cluster.run();
+    }
+    cluster.heal();
+    cluster.tick();
+    for (const { wal } of cluster.nodes.values()) {
+      const write = wal.writes.find(({ entries }) => entries.some(({ index }) => index === 3));
+      expect(write?.commitIndex).toBeGreaterThanOrEqual(2);
+    }
+  });
+
+  test.each([
+    appendEntries({ entries: [changeEntry(1, 1, change('remove', 3))], leaderCommit: 1 }),
+    installSnapshot(5),
+  ])('M5: a node does not campaign until the members in an $type are durable', (message) => {
+    const node = new TestCluster(3).node(2);
+    node.receive(message);
+    node.tick(3 * ELECTION_TICKS);
+    expect(node.role).toBe('follower');
+    node.flush();
+    node.tick();
+    expect(node.role).toBe('preCandidate');
+  });
+
+  test('M6: a new member is brought up to date without a tick', () => {
+    const cluster = TestCluster.led(1);
+    cluster.add(2);
+    cluster.node(1).propose(change('addLearner', 2));
+    cluster.run();
+    expect(cluster.node(1).peer(2)).toMatchObject({ matchIndex: 2, isKeepingUp: true });
+  });
+
+  test('M6: what the smaller majority holds is committed at once', () => {
+    const cluster = TestCluster.led(2);
+    const leader = cluster.node(1);
+    leader.propose(change('remove', 2));
+    leader.propose();
+    cluster.network.pop();
+    leader.flush();
+    cluster.run(() => leader.state.commitIndex > 1);
+    expect(leader.state.lastApplied).toBe(3);
+  });
+
+  test('M7: a node applies again from its stored membership to its commit index', () => {
+    const node = new TestCluster(3).node(1);
+    const log = [1, changeEntry(2, 1, change('addLearner', 4)), 1, changeEntry(4, 1, change('promote', 4))];
+    node.restartWith(log, 1, 3);
+    expect(node.actions).toMatchObject([
+      { applied: { index: 2, change: { kind: 'addLearner' }, membership: { learners: [4] } } },
+      { report: { event: 'change-applied' } },
+      { applied: { index: 3, term: 1, change: undefined } },
+    ]);
+  });
+
+  test('M7: what is applied counts as committed, whatever the stored commit index says', () => {
+    const node = TestCluster.led(3).node(2);
+    node.wal.compact();
+    node.restart();
+    expect([node.wal.commitIndex, node.state.commitIndex]).toEqual([0, 1]);
+  });
+
+  test('M7: a new member starts with nothing', () => {
+    const { state } = new TestCluster(0).add(1, new MemoryWal());
+    expect(state).toMatchObject({
+      currentTerm: 0,
+      log: { lastIndex: 0 },
+      membership: { voters: [], learners: [] },
     });
-    if (!('membership' in joint)) throw new Error(joint.refused);
-    expect(joint.membership).toEqual({
-      voters: [3, 4],
-      votersOutgoing: [1, 2, 3],
-      learners: [],
-      learnersNext: [1],
-      autoLeave: true,
-    });
-    const left = changeMembership(joint.membership, { transition: 'auto', changes: [], context: noBytes });
-    expect(left).toMatchObject({ membership: { ...noMembers, voters: [3, 4], learners: [1] } });
-  });
-
-  it('resets the progress of a re-added member', () => {
-    const changed = changeMembership(
-      { ...noMembers, voters: [1, 2] },
-      {
-        transition: 'explicit',
-        changes: [
-          { type: 'voter', id: 3 },
-          { type: 'remove', id: 3 },
-          { type: 'voter', id: 3 },
-          { type: 'remove', id: 2 },
-        ],
-        context: noBytes,
-      },
-    );
-    // Number 2 is not restarted, because it is still one of the outgoing voters.
-    expect(changed).toMatchObject({ restarted: new Set([3]) });
   });
 });
 
-describe('checkMembership', () => {
-  const cases: readonly (readonly [string, Partial<Membership>])[] = [
-    ['a learner that is a voter', { voters: [1, 2], learners: [2] }],
-    ['a learner that is an outgoing voter', { voters: [1], votersOutgoing: [2], learners: [2] }],
-    ['a learner-to-be that is no outgoing voter', { voters: [1], votersOutgoing: [1], learnersNext: [2] }],
-    ['leaving what is not joint', { voters: [1], autoLeave: true }],
-  ];
-  it.each(cases)('rejects %s', (_, fields) => {
-    expect(() => checkMembership({ ...noMembers, ...fields })).toThrow();
-  });
-});
+describe('the safety of applying changes late', () => {
+  test('two removals from four voters leave no second majority, even after restarts', () => {
+    const cluster = TestCluster.led(4);
+    const leader = cluster.node(1);
+    // Node 3 stores both removals, but hears of no commit except along with entries.
+    cluster.loses = (message) =>
+      message.to === 4 || (message.type === 'AppendEntries' && message.entries.length === 0);
+    leader.propose(change('remove', 4));
+    cluster.run();
+    leader.propose(change('remove', 2));
+    cluster.run();
+    expect(leader.state.membership.voters).toEqual([1, 3]);
+    for (const id of [2, 3, 4]) cluster.node(id).restart();
+    expect([2, 3, 4].map((id) => cluster.node(id).state.membership.voters.length)).toEqual([3, 3, 4]);
 
-describe('encoded changes', () => {
-  it('round-trip', () => {
-    fc.assert(
-      fc.property(confChange, (one) => {
-        expect(decodeChange(encodeChange(one))).toEqual(one);
-      }),
-    );
-  });
-
-  it('decode from arbitrary bytes to a valid change or undefined', () => {
-    fc.assert(
-      fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
-        const decoded = decodeChange(bytes);
-        if (decoded !== undefined && bytes.length > 0) {
-          const again = encodeChange(decoded);
-          expect(again).toEqual(again.length === 0 ? noBytes : bytes);
-        }
-      }),
-    );
+    // Node 4 is two changes behind, and loses. Node 2 wins, but needs node 3, as does node 1.
+    cluster.connectOnly(2, 3, 4);
+    cluster.elect(4);
+    expect(cluster.node(4).role).toBe('preCandidate');
+    cluster.elect(2);
+    expect(cluster.node(3).state.lastApplied).toBe(4);
+    cluster.heal();
+    leader.propose();
+    leader.read();
+    cluster.run();
+    expect([leader.state.commitIndex, leader.readIndexes, leader.role]).toEqual([3, [], 'follower']);
   });
 
-  it('are empty for leaving a joint membership', () => {
-    expect(encodeChange({ transition: 'auto', changes: [], context: noBytes })).toHaveLength(0);
+  test('a founder that forgets a commit leads alone, but only until it commits again', () => {
+    const cluster = TestCluster.led(1, 1);
+    const founder = cluster.node(1);
+    founder.propose(change('promote', 2));
+    cluster.settle();
+    cluster.connectOnly();
+    founder.restart();
+    expect(founder.state.membership.voters).toEqual([1]);
+    cluster.elect(2);
+    expect([founder.role, cluster.node(2).role]).toEqual(['leader', 'preCandidate']);
+    founder.propose();
+    founder.read();
+    cluster.run();
+    expect([founder.state.commitIndex, founder.readIndexes]).toEqual([3, []]);
   });
 
-  const change = { transition: 'auto', changes: [{ type: 'voter', id: 7 }], context: noBytes } as const;
-  const bytes = encodeChange(change);
-  const malformed: readonly (readonly [string, Uint8Array])[] = [
-    ['are cut', bytes.subarray(0, 5)],
-    ['name an unknown transition', Uint8Array.from([9, ...bytes.subarray(1)])],
-    ['name an unknown kind of change', Uint8Array.from([...bytes.subarray(0, 3), 9, ...bytes.subarray(4)])],
-    ['name an id beyond 2^53', Uint8Array.from([...bytes.subarray(0, 4), 255, ...bytes.subarray(5)])],
-  ];
-  it.each(malformed)('are rejected when they %s', (_, corrupted) => {
-    expect(decodeChange(corrupted)).toBeUndefined();
+  test('a leader whose followers commit a change without it appends no further change', () => {
+    const cluster = TestCluster.led(3);
+    const leader = cluster.node(1);
+    leader.isDiskStalled = true;
+    leader.propose(change('remove', 3));
+    cluster.settle();
+    expect(leader.state).toMatchObject({ commitIndex: 2, membership: { voters: [1, 2, 3] } });
+    expect(leader.propose(change('remove', 2))).toBe('change-pending');
+
+    // The crash loses the change, so the old leader cannot win.
+    leader.restart();
+    leader.isDiskStalled = false;
+    cluster.elect(1);
+    expect(leader.role).toBe('preCandidate');
+    cluster.elect(2);
+    expect(leader.state.membership.voters).toEqual([1, 2]);
   });
 });

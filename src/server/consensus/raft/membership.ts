@@ -1,149 +1,134 @@
-// Cluster membership. Memberships are immutable: a change returns a new one or is rejected.
-//
-// A change of one voter takes effect at once. A larger change goes through a joint membership. In
-// it both the old voters (`votersOutgoing`) and the new ones (`voters`) have to agree. A second
-// change leaves it.
-//
-// Invariants:
-//   - Every list is sorted and has no duplicates.
-//   - No member is both voter and learner. An outgoing voter that is being demoted stays in
-//     `learnersNext` until the joint membership is left.
-//   - `votersOutgoing` and `learnersNext` are empty unless the membership is joint.
-import { assert } from '../../../core/base/errors.ts';
-import { ascending, type Voters } from './quorum.ts';
+// The members of a cluster, the changes to them, and the encoding of a change in the log.
+import { ByteWriter, tryDecode, type ByteReader } from '../../../core/base/bytes.ts';
 
-export interface Membership extends Voters {
-  /** Learners receive the log but do not vote. */
+export const MAX_MEMBERS = 31;
+
+/** The ids of the members. Both lists ascend and are disjoint. A membership is never mutated. */
+export interface Membership {
+  readonly voters: readonly number[];
   readonly learners: readonly number[];
-  readonly learnersNext: readonly number[];
-  /** The leader leaves the joint membership by itself, as soon as the change is applied. */
-  readonly autoLeave: boolean;
 }
 
-export interface Change {
-  /** `update` leaves the membership unchanged. Applications use it to replicate member metadata. */
-  readonly type: 'voter' | 'learner' | 'remove' | 'update';
-  readonly id: number;
+export const NO_MEMBERS: Membership = { voters: [], learners: [] };
+
+/**
+ * A membership change. Only the member `id` can gain or lose a vote, so no change alters two
+ * voters (M1). `data` is the member's record, which is opaque and may be empty.
+ */
+export type Change =
+  | {
+      readonly kind: 'addLearner' | 'promote' | 'remove' | 'update';
+      readonly id: number;
+      readonly data: Uint8Array;
+    }
+  | {
+      /** Removes the member `id`, and adds `successor` as a learner. */
+      readonly kind: 'replace';
+      readonly id: number;
+      readonly successor: number;
+      readonly data: Uint8Array;
+    };
+
+/** True for a voter or a learner. */
+export function isMember(membership: Membership, id: number): boolean {
+  return membership.voters.includes(id) || membership.learners.includes(id);
+}
+
+/** True if `count` voters are more than half of all voters. */
+export function isMajority(membership: Membership, count: number): boolean {
+  return 2 * count > membership.voters.length;
 }
 
 /**
- * `auto` applies a single change directly and uses joint consensus for several. `implicit` always
- * uses joint consensus and leaves it automatically. With `explicit`, the application must leave it.
+ * The membership after a change. The function accepts every change, because a committed entry
+ * cannot be refused. The leader asks `isSensibleChange` before it appends one.
  */
-export type Transition = 'auto' | 'implicit' | 'explicit';
-
-export interface ConfChange {
-  readonly transition: Transition;
-  /** An empty list with `auto` means: leave the joint membership. */
-  readonly changes: readonly Change[];
-  readonly context: Uint8Array;
-}
-
-/**
- * The new membership or the rejection reason. `restarted` lists removed (and possibly re-added)
- * members, whose progress must be reset.
- */
-export type ChangeResult =
-  | { readonly membership: Membership; readonly restarted: ReadonlySet<number> }
-  | { readonly refused: string };
-
-export const noMembers: Membership = {
-  voters: [],
-  votersOutgoing: [],
-  learners: [],
-  learnersNext: [],
-  autoLeave: false,
-};
-
-export const isJoint = (membership: Membership): boolean => membership.votersOutgoing.length > 0;
-
-/** All voters and learners, in ascending order. */
-export function memberIds(membership: Membership): readonly number[] {
-  return ascending([...membership.voters, ...membership.votersOutgoing, ...membership.learners]);
-}
-
-export function changeMembership(from: Membership, change: ConfChange): ChangeResult {
-  const { transition, changes } = change;
-  if (transition === 'auto' && changes.length === 0) return leaveJoint(from);
-  if (transition === 'auto' && changes.length === 1) return simpleChange(from, changes);
-  return enterJoint(from, changes, transition !== 'explicit');
-}
-
-export function simpleChange(from: Membership, changes: readonly Change[]): ChangeResult {
-  if (isJoint(from)) return { refused: "can't apply simple config change in joint config" };
-  const changed = applyChanges(from, changes);
-  if ('refused' in changed) return changed;
-  const { voters } = changed.membership;
-  const added = voters.filter((id) => !from.voters.includes(id)).length;
-  const removed = from.voters.filter((id) => !voters.includes(id)).length;
-  if (added + removed > 1) return { refused: 'more than one voter changed without entering joint config' };
-  return changed;
-}
-
-export function enterJoint(from: Membership, changes: readonly Change[], autoLeave: boolean): ChangeResult {
-  if (isJoint(from)) return { refused: 'config is already joint' };
-  if (from.voters.length === 0) return { refused: "can't make a zero-voter config joint" };
-  return applyChanges({ ...from, votersOutgoing: from.voters, autoLeave }, changes);
-}
-
-export function leaveJoint(from: Membership): ChangeResult {
-  if (!isJoint(from)) return { refused: "can't leave a non-joint config" };
-  const membership = {
-    voters: from.voters,
-    votersOutgoing: [],
-    learners: ascending([...from.learners, ...from.learnersNext]),
-    learnersNext: [],
-    autoLeave: false,
-  };
-  return { membership, restarted: new Set() };
-}
-
-/** Applies the changes in order. The outgoing voters are unaffected. */
-function applyChanges(from: Membership, changes: readonly Change[]): ChangeResult {
-  const restarted = new Set<number>();
-  let membership = from;
-  for (const { type, id } of changes) {
-    // Id 0 marks a change that the application withdrew after it was proposed.
-    if (type === 'update' || id === 0) continue;
-    const outgoing = from.votersOutgoing.includes(id);
-    const rest = without(membership, id);
-    if (type === 'voter') membership = { ...rest, voters: ascending([...rest.voters, id]) };
-    else if (type === 'remove') membership = rest;
-    else if (outgoing) membership = { ...rest, learnersNext: ascending([...rest.learnersNext, id]) };
-    else membership = { ...rest, learners: ascending([...rest.learners, id]) };
-    if (type === 'remove' && !outgoing) restarted.add(id);
+export function applyChange(membership: Membership, change: Change): Membership {
+  switch (change.kind) {
+    case 'addLearner':
+      return withLearner(membership, change.id);
+    case 'promote': {
+      const { voters, learners } = without(membership, change.id);
+      return { voters: inserted(voters, change.id), learners };
+    }
+    case 'remove':
+      return without(membership, change.id);
+    case 'replace':
+      return withLearner(without(membership, change.id), change.successor);
+    case 'update':
+      return membership;
   }
-  if (membership.voters.length === 0) return { refused: 'removed all voters' };
-  return { membership, restarted };
 }
 
-function without(membership: Membership, id: number): Membership {
-  const others = (ids: readonly number[]) => ids.filter((other) => other !== id);
-  const { voters, learners, learnersNext } = membership;
+/** True if a leader with this membership may append the change (M3). */
+export function isSensibleChange(membership: Membership, change: Change): boolean {
+  const isNew = (id: number): boolean => Number.isSafeInteger(id) && id > 0 && !isMember(membership, id);
+  const { voters, learners } = applyChange(membership, change);
+  if (voters.length === 0 || voters.length + learners.length > MAX_MEMBERS) return false;
+  switch (change.kind) {
+    case 'addLearner':
+      return isNew(change.id);
+    case 'promote':
+      return membership.learners.includes(change.id);
+    case 'replace':
+      return isMember(membership, change.id) && isNew(change.successor);
+    case 'remove':
+    case 'update':
+      return isMember(membership, change.id);
+  }
+}
+
+function without({ voters, learners }: Membership, id: number): Membership {
   return {
-    ...membership,
-    voters: others(voters),
-    learners: others(learners),
-    learnersNext: others(learnersNext),
+    voters: voters.filter((other) => other !== id),
+    learners: learners.filter((other) => other !== id),
   };
+}
+
+function withLearner(membership: Membership, id: number): Membership {
+  if (isMember(membership, id)) return membership;
+  return { voters: membership.voters, learners: inserted(membership.learners, id) };
+}
+
+function inserted(ids: readonly number[], id: number): number[] {
+  return [...ids, id].sort((a, b) => a - b);
+}
+
+/** The kinds of step, in the order of their codes on disk. */
+const STEP_KINDS = ['promote', 'remove', 'update', 'addLearner'] as const;
+
+/** The data of a change's entry. The contract gives the format, under "Changes on disk". */
+export function encodeChange(change: Change): Uint8Array {
+  const writer = new ByteWriter().u8(0);
+  if (change.kind === 'replace') {
+    writer.u16(2).u8(STEP_KINDS.indexOf('remove')).u64(change.id);
+    writer.u8(STEP_KINDS.indexOf('addLearner')).u64(change.successor);
+  } else {
+    writer.u16(1).u8(STEP_KINDS.indexOf(change.kind)).u64(change.id);
+  }
+  return writer.bytes(change.data).finish();
 }
 
 /**
- * Checks a membership that was read from disk or came from a peer, and sorts its lists. Throws if
- * it breaks an invariant.
+ * The change that `bytes` encode, or undefined if they encode none. That includes the change of
+ * zero bytes that earlier builds wrote. The change's data is a view of `bytes`.
  */
-export function checkMembership(from: Membership): Membership {
-  const membership = {
-    voters: ascending(from.voters),
-    votersOutgoing: ascending(from.votersOutgoing),
-    learners: ascending(from.learners),
-    learnersNext: ascending(from.learnersNext),
-    autoLeave: from.autoLeave,
-  };
-  const { voters, votersOutgoing, learners, learnersNext, autoLeave } = membership;
-  const inOutgoing = (id: number) => votersOutgoing.includes(id);
-  assert(!learners.some((id) => voters.includes(id) || inOutgoing(id)), 'a member is both voter and learner');
-  assert(learnersNext.every(inOutgoing), 'a pending learner is not an outgoing voter');
-  assert(isJoint(membership) || !autoLeave, 'a membership that is not joint cannot be left');
-  return membership;
+export function decodeChange(bytes: Uint8Array): Change | undefined {
+  return tryDecode(bytes, (reader): Change => {
+    if (reader.u8() !== 0) reader.fail('unknown format');
+    const count = reader.u16();
+    const { kind, id } = readStep(reader);
+    if (count === 1) return { kind, id, data: reader.rest() };
+    const second = readStep(reader);
+    if (count !== 2 || kind !== 'remove' || second.kind !== 'addLearner' || second.id === id) {
+      reader.fail('the steps are not a replacement');
+    }
+    return { kind: 'replace', id, successor: second.id, data: reader.rest() };
+  });
+}
+
+function readStep(reader: ByteReader): { kind: (typeof STEP_KINDS)[number]; id: number } {
+  const kind = reader.oneOf(STEP_KINDS);
+  const id = reader.u64();
+  return id > 0 ? { kind, id } : reader.fail('an id is 0');
 }

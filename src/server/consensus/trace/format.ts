@@ -6,7 +6,7 @@
 import * as z from 'zod/mini';
 import { decodeJson } from '../../../core/crypto/encoding.ts';
 import { QedError } from '../../../core/base/errors.ts';
-import { SENT_TYPES } from '../raft/message.ts';
+import { MESSAGE_TYPES } from '../raft/messages.ts';
 
 /** Upper bound on the cluster size. */
 const TRACE_NODES_MAX = 32;
@@ -54,7 +54,7 @@ const message = z.strictObject({
   at,
   from: name,
   to: name,
-  type: z.enum(SENT_TYPES),
+  type: z.enum(MESSAGE_TYPES),
   term: count,
   index: count,
   /** How many log entries it carries. */

@@ -16,7 +16,7 @@ function message(
   to: string,
   index: number,
 ): MessageEvent {
-  return { kind, at, from, to, type: 'MsgApp', term: 1, index, entries: 1 };
+  return { kind, at, from, to, type: 'AppendEntries', term: 1, index, entries: 1 };
 }
 
 it('orders the events of traces that start at different times', () => {
@@ -35,7 +35,7 @@ it('orders the events of traces that start at different times', () => {
 it('omits only heartbeats from long traces', () => {
   const beats = Array.from({ length: 100_000 }, (_, at): TraceEvent => ({
     ...message('sent', at, 'n1', 'n2', 0),
-    type: 'MsgHeartbeat',
+    type: 'Heartbeat',
   }));
   const add = message('sent', 7, 'n1', 'n2', 1);
   expect(mergeTraces([recordedBy('n1', 0, beats)]).events).toHaveLength(100_000);

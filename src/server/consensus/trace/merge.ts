@@ -21,7 +21,7 @@ export function mergeTraces(traces: readonly Trace[]): Trace {
 
 /** Includes reads, because the readiness probe issues one every second. */
 function isHeartbeat(event: TraceEvent): boolean {
-  return isMessage(event) && /^Msg(?:Heartbeat|ReadIndex)/.test(event.type);
+  return isMessage(event) && /^(?:Heartbeat|ReadIndex)/.test(event.type);
 }
 
 /** The names of all nodes that appear in the traces. */

@@ -1,6 +1,6 @@
-// Converts Raft messages and status to trace events, mapping Raft ids to node names.
-import { NONE, type Message, type SentType } from '../raft/message.ts';
-import { type Status } from '../raft/node.ts';
+// Converts Raft messages and states to trace events, mapping Raft ids to node names.
+import { type Message } from '../raft/messages.ts';
+import { leaderOf, type RaftState } from '../raft/state.ts';
 import { type MessageEvent, type StateEvent } from './format.ts';
 import { type Recorder } from './recorder.ts';
 
@@ -9,43 +9,75 @@ export type NameOf = (id: number) => string;
 
 export function stateEvent(
   at: number,
-  { id, hardState, softState }: Pick<Status, 'id' | 'hardState' | 'softState'>,
-  /** The last entry in the log, and the last that was applied to the database. */
-  { last, applied }: Pick<StateEvent, 'last' | 'applied'>,
+  state: Readonly<RaftState>,
+  /** The last entry that was applied to the database. */
+  applied: number,
   nameOf: NameOf,
 ): StateEvent {
-  const { role, lead } = softState;
+  const { kind } = state.role;
+  const leader = leaderOf(state);
   return {
     kind: 'state',
     at,
-    node: nameOf(id),
-    role: role === 'pre-candidate' ? 'candidate' : role,
-    term: hardState.term,
-    leader: lead === NONE ? null : nameOf(lead),
-    last,
-    committed: hardState.commit,
+    node: nameOf(state.id),
+    role: kind === 'preCandidate' ? 'candidate' : kind,
+    term: state.currentTerm,
+    leader: leader === undefined ? null : nameOf(leader),
+    last: state.log.durableIndex,
+    committed: state.commitIndex,
     applied,
   };
 }
 
-/** Accepts only peer messages, not local message types. */
 export function messageEvent(
   kind: MessageEvent['kind'],
   at: number,
-  { type, from, to, term, index, entries, reject }: Message,
+  m: Message,
   nameOf: NameOf,
 ): MessageEvent {
+  const { index = 0, entries = 0, isRefusal = false } = summaryOf(m);
   return {
     kind,
     at,
-    from: nameOf(from),
-    to: nameOf(to),
-    type: type as SentType,
-    term,
+    from: nameOf(m.from),
+    to: nameOf(m.to),
+    type: m.type,
+    term: 'term' in m ? m.term : 0,
     index,
-    entries: entries.length,
-    ...(reject ? { reject } : {}),
+    entries,
+    ...(isRefusal ? { reject: true } : {}),
   };
+}
+
+/** What a trace says about a message, besides its type and term. */
+function summaryOf(m: Message): { index?: number; entries?: number; isRefusal?: boolean } {
+  switch (m.type) {
+    case 'PreVote':
+    case 'RequestVote':
+    case 'TimeoutNow':
+      return { index: m.lastLogIndex };
+    case 'PreVoteResponse':
+    case 'RequestVoteResponse':
+      return { isRefusal: !m.voteGranted };
+    case 'AppendEntries':
+      return { index: m.prevLogIndex, entries: m.entries.length };
+    case 'AppendEntriesResponse':
+      return { index: m.matchIndex, isRefusal: !m.success };
+    case 'Heartbeat':
+      return { index: m.prevLogIndex };
+    case 'HeartbeatResponse':
+      return { index: m.prevLogIndex, isRefusal: m.conflict !== undefined };
+    case 'InstallSnapshot':
+      return { index: m.snapshot.index };
+    case 'StaleTerm':
+      return { isRefusal: true };
+    case 'ForwardRecord':
+      return { entries: 1 };
+    case 'ReadIndex':
+      return {};
+    case 'ReadIndexResponse':
+      return { index: m.readIndex };
+  }
 }
 
 /** Returns a `LogWatcher` (embedded/replicated-log.ts) that feeds the recorder. */
@@ -53,7 +85,7 @@ export function watchRaft(recorder: Recorder, nameOf: NameOf) {
   return {
     message: (kind: MessageEvent['kind'], m: Message) =>
       recorder.record(messageEvent(kind, recorder.now(), m, nameOf)),
-    state: (status: Status, log: Pick<StateEvent, 'last' | 'applied'>) =>
-      recorder.state(stateEvent(recorder.now(), status, log, nameOf)),
+    state: (state: Readonly<RaftState>, applied: number) =>
+      recorder.state(stateEvent(recorder.now(), state, applied, nameOf)),
   };
 }

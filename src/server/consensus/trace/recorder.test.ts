@@ -21,7 +21,7 @@ function state(at: number, changes: Partial<StateEvent> = {}): StateEvent {
   return { kind: 'state', at, node: 'n1', role: 'follower', term: 1, leader: 'n2', ...log, ...changes };
 }
 
-function heartbeat(at: number, type: MessageEvent['type'] = 'MsgHeartbeat'): MessageEvent {
+function heartbeat(at: number, type: MessageEvent['type'] = 'Heartbeat'): MessageEvent {
   return { kind: 'received', at, from: 'n2', to: 'n1', type, term: 1, index: 0, entries: 0 };
 }
 
@@ -39,9 +39,9 @@ describe('a recorder', () => {
   it('rate-limits frequent messages but never votes', () => {
     const { recorder, kinds } = open();
     for (let count = 0; count < 1_000; count += 1) recorder.record(heartbeat(1));
-    recorder.record(heartbeat(1, 'MsgVote'));
+    recorder.record(heartbeat(1, 'RequestVote'));
     expect(kinds().length).toBeLessThan(100);
-    expect(parseTrace(recorder.since(0, [])).events.at(-1)).toEqual(heartbeat(1, 'MsgVote'));
+    expect(parseTrace(recorder.since(0, [])).events.at(-1)).toEqual(heartbeat(1, 'RequestVote'));
     recorder.record(heartbeat(200));
     expect(parseTrace(recorder.since(0, [])).events.at(-1)).toEqual(heartbeat(200));
   });

@@ -19,7 +19,7 @@ const RESPONSE_EVENTS_MAX = 2_000;
 const SLOT_MS = 100;
 /** How many of the frequent messages are recorded in a slot. */
 const SLOT_MESSAGES = 60;
-const FREQUENT = /^Msg(?:Prop|App|Heartbeat|ReadIndex)/;
+const FREQUENT = /^(?:ForwardRecord|AppendEntries|Heartbeat|ReadIndex)/;
 /** Minimum interval between log growth events, and between add events. */
 const GROWTH_MS = 10;
 /** Raft ticks every 100 ms, so a gap this long means that the process was paused. */

@@ -13,9 +13,8 @@ import { concat, concatAll, encodeU64, readU64, U64_BYTES } from '../../../core/
 import { assert, QedError } from '../../../core/base/errors.ts';
 import { rowKey, rowsOf } from '../../storage/numbered-rows.ts';
 import type { Store, Write } from '../../storage/store.ts';
-import type { Position } from './segment.ts';
+import type { HardState, Position } from './segment.ts';
 import type { WriteAheadLog, WalRecord } from './wal.ts';
-import { type HardState } from '../raft/message.ts';
 
 const RECORD = 0x65;
 const STATE_KEY = Uint8Array.of(0x73);
@@ -105,8 +104,8 @@ class StoreBackedWal implements WriteAheadLog {
     });
   }
 
-  reset(base: Position, note?: Uint8Array): Promise<void> {
-    const { last, hardState } = this.#next;
+  reset(base: Position, note?: Uint8Array, hardState = this.#next.hardState): Promise<void> {
+    const { last } = this.#next;
     const writes = [...deletions(this.firstIndex, last), ...putNote(note)];
     return this.#write({ base, last: base.index, hardState }, writes, () => {
       this.#records.length = 0;

@@ -40,10 +40,10 @@ import {
   RECORD_TYPE_MAX,
   RESET,
   type FormattedGroup,
+  type HardState,
   type Item,
   type Position,
 } from './segment.ts';
-import { type HardState } from '../raft/message.ts';
 
 export type WalRecord = Item;
 
@@ -189,12 +189,21 @@ export class Wal {
     ]);
   }
 
-  /** Deletes all records and continues after `position`, e.g. when installing a snapshot. */
-  reset(position: Position, note?: Uint8Array): Promise<void> {
+  /**
+   * Deletes all records and continues after `position`, e.g. when installing a snapshot. The note
+   * and the hard state are part of the same atomic write.
+   */
+  reset(position: Position, note?: Uint8Array, hardState?: HardState): Promise<void> {
     assert(position.index >= this.#proposed.base, `a reset to ${position.index}, before the base`);
     const kept = note ?? this.#proposed.note;
-    this.#proposed = { ...this.#proposed, base: position.index, last: position, note: kept };
-    return this.#propose([positionItem(RESET, position), ...(note ? [noteItem(note)] : [])]);
+    const term = hardState?.term ?? this.#proposed.term;
+    assert(term >= this.#proposed.term, `the term decreases from ${this.#proposed.term} to ${term}`);
+    this.#proposed = { base: position.index, last: position, term, note: kept };
+    return this.#propose([
+      positionItem(RESET, position),
+      ...(hardState ? [hardStateItem(hardState)] : []),
+      ...(note ? [noteItem(note)] : []),
+    ]);
   }
 
   /** A record's size on disk including its header, or 0 if absent. */

@@ -1,0 +1,55 @@
+// Two situations that random faults do not produce: more data than the leader may hold, and a
+// member that has lost what it had acknowledged. The letters and numbers name rules of the core's
+// contract.
+import { assert } from '../../src/core/base/errors.ts';
+import { Member, type Cluster } from './member.ts';
+import { bootstrap } from './simulate.ts';
+
+const MIB = 1024 * 1024;
+const RECORD = new Uint8Array(4 * MIB);
+const UNCOMMITTED_MAX = 64 * MIB;
+const WAIT_MS = 5_000;
+
+/** The leader gets records without end, and no response. It sends many, but not too many (R2, R3). */
+export async function floodLeader(cluster: Cluster): Promise<void> {
+  const { env, members } = cluster;
+  await bootstrap(cluster, 3);
+  await wait(cluster, 500);
+  const leader = [...members.values()].find(({ leads }) => leads)!;
+  const driver = leader.driver!;
+  // The network takes every message, and delivers none.
+  env.network.loss = 1;
+  const sentBefore = leader.sentBytes;
+  let acceptedBytes = 0;
+  while (acceptedBytes <= UNCOMMITTED_MAX && driver.propose(RECORD) === undefined)
+    acceptedBytes += RECORD.length;
+  const sentToEach = (leader.sentBytes - sentBefore) / 2;
+  // Writing the records would only take time.
+  leader.crash();
+  assert(acceptedBytes === UNCOMMITTED_MAX, `the leader holds ${acceptedBytes} uncommitted bytes (R3)`);
+  assert(sentToEach > RECORD.length, 'the leader waits for a response before it sends more (R2)');
+  assert(sentToEach <= driver.state.maxBytesInFlight, `the leader has ${sentToEach} bytes in flight (R2)`);
+}
+
+/** A follower comes back with an empty disk under its old id, and must stop (R7). */
+export async function loseDisk(cluster: Cluster): Promise<void> {
+  const { members } = cluster;
+  await bootstrap(cluster, 3);
+  await wait(cluster, 500);
+  const lost = [...members.values()].find(({ leads }) => !leads)!;
+  lost.crash();
+  const impostor = new Member(lost.id, cluster);
+  impostor.expectedFailure = 'store-corrupt';
+  members.set(lost.id, impostor);
+  impostor.start();
+  await wait(cluster, WAIT_MS);
+  assert(
+    impostor.hasFailedAsExpected,
+    `${lost.id} goes on without the entries that it had acknowledged (R7)`,
+  );
+}
+
+function wait({ env }: Cluster, ms: number): Promise<void> {
+  const end = env.clock.now() + ms;
+  return env.run(() => env.clock.now() >= end);
+}
