@@ -1,5 +1,5 @@
-// Faulty behaviours of a Raft node, which the simulator and the explorer must notice. Each wraps the
-// real core: it distorts what the core is told, what the core remembers, or what the core does.
+// Faulty behaviours of a Raft node, which the simulator and the explorer must notice. Each wraps
+// the real core: it distorts what the core is told, what the core remembers, or what the core does.
 // None keeps a state of its own. The letters and numbers name rules of the core's contract.
 import { type Action, type Input } from '../../src/server/consensus/raft/actions.ts';
 import { discardAfter, termAt } from '../../src/server/consensus/raft/log.ts';

@@ -3,7 +3,7 @@
 import { type Wal, type WalRecord } from '../../src/server/consensus/wal/wal.ts';
 import { type Position } from '../../src/server/consensus/wal/segment.ts';
 import { type Random } from '../fixtures/random.ts';
-import { type HardState } from '../../src/server/consensus/wal/segment.ts';
+import { type HardState } from '../../src/server/consensus/wal/hard-state.ts';
 
 export type WalChange =
   | {

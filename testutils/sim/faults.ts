@@ -206,8 +206,8 @@ function reportUnreachable(cluster: Cluster): void {
 }
 
 /**
- * An operator asks for several changes in a row, each as early as a leader takes it. So leaders also
- * get changes while another is pending, and just after their election.
+ * An operator asks for several changes in a row, each as early as a leader takes it. So leaders
+ * also get changes while another is pending, and just after their election.
  */
 function changeMembership(cluster: Cluster): void {
   const { env } = cluster;

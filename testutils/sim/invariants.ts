@@ -95,7 +95,7 @@ export class Invariants {
 
   // --- the log
 
-  /** Checks a core's actions before the driver performs them. `appliedBefore` is from before the input. */
+  /** Checks a core's actions before they are performed. `appliedBefore` predates the input. */
   decides(core: Core, actions: readonly Action[], appliedBefore: number): void {
     const { state, wal } = core;
     const { id, currentTerm, role, lastApplied } = state;

@@ -10,7 +10,7 @@ const RECORD = new Uint8Array(4 * MIB);
 const UNCOMMITTED_MAX = 64 * MIB;
 const WAIT_MS = 5_000;
 
-/** The leader gets records without end, and no response. It sends many, but not too many (R2, R3). */
+/** The leader gets records without end, and no response. Both of its limits must hold (R2, R3). */
 export async function floodLeader(cluster: Cluster): Promise<void> {
   const { env, members } = cluster;
   await bootstrap(cluster, 3);

@@ -126,6 +126,10 @@ export class NodeRules {
     if (before.role === 'leader' && !isMember(before.membership, m.from) && state.role.kind !== 'leader')
       this.#fail(`is deposed by ${m.from}, which is no member (E7)`);
     if (!('term' in m) || m.term < before.term) return;
+    const isFromLeader = m.type === 'AppendEntries' || m.type === 'Heartbeat';
+    const isBinding = (isFromLeader || m.type === 'StaleTerm') && isMember(before.membership, m.from);
+    if (isBinding && state.currentTerm < m.term)
+      this.#fail(`stays in its term after hearing of ${m.term} (R1)`);
     const response = actions.find((action) => action.type === 'send' && action.message.to === m.from);
     switch (m.type) {
       case 'PreVote':

@@ -63,7 +63,7 @@ interface Wait {
   readonly deadline: number;
   /** Evaluates the condition, and ends the wait if that yields a value or throws. */
   readonly evaluate: () => void;
-  readonly fail: (error: unknown) => void;
+  readonly fail: (error: Error) => void;
 }
 
 const WRITTEN: Input = { type: 'written' };
@@ -183,7 +183,7 @@ export class RaftDriver {
   waitFor<Value>(condition: () => Value | undefined, ticks: number, signal?: AbortSignal): Promise<Value> {
     if (this.#stopReason) return Promise.reject(this.#stopReason);
     if (signal?.aborted) return Promise.reject(timedOut());
-    return new Promise((resolve, reject: (error: unknown) => void) => {
+    return new Promise((resolve, reject) => {
       const abort = (): void => wait.fail(timedOut());
       const end = (): void => {
         this.#waits.delete(wait);
@@ -254,7 +254,9 @@ export class RaftDriver {
   }
 
   #catchUp(): void {
-    for (this.#performQueue(); !this.#stopReason; this.#performQueue()) {
+    for (;;) {
+      this.#performQueue();
+      if (this.#stopReason) return;
       if (this.#isUpdateDue) {
         this.#isUpdateDue = false;
         this.#options.owner.onUpdate();
@@ -276,7 +278,7 @@ export class RaftDriver {
     try {
       wait.evaluate();
     } catch (error) {
-      wait.fail(error);
+      wait.fail(error as Error);
     }
     this.#isEvaluating = wasEvaluating;
   }

@@ -2,7 +2,8 @@
 // an empty change left it. Their WALs must open, wherever such a replacement was interrupted.
 //
 // replaced-node.json was recorded from commit c4036320. Members 1 and 2 run, member 3 has lost its
-// disk, and the same node joins as member 4. The file has every state that the two WALs went through.
+// disk, and the same node joins as member 4. The file has every state that the two WALs went
+// through.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createFakeDisk } from '../../../../testutils/fakes/fake-disk.ts';
@@ -11,7 +12,7 @@ import { seededRandom } from '../../../../testutils/fixtures/random.ts';
 import { decodeHex, decodeUtf8, encodeUtf8 } from '../../../core/crypto/encoding.ts';
 import { type NodeRecord } from '../peers/members.ts';
 import { decodeMessage, encodeMessage } from '../raft/codec.ts';
-import { type HardState } from '../wal/segment.ts';
+import { type HardState } from '../wal/hard-state.ts';
 import { openWal } from '../wal/wal.ts';
 import { createAdminCommands, type AdminCommands } from './admin-commands.ts';
 import { ELECTION_TICKS, openLog, type LogOptions, type ReplicatedLog } from './replicated-log.ts';

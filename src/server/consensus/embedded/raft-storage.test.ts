@@ -3,7 +3,7 @@
 import { createFakeDisk, type FakeDisk } from '../../../../testutils/fakes/fake-disk.ts';
 import { seededRandom, type Random } from '../../../../testutils/fixtures/random.ts';
 import { type Entry, type Snapshot } from '../raft/wal.ts';
-import { type HardState } from '../wal/segment.ts';
+import { type HardState } from '../wal/hard-state.ts';
 import {
   emptyTable,
   formatMember,

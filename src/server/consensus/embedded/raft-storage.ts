@@ -1,4 +1,4 @@
-// The Raft driver's storage, on top of the WAL. The membership snapshot is stored as the WAL's note.
+// The Raft driver's storage, on top of the WAL. The membership snapshot is the WAL's note.
 //
 // The WAL batches writes, and completes them in order. Recent entries are cached, so replication
 // and apply rarely read the disk.
@@ -13,7 +13,7 @@ import {
   parseTable,
   type MembershipSnapshot,
 } from '../peers/members.ts';
-import { type HardState } from '../wal/segment.ts';
+import { type HardState } from '../wal/hard-state.ts';
 import type { WriteAheadLog, WalRecord } from '../wal/wal.ts';
 import { type RaftStorage } from './driver.ts';
 

@@ -33,7 +33,7 @@ function takeEffect(context: Context, index: number, change: Change): void {
   const { state } = context;
   const { role } = state;
   if (role.kind === 'leader') {
-    // This may be the last message that a member gets from this leader (R13).
+    // A removed member gets no further message from this leader (R13).
     for (const peer of role.peers.values()) {
       if (peer.isKeepingUp) sendCommitNotice(context, peer);
       else sendHeartbeat(context, role, peer);

@@ -120,7 +120,7 @@ describe('replication', () => {
       expect.objectContaining({
         code: 'store-corrupt',
         hint: expect.stringContaining('qed rebuild') as unknown,
-      }),
+      }) as Error,
     );
   });
 

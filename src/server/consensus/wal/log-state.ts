@@ -13,11 +13,11 @@ import {
   readHardState,
   RECORD_TYPE_MAX,
   RESET,
-  type HardState,
   type Item,
   type Position,
   type SegmentHeader,
 } from './segment.ts';
+import { type HardState } from './hard-state.ts';
 
 /** Where an item is stored, and the checksum needed to read and verify it alone. */
 export interface ItemLocation {

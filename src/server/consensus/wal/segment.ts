@@ -27,13 +27,7 @@ import {
   writeU64,
 } from '../../../core/crypto/encoding.ts';
 import { ByteWriter, tryDecode } from '../../../core/base/bytes.ts';
-
-/** The node's term, its vote in that term or 0, and an index up to which the log is committed. */
-export interface HardState {
-  readonly term: number;
-  readonly vote: number;
-  readonly commit: number;
-}
+import { type HardState } from './hard-state.ts';
 
 export const LOG_ID_BYTES = 16;
 export const HEADER_BYTES = 128;

@@ -13,7 +13,8 @@ import { concat, concatAll, encodeU64, readU64, U64_BYTES } from '../../../core/
 import { assert, QedError } from '../../../core/base/errors.ts';
 import { rowKey, rowsOf } from '../../storage/numbered-rows.ts';
 import type { Store, Write } from '../../storage/store.ts';
-import type { HardState, Position } from './segment.ts';
+import type { Position } from './segment.ts';
+import { type HardState } from './hard-state.ts';
 import type { WriteAheadLog, WalRecord } from './wal.ts';
 
 const RECORD = 0x65;

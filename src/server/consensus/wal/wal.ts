@@ -40,10 +40,10 @@ import {
   RECORD_TYPE_MAX,
   RESET,
   type FormattedGroup,
-  type HardState,
   type Item,
   type Position,
 } from './segment.ts';
+import { type HardState } from './hard-state.ts';
 
 export type WalRecord = Item;
 
