@@ -119,6 +119,8 @@ describe('long work that advances', () => {
       await erase(lone, ...Array.from({ length: 24 }, (_, at) => at * SEGMENT_EVENTS));
       for (let hiccup = 0; hiccup < 2; hiccup++) {
         expect(await watch(lone, 11 * MINUTE_MS)).toEqual(['']);
+        // Each rewritten segment is a success, which ends the last failure.
+        expect(lone.node.duties.report().retrying).toEqual([]);
         const slow = lone.bucket.beforeRequest!;
         lone.bucket.beforeRequest = (call) => (to('getRange', 'payloads/')(call) ? refuse() : slow(call));
         await until(() => lone.node.duties.report().retrying.length > 0);
