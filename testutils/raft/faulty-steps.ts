@@ -202,7 +202,9 @@ export const needsOneCopyLess: Step = (state, wal, input) => {
 
 /** R11 */
 export const ignoresTermOfResponse = on(['AppendEntriesResponse', 'HeartbeatResponse'], (state, m, deliver) =>
-  deliver({ ...m, term: state.currentTerm, ...('round' in m && { round: 0 }) }),
+  deliver(
+    m.term < state.currentTerm ? { ...m, term: state.currentTerm, ...('round' in m && { round: 0 }) } : m,
+  ),
 );
 
 export const appliesUncommitted = on(['AppendEntries'], (_, m, deliver) =>

@@ -1,6 +1,6 @@
 // Mutation tests for the simulator: injects bugs seen in real systems, one at a time. Each must be
-// detected. `npm run chaos sim-mutants -- [--seeds 2000] [--trace]` prints a seed that shows each
-// bug, and the violated invariant.
+// detected. `npm run chaos sim-mutants -- [--seeds 2000] [--only PATTERN] [--trace]` prints a seed
+// that shows each bug, and the violated invariant.
 import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
 import { AppliedRecords, RECORD_ROW_BYTES } from '../../src/server/state/applied-records.ts';
@@ -12,7 +12,7 @@ import { decodeHead, encodeHead } from '../../src/server/runtime/catch-up/catch-
 import { type StateMachine } from '../../src/server/state/state-machine.ts';
 import { PeerDirectory } from '../../src/server/consensus/peers/peer-directory.ts';
 import * as faulty from '../raft/faulty-steps.ts';
-import { floodLeader, loseDisk } from './limits.ts';
+import { delayResponses, floodLeader, loseDisk, stallDisk } from './situations.ts';
 import { changeMembers } from './membership.ts';
 import { type Member } from './member.ts';
 import { replaceMethod } from '../fakes/replace-method.ts';
@@ -57,31 +57,31 @@ export const mutants: readonly Mutant[] = [
     changeMembers,
   ),
   // Elections
-  raftBug('gives a second vote in a term', faulty.votesTwice),
-  raftBug('votes for a log that is behind its own', faulty.votesForShorterLog),
+  raftBug('gives a second vote in a term', faulty.votesTwice, 7),
+  raftBug('votes for a log that is behind its own', faulty.votesForShorterLog, 3),
   raftBug('forgets its vote when it restarts', faulty.forgetsVote),
-  raftBug('does not step down for a higher term', faulty.ignoresHigherTerm),
+  raftBug('does not step down for a higher term', faulty.ignoresHigherTerm, 3),
   raftBug('raises its term without a pre-vote', faulty.skipsPreVote),
   raftBug('casts a vote before it is durable', faulty.grantsUnstoredVote),
   raftBug('requests votes before its own is durable', faulty.requestsVotesEarly),
-  raftBug('votes although it has a live leader', faulty.votesDespiteLeader),
-  raftBug('refuses the votes of a transfer', faulty.refusesTransferVote),
-  raftBug('does not vote as a learner', faulty.learnerRefusesVote),
-  raftBug('ignores a candidate outside its membership', faulty.ignoresUnknownCandidate),
-  raftBug('ignores a leader outside its membership', faulty.ignoresUnknownLeader),
-  raftBug('is deposed by a removed node', faulty.yieldsToRemovedNode),
-  raftBug('leads after its own removal', faulty.leadsAfterRemoval),
-  raftBug('leads without contact with a majority', faulty.leadsWithoutMajority),
-  raftBug('waits for a timeout as the sole voter', faulty.soleVoterWaits),
+  raftBug('votes although it has a live leader', faulty.votesDespiteLeader, 5),
+  raftBug('refuses the votes of a transfer', faulty.refusesTransferVote, 15),
+  raftBug('does not vote as a learner', faulty.learnerRefusesVote, 14),
+  raftBug('ignores a candidate outside its membership', faulty.ignoresUnknownCandidate, 14),
+  raftBug('ignores a leader outside its membership', faulty.ignoresUnknownLeader, 11),
+  raftBug('is deposed by a removed node', faulty.yieldsToRemovedNode, 15),
+  raftBug('leads after its own removal', faulty.leadsAfterRemoval, 5),
+  raftBug('leads without contact with a majority', faulty.leadsWithoutMajority, 9),
+  raftBug('waits for a timeout as the sole voter', faulty.soleVoterWaits, 4),
   // Replication
   bug('acknowledges before fsync completes', () => ({ syncsLate: true })),
   raftBug('commits an entry of an older term by counting', faulty.commitsOlderTerm),
-  raftBug('appends without checking the preceding entry', faulty.skipsConsistencyCheck),
-  raftBug('truncates its log after every append', faulty.truncatesAfterAppend),
+  raftBug('appends without checking the preceding entry', faulty.skipsConsistencyCheck, 27),
+  raftBug('truncates its log after every append', faulty.truncatesAfterAppend, 44),
   raftBug('commits beyond the entries that it shares with the leader', faulty.commitsUncomparedEntries),
   raftBug('needs one acknowledgement less than a majority', faulty.needsOneCopyLess),
-  raftBug('ignores the term of an acknowledgement', faulty.ignoresTermOfResponse),
-  raftBug('applies before it is committed', faulty.appliesUncommitted),
+  raftBug('ignores the term of an acknowledgement', faulty.ignoresTermOfResponse, 2, delayResponses),
+  raftBug('applies before it is committed', faulty.appliesUncommitted, 16),
   raftBug('waits for each acknowledgement', faulty.sendsInLockstep, 1, floodLeader),
   raftBug('sends entries without limit', faulty.sendsWithoutLimit, 1, floodLeader),
   raftBug('holds uncommitted entries without limit', faulty.acceptsWithoutLimit, 1, floodLeader),
@@ -94,18 +94,18 @@ export const mutants: readonly Mutant[] = [
   // Membership
   raftBug('changes two voters at once', faulty.changesTwoVoters),
   raftBug('lets a change take effect when it is appended', faulty.changesWhenAppending),
-  raftBug('appends a change while another is pending', faulty.overlapsChanges),
+  raftBug('appends a change while another is pending', faulty.overlapsChanges, 5),
   raftBug('appends a change before an entry of its term is applied', faulty.changesBeforeOwnEntry),
   raftBug('stores a change without the commit index', faulty.storesChangeWithoutCommit),
-  raftBug('campaigns before it has applied a committed change', faulty.campaignsBeforeApplying),
+  raftBug('campaigns before it has applied a committed change', faulty.campaignsBeforeApplying, 1, stallDisk),
   // Raft snapshots
-  raftBug('keeps its membership after a Raft snapshot', faulty.keepsMembershipAfterSnapshot),
-  raftBug('never repeats a Raft snapshot', faulty.sendsOneSnapshot),
+  raftBug('keeps its membership after a Raft snapshot', faulty.keepsMembershipAfterSnapshot, 5),
+  raftBug('never repeats a Raft snapshot', faulty.sendsOneSnapshot, 17),
   // Reads
   bug('serves linearizable reads from local state', () => ({
     engine: (_, engine) => ({ ...engine, readIndex: () => Promise.resolve(0) }),
   })),
-  raftBug('serves reads without quorum confirmation', faulty.readsWithoutConfirmation),
+  raftBug('serves reads without quorum confirmation', faulty.readsWithoutConfirmation, 12),
   bug(
     'trusts a lease although clocks run at different speeds',
     () => ({
@@ -115,7 +115,7 @@ export const mutants: readonly Mutant[] = [
           member.leads ? Promise.resolve(engine.status().committed) : engine.readIndex(signal),
       }),
     }),
-    17,
+    29,
   ),
   // State
   bug(
@@ -123,22 +123,22 @@ export const mutants: readonly Mutant[] = [
     () => ({
       patch: () => replaceMethod(IdempotencyIndex.prototype, 'find', () => undefined),
     }),
-    7,
+    2,
   ),
-  bug('skips compacted records without fetching their state', () => ({ engine: skipMissing }), 12),
+  bug('skips compacted records without fetching their state', () => ({ engine: skipMissing }), 5),
   bug('computes a nondeterministic state digest', () => ({ patch: digestOfItsOwn })),
   bug('timestamps entries with its local clock', () => ({ patch: timeOfItsOwn })),
   bug('exposes speculative state before commit', () => ({ state: showAhead }), 2),
   bug('keeps speculative state after a different record commits', () => ({ state: keepAhead }), 2),
   // Records that take effect once
-  bug('applies a repeated record twice', () => ({ patch: applyTwice }), 3),
-  bug('applies an expired duplicate', () => ({ patch: applyLate }), 48),
+  bug('applies a repeated record twice', () => ({ patch: applyTwice })),
+  bug('applies an expired duplicate', () => ({ patch: applyLate }), 15),
   bug('evicts record ids before their duplicates expire', () => ({ patch: forgetEarly }), 25),
-  bug('loses the table of records when it restarts', () => ({ patch: loadOtherIds }), 12),
-  bug('loses the table of records when it catches up', () => ({ fetched: sendOtherIds }), 12),
-  bug('omits the row of a record that contains only duplicates', () => ({ patch: skipQuietRows }), 7),
+  bug('loses the table of records when it restarts', () => ({ patch: loadOtherIds }), 19),
+  bug('loses the table of records when it catches up', () => ({ fetched: sendOtherIds }), 19),
+  bug('omits the row of a record that contains only duplicates', () => ({ patch: skipQuietRows }), 2),
   // Adds
-  bug('re-encodes a record on each retry', () => ({ engine: renewSince }), 2),
+  bug('re-encodes a record on each retry', () => ({ engine: renewSince }), 19),
   bug(
     'reports a timeout as a definite failure',
     () => ({
@@ -305,11 +305,12 @@ export async function find(mutant: Mutant, most: number): Promise<Outcome | unde
 async function main(): Promise<void> {
   const { values } = parseArgs({
     options: {
+      only: { type: 'string', default: '' },
       seeds: { type: 'string', default: '2000' },
       trace: { type: 'boolean', default: false },
     },
   });
-  for (const mutant of mutants) {
+  for (const mutant of mutants.filter(({ name }) => new RegExp(values.only).test(name))) {
     const outcome = await find(mutant, Number(values.seeds));
     if (outcome === undefined) {
       process.exitCode = 1;

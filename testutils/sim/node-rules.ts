@@ -167,6 +167,9 @@ export class NodeRules {
       this.#fail(`supports the campaign of ${m.from} although it has a live leader (E3)`);
     const isUpToDate =
       m.lastLogTerm > lastTerm || (m.lastLogTerm === lastTerm && m.lastLogIndex >= lastIndex);
+    const isDueVote = isTransfer && isUpToDate && m.term > term && isMember(this.#before.membership, m.from);
+    if (isDueVote && this.#state.votedFor !== m.from)
+      this.#fail(`refuses its vote to the transfer to ${m.from} (E3)`);
     if (m.type === 'PreVote' && !hasLiveLeader && isUpToDate && !isGranted)
       this.#fail(`does not grant ${m.from} a pre-vote that it deserves (E4, E5)`);
   }

@@ -1,5 +1,5 @@
 // A few simulated runs. sim.extended.test.ts has more seeds, and the mutants.
-import { floodLeader, loseDisk } from './limits.ts';
+import { delayResponses, floodLeader, loseDisk, stallDisk } from './situations.ts';
 import { describeFailure, simulate } from './simulate.ts';
 
 describe('a simulated cluster', () => {
@@ -11,6 +11,8 @@ describe('a simulated cluster', () => {
   it.each([
     ['bounds what a leader holds and sends', floodLeader],
     ['stops a member that has lost its disk', loseDisk],
+    ['starts no campaign with a change that is not stored', stallDisk],
+    ['ignores the responses of an earlier term', delayResponses],
   ])('%s', async (_, scenario) => {
     expect((await simulate(1, {}, false, scenario)).failure).toBeUndefined();
   });

@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { createServer, type IncomingMessage } from 'node:http';
 import { z } from 'zod';
 import { type Cleanup } from '../../../src/core/base/cleanup.ts';
+import { limitHeaders } from '../../../src/server/http-toolkit/connections/header-limit.ts';
 import { httpRequest, requireSuccess } from '../../../src/core/base/http/http-client.ts';
 import { readLimited } from '../../../src/core/base/http/read-limited.ts';
 import { usage } from '../../../src/core/base/errors.ts';
@@ -64,11 +65,13 @@ export async function serveProxy(
   }
 
   // The control port opens last: a response on it means that the members can connect.
-  const server = createServer((request, response) => {
-    void handle(request)
-      .catch(() => 400)
-      .then((status) => response.writeHead(status).end(status === 200 ? JSON.stringify({ delayMs }) : ''));
-  });
+  const server = createServer(
+    limitHeaders((request, response) => {
+      void handle(request)
+        .catch(() => 400)
+        .then((status) => response.writeHead(status).end(status === 200 ? JSON.stringify({ delayMs }) : ''));
+    }),
+  );
   await once(server.listen(proxy.ports.control, proxy.host), 'listening');
   cleanup.defer(() => server.close().closeAllConnections());
 }

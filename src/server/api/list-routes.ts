@@ -22,7 +22,7 @@ import { type Signed } from '../runtime/read/snapshot-signer.ts';
 import { listJson } from './proof-json.ts';
 import { type ScheduleRead } from './scheduled-reads.ts';
 import { sleep } from '../../core/base/sleep.ts';
-import { checkConnected } from '../http-toolkit/disconnect.ts';
+import { checkConnected } from '../http-toolkit/connections/disconnect.ts';
 
 /** Maximum concurrent long polls. At the limit, whoever has the most loses one (fair-pool.ts). */
 const READERS_MAX = 256;

@@ -1,7 +1,7 @@
 // Passes the expensive reads of the API through one scheduler.
 import { type FastifyReply } from 'fastify';
 import { nodeClock } from '../../core/base/clock.ts';
-import { checkConnected } from '../http-toolkit/disconnect.ts';
+import { checkConnected } from '../http-toolkit/connections/disconnect.ts';
 import { ReadScheduler, type ReadOptions } from '../runtime/read/read-scheduler.ts';
 import { readOwnerOf } from '../http-toolkit/owner.ts';
 

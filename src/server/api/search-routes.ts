@@ -40,7 +40,7 @@ import {
   statsParameters,
   statsResponse,
 } from './search-schemas.ts';
-import { checkConnected, disconnected } from '../http-toolkit/disconnect.ts';
+import { checkConnected, disconnected } from '../http-toolkit/connections/disconnect.ts';
 
 interface SearchContext {
   readonly reader: Pick<Reader, 'version' | 'searchPage' | 'searchStats' | 'columnBacklog'>;

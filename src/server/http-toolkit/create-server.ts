@@ -74,7 +74,7 @@ import {
   type Consistency,
 } from './read-consistency.ts';
 import { checkExpectedBinding } from './tenant-access.ts';
-import { checkConnected } from './disconnect.ts';
+import { checkConnected } from './connections/disconnect.ts';
 import { createTurns, needsTurn, type TurnException, type Turns } from './turns.ts';
 
 declare module 'fastify' {

@@ -10,7 +10,7 @@ import { nodeClock, type Clock, type Pause } from '../../core/base/clock.ts';
 import { QedError } from '../../core/base/errors.ts';
 import { Mutex } from '../../core/base/mutex.ts';
 import { SMALL_BODY_BYTES } from './body-memory-limit.ts';
-import { disconnected } from './disconnect.ts';
+import { disconnected } from './connections/disconnect.ts';
 import { ownerOf } from './owner.ts';
 
 /**

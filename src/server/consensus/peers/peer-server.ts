@@ -34,6 +34,7 @@ import { VERSION_MISMATCH, nodeKeyOf, tlsOptions, type Credentials } from './mut
 import { formatError, toQedError } from './peer-error.ts';
 import { affordableConnections } from '../../../core/base/file-descriptors.ts';
 import { limitConnections } from '../../http-toolkit/connections/connection-limit.ts';
+import { hasTooManyHeaders, limitHeaders } from '../../http-toolkit/connections/header-limit.ts';
 import { RANK } from '../../http-toolkit/connections/fair-pool.ts';
 import { boundPort, tryParseAddress } from '../../../core/base/address.ts';
 import { type Logger, logThrottled } from '../../../core/base/logger.ts';
@@ -109,7 +110,10 @@ export async function openPeerServer(options: PeerServerOptions) {
     if (!closing.signal.aborted) disconnect(socket, `TLS handshake failed: ${error.message}`);
   });
   server.on('clientError', (_error, socket) => socket.destroy());
-  server.on('request', (request, response) => void handleRequest(request, response));
+  server.on(
+    'request',
+    limitHeaders((request, response) => void handleRequest(request, response)),
+  );
   server.on('upgrade', (request, _socket, head) => handleUpgrade(request, head));
   await options.beforeListening?.();
   const { host, port } = tryParseAddress(options.address)!;
@@ -194,7 +198,8 @@ export async function openPeerServer(options: PeerServerOptions) {
     const caller = callerOf(request);
     const refuse = (status: number): void =>
       void socket.end(responseHead(status, 'connection: close'), () => socket.destroy());
-    if (!caller || caller.role === 'removed') refuse(refusalOf(caller));
+    if (hasTooManyHeaders(request)) refuse(431);
+    else if (!caller || caller.role === 'removed') refuse(refusalOf(caller));
     else if (faultOf(caller.id).cutFrom) socket.destroy();
     else if (url !== '/stream' || headers.upgrade !== FRAMES_PROTOCOL) refuse(404);
     else {

@@ -243,6 +243,8 @@ describe('peer server', () => {
         [streamRequest(1), 403],
         [streamRequest(3), 410],
         [streamRequest(2).replace('qed-frames', 'websocket'), 404],
+        [streamRequest(2).replace('host: x\r\n', `host: x\r\n${'a:1\r\n'.repeat(300)}`), 431],
+        [`GET /fetch HTTP/1.1\r\nhost: x\r\nconnection: close\r\n${'a:1\r\n'.repeat(300)}\r\n`, 431],
       ] as const) {
         const socket = tlsTo(port, member);
         socket.write(Buffer.concat([bytes(request), formatFrame(MESSAGE_FRAME, bytes('a'))]));

@@ -1,7 +1,7 @@
-// Two situations that random faults do not produce: more data than the leader may hold, and a
-// member that has lost what it had acknowledged. The letters and numbers name rules of the core's
-// contract.
+// Situations that random faults produce rarely or never. The letters and numbers name rules of the
+// core's contract.
 import { assert } from '../../src/core/base/errors.ts';
+import { NO_BYTES } from '../../src/server/consensus/raft/wal.ts';
 import { Member, type Cluster } from './member.ts';
 import { bootstrap } from './simulate.ts';
 
@@ -12,10 +12,8 @@ const WAIT_MS = 5_000;
 
 /** The leader gets records without end, and no response. Both of its limits must hold (R2, R3). */
 export async function floodLeader(cluster: Cluster): Promise<void> {
-  const { env, members } = cluster;
-  await bootstrap(cluster, 3);
-  await wait(cluster, 500);
-  const leader = [...members.values()].find(({ leads }) => leads)!;
+  const { env } = cluster;
+  const { leader } = await formCluster(cluster);
   const driver = leader.driver!;
   // The network takes every message, and delivers none.
   env.network.loss = 1;
@@ -34,9 +32,7 @@ export async function floodLeader(cluster: Cluster): Promise<void> {
 /** A follower comes back with an empty disk under its old id, and must stop (R7). */
 export async function loseDisk(cluster: Cluster): Promise<void> {
   const { members } = cluster;
-  await bootstrap(cluster, 3);
-  await wait(cluster, 500);
-  const lost = [...members.values()].find(({ leads }) => !leads)!;
+  const lost = (await formCluster(cluster)).followers[0]!;
   lost.crash();
   const impostor = new Member(lost.id, cluster);
   impostor.expectedFailure = 'store-corrupt';
@@ -47,6 +43,38 @@ export async function loseDisk(cluster: Cluster): Promise<void> {
     impostor.hasFailedAsExpected,
     `${lost.id} goes on without the entries that it had acknowledged (R7)`,
   );
+}
+
+/** A follower knows of a committed change that it has not stored, and loses its leader (M5). */
+export async function stallDisk(cluster: Cluster): Promise<void> {
+  const { leader, followers } = await formCluster(cluster);
+  followers[0]!.slowness = 10_000;
+  leader.driver!.proposeChange({ kind: 'remove', id: leader.id, data: NO_BYTES });
+  await wait(cluster, WAIT_MS);
+}
+
+/** A node leads again, and then gets responses to the requests of its earlier term (R11). */
+export async function delayResponses(cluster: Cluster): Promise<void> {
+  const { env } = cluster;
+  const { leader, followers } = await formCluster(cluster);
+  const [slow, successor] = followers as [Member, Member];
+  const { delayMax } = env.network;
+  env.network.delayMax = 1_000;
+  await wait(cluster, 250);
+  // The responses of a crashed member still arrive.
+  slow.crash();
+  env.network.delayMax = delayMax;
+  leader.driver!.transferLeadership(successor.id);
+  await wait(cluster, 150);
+  successor.driver!.transferLeadership(leader.id);
+  await wait(cluster, WAIT_MS);
+}
+
+async function formCluster(cluster: Cluster): Promise<{ leader: Member; followers: readonly Member[] }> {
+  await bootstrap(cluster, 3);
+  await wait(cluster, 500);
+  const members = [...cluster.members.values()];
+  return { leader: members.find(({ leads }) => leads)!, followers: members.filter(({ leads }) => !leads) };
 }
 
 function wait({ env }: Cluster, ms: number): Promise<void> {
