@@ -1,6 +1,6 @@
 // Long runs: `npm run chaos sim -- --seeds 20000 --from 1 --workers 2`. Prints progress and the
 // full trace of every failed seed. Repeat one with `--from SEED --seeds 1`. Exits with 1 if any
-// seed failed.
+// seed failed. Each seed is played in both scenarios, unless `--scenario` names one.
 import { fork } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
@@ -8,12 +8,14 @@ import { parseArgs } from 'node:util';
 import { changeMembers } from './membership.ts';
 import { describeFailure, runFaults, simulate, sumUp, type Outcome } from './simulate.ts';
 
-const BATCH = 500;
+const BATCH = 250;
+const SCENARIOS = { faults: runFaults, admission: changeMembers };
 
 const { values } = parseArgs({
   options: {
     seeds: { type: 'string', default: '1000' },
     from: { type: 'string', default: '1' },
+    scenario: { type: 'string', default: Object.keys(SCENARIOS).join() },
     workers: { type: 'string', default: String(availableParallelism()) },
   },
 });
@@ -23,11 +25,21 @@ const [seeds, from, workers] = [values.seeds, values.from, values.workers].map(N
   number,
 ];
 
+const scenarios = values.scenario.split(',').map((name) => {
+  if (name !== 'faults' && name !== 'admission') throw new Error('--scenario is faults or admission');
+  return SCENARIOS[name];
+});
+
 /** Divides the seeds among worker processes. */
 function share(): void {
   const part = Math.ceil(seeds / workers);
   for (let done = 0; done < seeds; done += part) {
-    const options = { from: from + done, seeds: Math.min(part, seeds - done), workers: 1 };
+    const options = {
+      from: from + done,
+      seeds: Math.min(part, seeds - done),
+      workers: 1,
+      scenario: values.scenario,
+    };
     const args = Object.entries(options).flatMap(([name, value]) => [`--${name}`, String(value)]);
     fork(fileURLToPath(import.meta.url), args).on('exit', (code) => {
       if (code !== 0) process.exitCode = 1;
@@ -40,7 +52,7 @@ async function play(): Promise<void> {
   for (let done = 0; done < seeds; done += BATCH) {
     const outcomes: Outcome[] = [];
     for (let seed = from + done; seed < from + Math.min(done + BATCH, seeds); seed += 1) {
-      for (const scenario of [runFaults, changeMembers]) {
+      for (const scenario of scenarios) {
         const outcome = await simulate(seed, {}, false, scenario);
         outcomes.push(outcome);
         if (outcome.failure === undefined) continue;
