@@ -221,7 +221,7 @@ export const sendsWithoutLimit: Step = (state, wal, input) =>
 
 /** R3 */
 export const acceptsWithoutLimit: Step = (state, wal, input) => {
-  if (state.role.kind === 'leader') state.role.uncommittedBytes = 0;
+  if (state.role.kind === 'leader') state.role.unappliedBytes = 0;
   return step(state, wal, input);
 };
 

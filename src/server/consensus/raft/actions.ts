@@ -33,7 +33,7 @@ export type Refusal =
   /** Only the leader takes a change. */
   | 'not-leader'
   | 'transferring'
-  /** Too many bytes are uncommitted (R3). */
+  /** Too many bytes are uncommitted, or not yet on the leader's disk (R3). */
   | 'log-full'
   /** An earlier change, or the first entry of the leader's term, is not applied yet (M3). */
   | 'change-pending'

@@ -57,6 +57,10 @@ function leadNewMembership(context: Context, leader: Leader): void {
 }
 
 function markApplied({ state, wal, actions }: Context, index: number, change: Change | undefined): void {
+  const { role } = state;
+  if (role.kind === 'leader') {
+    for (const size of role.unappliedSizes.splice(0, index - state.lastApplied)) role.unappliedBytes -= size;
+  }
   state.lastApplied = index;
   const term = knownTermAt(state, wal, index);
   actions.push({ type: 'apply', applied: { index, term, membership: state.membership, change } });

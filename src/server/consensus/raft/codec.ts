@@ -14,7 +14,7 @@ export const MAX_MESSAGE_BYTES = 6 * 1024 * 1024;
 
 const VERSION = 2;
 
-/** The limit for terms and indexes, which leaves the core room to count on from any of them. */
+/** The limit for terms and indexes, which keeps the core's arithmetic on them exact. */
 const MAX_COUNTER = 2 ** 52;
 
 /** The kinds of entry, in the order of their codes. */

@@ -6,11 +6,7 @@ import { reachedByMajority, type Leader, type RaftState } from './state.ts';
 /** Commits what a majority of voters holds durably, if that ends with an entry of this term. */
 export function advanceCommit({ state }: Context, leader: Leader): void {
   const index = reachedByMajority(state, leader, 'matchIndex', state.log.durableIndex);
-  if (index <= state.commitIndex || index < leader.termStartIndex) return;
-  for (const size of leader.uncommittedSizes.splice(0, index - state.commitIndex)) {
-    leader.uncommittedBytes -= size;
-  }
-  state.commitIndex = index;
+  if (index > state.commitIndex && index >= leader.termStartIndex) state.commitIndex = index;
 }
 
 /** Sends every commit notice that is held back. */

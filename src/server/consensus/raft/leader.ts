@@ -14,13 +14,13 @@ const CONTACT_TIMEOUTS = 3;
 /** Takes office, greets every member, and appends the term's empty entry (E11). */
 export function becomeLeader(context: Context): void {
   const { state, wal } = context;
-  const uncommittedSizes = Array.from(entriesAfter(state, wal, state.commitIndex), ({ data }) => data.length);
+  const unappliedSizes = Array.from(entriesAfter(state, wal, state.lastApplied), ({ data }) => data.length);
   const leader: Leader = {
     kind: 'leader',
     termStartIndex: state.log.lastIndex + 1,
     peers: new Map(),
-    uncommittedSizes,
-    uncommittedBytes: uncommittedSizes.reduce((sum, size) => sum + size, 0),
+    unappliedSizes,
+    unappliedBytes: unappliedSizes.reduce((sum, size) => sum + size, 0),
     round: 0,
     reads: [],
     transfer: undefined,
@@ -41,8 +41,8 @@ export function appendAsLeader(
   const { log, currentTerm } = context.state;
   const entry: Entry = { index: log.lastIndex + 1, term: currentTerm, kind, data };
   append(log, entry);
-  leader.uncommittedSizes.push(data.length);
-  leader.uncommittedBytes += data.length;
+  leader.unappliedSizes.push(data.length);
+  leader.unappliedBytes += data.length;
   startWrite(context, [entry]);
   for (const peer of leader.peers.values()) sendEntries(context, leader, peer);
 }

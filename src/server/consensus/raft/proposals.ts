@@ -5,7 +5,7 @@ import { encodeChange, isSensibleChange, type Change } from './membership.ts';
 import { leaderOf, type Leader, type Peer } from './state.ts';
 import { MAX_RECORD_BYTES } from './wal.ts';
 
-export const MAX_UNCOMMITTED_BYTES = 64 * 1024 * 1024;
+export const MAX_UNAPPLIED_BYTES = 64 * 1024 * 1024;
 
 /** Appends the record on the leader, and forwards it on any other node. */
 export function proposeRecord(context: Context, record: Uint8Array): Refusal | undefined {
@@ -26,7 +26,7 @@ export function onForwardRecord(context: Context, leader: Leader, peer: Peer, re
 
 function appendRecord(context: Context, leader: Leader, record: Uint8Array): Refusal | undefined {
   if (leader.transfer) return 'transferring';
-  if (leader.uncommittedBytes + record.length > MAX_UNCOMMITTED_BYTES) return 'log-full';
+  if (leader.unappliedBytes + record.length > MAX_UNAPPLIED_BYTES) return 'log-full';
   appendAsLeader(context, leader, 'record', record);
   return undefined;
 }

@@ -54,6 +54,20 @@ describe('replication', () => {
     expect(node.propose(record)).toBeUndefined();
   });
 
+  test('R3: the limit holds while followers commit without the leader, whose disk is stalled', () => {
+    const cluster = TestCluster.led(3);
+    const leader = cluster.node(1);
+    const record = new Uint8Array(4 * MIB);
+    leader.isDiskStalled = true;
+    for (let i = 0; i < 16; i++) {
+      expect(leader.propose(record)).toBeUndefined();
+      cluster.run();
+    }
+    expect([leader.state.commitIndex, leader.propose()]).toEqual([17, 'log-full']);
+    leader.flush();
+    expect(leader.propose(record)).toBeUndefined();
+  });
+
   test('R4: the leader sends before its write completes, and counts itself only afterwards', () => {
     const cluster = TestCluster.led(2);
     const leader = cluster.node(1);

@@ -87,10 +87,10 @@ export interface Leader {
   readonly termStartIndex: number;
   /** Every member but the leader, by id. */
   readonly peers: Map<number, Peer>;
-  /** The sizes of the data of the entries after `commitIndex`, in order. */
-  readonly uncommittedSizes: number[];
-  /** The sum of `uncommittedSizes`. */
-  uncommittedBytes: number;
+  /** The sizes of the data of the entries after `lastApplied`, in order. */
+  readonly unappliedSizes: number[];
+  /** The sum of `unappliedSizes`. */
+  unappliedBytes: number;
   /**
    * The number that heartbeats carry. The leader raises it when it must tell the responses to
    * later heartbeats from those to earlier ones: for a read, and after a conflict.
