@@ -51,7 +51,7 @@ describeMachine('a total loss', (step) => {
   });
 
   step('rehearses beside the running log, from the bucket and from the backup', async (machine) => {
-    // The other machine lacks the node's data directory, and has audited more than the backup holds.
+    // The other machine has no data directory, and has audited more than the backup holds.
     await machine.run(`cp -a qed-keys other/ && echo QED_PATH=$PWD/other/no-data >> other/qed-keys/node.env
       ${QED} add later; docker compose restart node; docker compose up --detach --wait`);
     const onOther = (command: string) =>
