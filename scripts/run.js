@@ -11,6 +11,7 @@ const ROOT = join(import.meta.dirname, '..');
 const NO_BUILD = [
   'chart',
   'checks',
+  'explore',
   'fixture',
   'crash-balloon',
   'fuzz',

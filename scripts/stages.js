@@ -12,6 +12,7 @@ export const CHAOS_STAGES = {
   simulations: [
     'model --runs 1 --rounds 3 --etcd --seed $SEED',
     'model --runs 1 --rounds 3 --seed $SEED',
+    'explore',
     'sim --seeds 250 --workers 1',
     'maintenance --seeds 50',
     'machine --moves 3',
