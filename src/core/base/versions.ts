@@ -26,7 +26,7 @@ export const PEER_PROTOCOLS: readonly string[] = Array.from(
 );
 
 export const INCOMPATIBLE_HINT =
-  'Compare qed version on the nodes, and run the build of the majority on all; see "Upgrade" in docs/guides/operations.md.';
+  'Compare qed version on the nodes. Either upgrade all of them together, or run the build of the majority on all; see "Upgrade" in docs/guides/operations.md.';
 
 export function upgradeRequired(unsupported: string): QedError {
   return new QedError('upgrade-required', `this release of qed does not support ${unsupported}`, {

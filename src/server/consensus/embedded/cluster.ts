@@ -195,9 +195,11 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
     return id === ownId ? state.log.durableIndex : state.role.peers.get(id)?.matchIndex;
   }
 
-  function onMembers({ table }: MembershipSnapshot): void {
+  function onMembers({ table, membership }: MembershipSnapshot): void {
     updatePeers();
-    if (table.removed.some(({ id }) => id === ownId)) onRemoved();
+    // A sole remaining voter may not know of the commit, and then needs this node's answer to win an
+    // election. So this node stops only when that voter reports the removal.
+    if (table.removed.some(({ id }) => id === ownId) && membership.voters.length > 1) onRemoved();
     logMembers(logger, members());
   }
 

@@ -1,4 +1,5 @@
 // Joins, removals and leadership transfers, with real nodes in one process.
+import { randomBytes } from 'node:crypto';
 import {
   append,
   createTestNode,
@@ -13,8 +14,23 @@ import {
   toBytes,
   until,
   waitForLeader,
+  type TestNode,
 } from '../../../../testutils/fixtures/engine-cluster.ts';
 import { createFakeDisk } from '../../../../testutils/fakes/fake-disk.ts';
+import { formatMemberState, parseMemberState, type MembershipSnapshot } from '../peers/members.ts';
+import { openWal } from '../wal/wal.ts';
+
+/** Sets how far a stopped node's WAL is committed and applied. Returns the state that it had. */
+async function replaceMemberState(
+  { disk }: TestNode,
+  state: MembershipSnapshot,
+): Promise<MembershipSnapshot> {
+  const wal = await openWal({ directory: '/raft', disk, random: randomBytes });
+  const replaced = parseMemberState(wal.note!)!;
+  await wal.append([], { ...wal.hardState, commit: state.index }, formatMemberState(state));
+  await wal.close();
+  return replaced;
+}
 
 describe('members', () => {
   it('join as learners, are promoted, change address and cannot impersonate others', async () => {
@@ -78,6 +94,31 @@ describe('members', () => {
     expect(next.engine!.members().map(({ nodeId }) => nodeId)).not.toContain(leader.nodeId);
     await until(() => leader.engine!.status().failure?.code === 'node-removed');
     await append(next, 'x');
+    await stopAll(nodes);
+  });
+
+  it('stay until the last voter knows of their removal', async () => {
+    const nodes = await startCluster(['a', 'b']);
+    const last = leaderOf(nodes)!;
+    const gone = others(nodes, last)[0]!;
+    await append(last, 'x');
+    const { position } = last;
+    const before = parseMemberState(await last.engine!.peers()[0]!.fetch('membership'))!;
+    const [lastId, goneId] = [last.engine!.ownId, gone.engine!.ownId];
+    await last.engine!.remove(gone.nodeId);
+    await stopAll(nodes);
+
+    // Both have stored the removal, but only the removed node has stored that it is committed.
+    const after = await replaceMemberState(last, { ...before, id: lastId });
+    await replaceMemberState(gone, { ...after, id: goneId });
+    last.position = position;
+    await startNode(last);
+    expect(last.engine!.members()).toHaveLength(2);
+
+    await startNode(gone);
+    expect(gone.engine!.status().failure).toBeUndefined();
+    await append(last, 'y');
+    await until(() => gone.engine!.status().failure?.code === 'node-removed');
     await stopAll(nodes);
   });
 
