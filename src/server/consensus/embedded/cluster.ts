@@ -197,8 +197,8 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
 
   function onMembers({ table, membership }: MembershipSnapshot): void {
     updatePeers();
-    // A sole remaining voter may not know of the commit, and then needs this node's answer to win an
-    // election. So this node stops only when that voter reports the removal.
+    // A sole remaining voter may not know of the commit, and then needs this node's answer to win
+    // an election. So this node stops only when that voter reports the removal.
     if (table.removed.some(({ id }) => id === ownId) && membership.voters.length > 1) onRemoved();
     logMembers(logger, members());
   }

@@ -108,7 +108,7 @@ describe('members', () => {
     await last.engine!.remove(gone.nodeId);
     await stopAll(nodes);
 
-    // Both have stored the removal, but only the removed node has stored that it is committed.
+    // The two nodes have stored the removal. Only the removed node has stored the commit.
     const after = await replaceMemberState(last, { ...before, id: lastId });
     await replaceMemberState(gone, { ...after, id: goneId });
     last.position = position;

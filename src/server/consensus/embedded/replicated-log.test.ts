@@ -257,9 +257,12 @@ it('requests votes only after its own vote is durable', async () => {
   });
   const requested: boolean[] = [];
   try {
-    await play(4, (m) => {
-      if (m.type === 'RequestVote') requested.push((durable.get(m.from) ?? 0) >= m.term);
-    });
+    for (const seed of [4, 5]) {
+      durable.clear();
+      await play(seed, (m) => {
+        if (m.type === 'RequestVote') requested.push((durable.get(m.from) ?? 0) >= m.term);
+      });
+    }
   } finally {
     undo();
   }
