@@ -16,6 +16,15 @@ export const API_KEYS = 'node/api_keys';
 export const NODE_SETTINGS = 'node.env';
 /** The only file that names the archive, so that no job can go on checking an abandoned one. */
 export const ARCHIVE_SETTINGS = 'archive.env';
+/** The settings of the other services, and of the administrator's commands. */
+export const SERVICE_SETTINGS = [
+  'proxy.env',
+  'backup.env',
+  'audit.env',
+  'relay.env',
+  'feed.env',
+  'admin.env',
+];
 export const TRUST_FILE = 'trust/trust.txt';
 /** The subfolder that no service gets, and that the operator moves off the machine. */
 export const OFFLINE = 'offline';

@@ -6,6 +6,7 @@ import {
   mkdirSync,
   readdirSync,
   rmSync,
+  truncateSync,
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
@@ -113,6 +114,65 @@ it('leaves the folder as it is without consent, in a dry run, and until it owns 
     expect(filesIn(folder)).toEqual(files);
     expect(await recover(LOSSY)).toMatchObject({ exitCode: 0 });
     await serve();
+  }));
+
+it.each(['missing', 'truncated'])('does not pass a rehearsal whose payloads are %s', (damage) =>
+  withDeployment(async ({ loseDisk, recover }) => {
+    loseDisk();
+    const store = await openStore(ARCHIVE);
+    for await (const name of store.list('payloads/')) {
+      const { bytes, tag } = (await store.get(name))!;
+      await (damage === 'missing' ? store.remove(name) : store.swap(name, bytes.subarray(0, 10), tag));
+    }
+    await store.close();
+    const { err, exitCode } = await recover('--dry-run');
+    expect([exitCode, err]).toEqual([2, expect.stringMatching(/Cut: size 1.*INCOMPLETE.*missing payloads/s)]);
+    expect(await recover(LOSSY)).toMatchObject({ exitCode: 0 });
+  }),
+);
+
+it('names the files that a saved folder lacks, in a rehearsal and before a recovery', () =>
+  withDeployment(async ({ folder, loseDisk, recover }) => {
+    loseDisk();
+    for (const name of ['node/api_keys', 'proxy.env']) rmSync(join(folder, name));
+    const files = filesIn(folder);
+    expect(await recover('--dry-run')).toMatchObject({
+      exitCode: 2,
+      err: expect.stringMatching('lacks node/api_keys, proxy.env'),
+    });
+    expect(await recover(LOSSY)).toMatchObject({
+      exitCode: 2,
+      err: expect.stringMatching(/lacks node\/api_keys, which/),
+    });
+    expect(filesIn(folder)).toEqual(files);
+    writeFileSync(join(folder, 'node/api_keys'), 'admin admin 12');
+    expect(await recover(LOSSY)).toMatchObject({ err: expect.stringMatching(/api_keys.*saved folder/s) });
+  }));
+
+it('passes no rehearsal that has read the data directory, and says what a recovery would do', () =>
+  withDeployment(async ({ data, recover }) => {
+    const { err, exitCode } = await recover('--dry-run');
+    expect([exitCode, err]).toEqual([2, expect.stringContaining(`Source: the data directory ${data}`)]);
+    expect(err).toMatch(/Cut: size 1.*would continue as.*INCOMPLETE.*the archive was not tested/s);
+
+    await recover();
+    expect(await recover('--dry-run')).toMatchObject({
+      exitCode: 2,
+      err: expect.stringMatching('nothing was tested'),
+    });
+  }));
+
+it("refuses another --path than the node's, except in a rehearsal", () =>
+  withDeployment(async ({ data, recover }) => {
+    expect(await recover(LOSSY, '--path', `${data}.other`)).toMatchObject({ exitCode: 64 });
+    expect(await recover('--path', data)).toMatchObject({ exitCode: 0 });
+  }));
+
+it('asks for the saved copy of a truncated standby key', () =>
+  withDeployment(async ({ folder, recover }) => {
+    const [name] = readdirSync(join(folder, 'offline'));
+    truncateSync(join(folder, 'offline', name!), 60);
+    expect((await recover()).err).toMatch('Copy the subfolder offline back');
   }));
 
 it.each(['log_key.pem', 'log_key.pem.pub'])('resumes after it could not install %s', (name) =>

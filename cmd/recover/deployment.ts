@@ -4,16 +4,17 @@
 // Replacing the trust file is the commit point. Before it, a repeated command resumes the recovery.
 // After it, the command only installs the signing key, without which the node does not start.
 import { chmodSync, existsSync, readFileSync, rmSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { parseEnv } from 'node:util';
 import { writeFileAtomicSync } from '../../src/core/base/atomic-file.ts';
-import { QedError } from '../../src/core/base/errors.ts';
+import { hasCode, QedError } from '../../src/core/base/errors.ts';
 import { makeDirectorySync } from '../../src/core/base/make-directory.ts';
 import { publicKeyOf } from '../../src/core/crypto/ed25519-node.ts';
 import { equalBytes } from '../../src/core/crypto/encoding.ts';
 import { readPrivateKey } from '../../src/core/crypto/keys.ts';
 import { createLogSigner, type LogSigner } from '../../src/core/crypto/signer.ts';
 import { formatVkey, type Verifier } from '../../src/core/crypto/vkey.ts';
+import { readApiKeys } from '../../src/server/http-toolkit/auth.ts';
 import { readState } from '../../src/server/runtime/startup/directory-state.ts';
 import { hasIdentity, readLogKey } from '../../src/server/runtime/startup/identity.ts';
 import { findOldData } from '../../src/server/runtime/startup/old-data.ts';
@@ -32,6 +33,7 @@ import {
   OFFLINE,
   PUBLIC_MODE,
   SECRET_MODE,
+  SERVICE_SETTINGS,
   SIGNING_KEY,
   signingKeyFiles,
   standbyFile,
@@ -56,6 +58,8 @@ export interface FolderFlags {
 
 export interface DeploymentRecovery {
   readonly folder: string;
+  /** The operator's --path, if any. Only a dry run may use another directory than the node's. */
+  readonly path: string | undefined;
   /** The path of a key to use instead of the standby key. */
   readonly keyPath: string | undefined;
   readonly isDryRun: boolean;
@@ -73,12 +77,16 @@ export interface Recovered {
 /** Resolves with undefined after a dry run. */
 export async function recoverDeployment(options: DeploymentRecovery): Promise<Recovered | undefined> {
   const { folder, isDryRun } = options;
-  const flags = readFolder(folder);
+  const flags = readFolder(options);
   const trust = parseTrust(flags.trust);
   restoreModes(folder);
+  checkFiles(folder, isDryRun);
   const phase = phaseOf(folder, flags.path, trust);
   if (phase !== 'unrecovered') {
-    if (isDryRun) return undefined;
+    if (isDryRun)
+      throw new QedError('node-mismatch', `nothing was tested: ${flags.path} is already recovered`, {
+        hint: 'Repeat this command without --dry-run, which finishes that recovery and prints its remaining steps. Rehearse once the node has started.',
+      });
     if (phase === 'committed') installKey(folder, readStandby(folder, trust.log));
     return { origin: trust.log.name, oldData: await findOldData(flags.path) };
   }
@@ -86,7 +94,7 @@ export async function recoverDeployment(options: DeploymentRecovery): Promise<Re
   const continued = await options
     .recover(flags, createLogSigner(key.verifier.name, key.privateKey))
     .catch((error: unknown) => {
-      throw withFolderHint(error, folder, flags.path);
+      throw withFolderHint(error, options, flags.path);
     });
   if (isDryRun) return undefined;
   // A trust file that requires cosignatures cannot list a standby key.
@@ -98,11 +106,14 @@ export async function recoverDeployment(options: DeploymentRecovery): Promise<Re
 }
 
 /** Hints name flags and variables that the folder supplies, so this says what to do instead. */
-function withFolderHint(error: unknown, folder: string, path: string): unknown {
+function withFolderHint(error: unknown, { folder, isDryRun }: DeploymentRecovery, path: string): unknown {
   if (!(error instanceof QedError) || error.hint === undefined) return error;
   const { code, message, hint } = error;
   const equivalents = Object.entries({
-    'empty --path': `for an empty --path, move the contents of ${path} elsewhere, if it has any`,
+    // A dry run takes --path itself, and must not disturb the node's data.
+    ...(!isDryRun && {
+      'empty --path': `for an empty --path, move the contents of ${path} elsewhere, if it has any`,
+    }),
     '--archive': `--archive is QED_ARCHIVE in ${join(folder, ARCHIVE_SETTINGS)}`,
     'restore --replay':
       'if the disk and the archive are both lost, see deploy/README.md#recover-from-the-backup, or without a backup deploy/README.md#start-over',
@@ -158,19 +169,50 @@ export async function asOwnerOf<Result>(path: string, work: () => Promise<Result
 }
 
 /** Also gives this process the node's access to the bucket, instead of that of the user's shell. */
-function readFolder(folder: string): FolderFlags {
+function readFolder({ folder, path: given, isDryRun }: DeploymentRecovery): FolderFlags {
   const hint = `Copy your saved folder back to ${folder}, and run this command as root. If you have no copy, repeat qed generate deployment with --continue and your application's trust file.`;
   const read = (name: string) => readText(join(folder, name), '--deployment', hint);
   const settings = parseEnv([ARCHIVE_SETTINGS, NODE_SETTINGS].map(read).join('\n')) as Variables;
-  const { QED_PATH: path, QED_ARCHIVE: archive, QED_CACHE_SIZE: cacheSize } = settings;
-  if (!path || !archive)
+  const { QED_PATH: nodePath, QED_ARCHIVE: archive, QED_CACHE_SIZE: cacheSize } = settings;
+  if (!nodePath || !archive)
     throw usage(`${folder} must set QED_PATH in ${NODE_SETTINGS}, and QED_ARCHIVE in ${ARCHIVE_SETTINGS}`);
+  const path = given ?? nodePath;
+  if (!isDryRun && resolve(path) !== resolve(nodePath))
+    throw usage(`--path cannot be combined with --deployment, whose node uses ${nodePath}`, {
+      hint: `Edit QED_PATH in ${join(folder, NODE_SETTINGS)}. Only --dry-run takes another directory.`,
+    });
   for (const name of Object.keys(process.env))
     if (name.startsWith('AWS_')) Reflect.deleteProperty(process.env, name);
   for (const [name, value] of Object.entries(settings))
     if (!name.startsWith('QED_')) process.env[name] = value;
   const from = hasIdentity(path) ? undefined : archive;
   return { path, archive, 'cache-size': cacheSize, from, trust: read(TRUST_FILE) };
+}
+
+/**
+ * Throws unless the node could start from the folder. A rehearsal requires the files of the other
+ * services too, whose loss must not hold up a real recovery.
+ */
+function checkFiles(folder: string, isDryRun: boolean): void {
+  const hint = `Restore what is missing or damaged from the log's machine, or from a complete saved folder. If ${API_KEYS} is lost everywhere, see deploy/README.md#replace-a-generated-api-key.`;
+  const missing = [API_KEYS, ...(isDryRun ? SERVICE_SETTINGS : [])].filter(
+    (name) => !statSync(join(folder, name), { throwIfNoEntry: false })?.size,
+  );
+  if (missing.length > 0)
+    throw new QedError('not-found', `${folder} lacks ${missing.join(', ')}, which the set-up needs`, {
+      hint,
+    });
+  withRemedy(hint, () => readApiKeys(join(folder, API_KEYS)));
+}
+
+/** A reader's own hint is about a new file, whereas a damaged file of the folder must come back. */
+function withRemedy<Result>(hint: string, read: () => Result): Result {
+  try {
+    return read();
+  } catch (cause) {
+    if (!(cause instanceof QedError) || hasCode(cause, 'key-encrypted')) throw cause;
+    throw new QedError(cause.code, cause.message, { hint, cause });
+  }
 }
 
 /** How far an earlier run has come. Once the node has started, the next run is a new recovery. */
@@ -190,13 +232,12 @@ function readStandby(folder: string, verifier: Verifier | undefined): SigningKey
   if (!verifier)
     throw usage(`${join(folder, TRUST_FILE)} lists no standby key`, { hint: `Instead, ${instead}` });
   const path = join(folder, standbyPath(verifier));
-  if (!existsSync(path))
-    throw new QedError('key-missing', `the standby key ${path} is missing`, {
-      hint: `Copy the subfolder ${OFFLINE} back from your saved folder. If it is lost, ${instead}`,
-    });
+  const hint = `Copy the subfolder ${OFFLINE} back from your saved folder. If it is lost, ${instead}`;
+  if (!existsSync(path)) throw new QedError('key-missing', `the standby key ${path} is missing`, { hint });
   // The key has been on other machines and media, which may not keep modes.
   chmodSync(path, SECRET_MODE);
-  const privateKey = readPrivateKey(path, readPassphrase());
+  const passphrase = readPassphrase();
+  const privateKey = withRemedy(hint, () => readPrivateKey(path, passphrase));
   if (equalBytes(publicKeyOf(privateKey), verifier.publicKey)) return { privateKey, verifier };
   throw new QedError('key-malformed', `${path} is not the signing key that the trust file lists`, {
     hint: `Copy the subfolder ${OFFLINE} back from your saved folder.`,

@@ -1,12 +1,14 @@
 // qed recover: continues the log under a new key and origin, from a stopped node or an archive.
 import { join } from 'node:path';
 import { type InferredOptionTypes } from 'yargs';
+import { hasCode, QedError } from '../../src/core/base/errors.ts';
 import type { LogSigner } from '../../src/core/crypto/signer.ts';
 import type { RecoverOptions, RecoveryReport } from '../../src/server/recovery/recover.ts';
 import type { SignedTree } from '../../src/server/replay/stored-head.ts';
 import { openFiles } from '../archive/locations.ts';
-import { type Command } from '../cli/command.ts';
+import { STATUS_WORDS, type Command } from '../cli/command.ts';
 import { restrictNewFiles } from '../cli/daemon.ts';
+import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { readText, usage } from '../cli/flags.ts';
 import { readPassphrase } from '../cli/passphrase.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
@@ -116,6 +118,7 @@ async function recoverFolder(folder: string, flags: Flags, context: ProcessConte
   const { asOwnerOf, deploymentSteps, recoverDeployment } = await import('./deployment.ts');
   const recovered = await recoverDeployment({
     folder,
+    path: flags.path === options.path.default ? undefined : flags.path,
     keyPath: flags['private-key'],
     isDryRun: flags['dry-run'],
     async recover(settings, signer) {
@@ -123,6 +126,13 @@ async function recoverFolder(folder: string, flags: Flags, context: ProcessConte
       const report = await runRecovery(merged, signer, context, (recover) =>
         asOwnerOf(settings.path, () => recover({ isForSoleWriter: true })),
       );
+      // The same command is the rehearsal, whose exit code 0 means that the archive is good.
+      if (flags['dry-run'] && report.restoredFrom === undefined)
+        reportIncomplete(
+          `the archive was not tested, because a recovery here would use the data directory ${settings.path}`,
+          'The lines above say what that recovery would do. To rehearse a recovery from the archive, pass a --path that does not exist.',
+          context,
+        );
       return report.trust;
     },
   });
@@ -175,7 +185,12 @@ async function runRecovery(
         context.err(`ATTENTION: ${describeGaps(lost)}; not checked: ${describeCaveat('lost-state')}.`),
       ...more,
     }),
-  ).finally(() => node.archive?.store.close());
+  )
+    .catch((error: unknown) => {
+      throw flags['dry-run'] ? withRehearsalHint(error) : error;
+    })
+    .finally(() => node.archive?.store.close());
+  if (flags['dry-run']) context.err(`Source: ${describeSource(report, flags.path)}`);
   context.err(formatFindings(report));
   if (flags['dry-run']) {
     const consent = report.warnings.length > 0 ? ' A recovery requires --accept-data-loss.' : '';
@@ -188,7 +203,32 @@ async function runRecovery(
     );
     context.err(`Dry run: nothing was changed.${place}${data}${consent}`);
   }
+  if (report.losses.length > 0)
+    reportIncomplete(
+      `${describeSource(report, flags.path)} would not bring back the whole log: ${report.losses.join('; ')}`,
+      'Repeat this command, because an erasure during it can look like a loss. If the loss remains, run qed archive repair on the log, and copy any backup again.',
+      context,
+    );
   return report;
+}
+
+function describeSource({ restoredFrom }: RecoveryReport, path: string): string {
+  return restoredFrom === undefined ? `the data directory ${path}` : `the archive ${restoredFrom}`;
+}
+
+function reportIncomplete(reason: string, hint: string, context: ProcessContext): void {
+  context.err(`Verify: ${STATUS_WORDS.incomplete}: ${reason}`, 'incomplete');
+  context.err(`     ${hint}`);
+  context.exit(EXIT_INCOMPLETE);
+}
+
+/** The usual hint for a locked data directory would have a rehearsing operator stop production. */
+function withRehearsalHint(error: unknown): unknown {
+  if (!(error instanceof QedError) || !hasCode(error, 'store-locked')) return error;
+  return new QedError(error.code, error.message, {
+    hint: 'Leave that process running. To rehearse a recovery beside it, pass a --path that does not exist, and --deployment or --from. A dry run can read a data directory only while its node is down.',
+    cause: error,
+  });
 }
 
 function printSteps(origin: string, steps: readonly string[], { err }: ProcessContext): void {

@@ -389,13 +389,59 @@ it('moves to replicas, whatever marks replication brings along, and closes each 
     expect((await pull(locations[2]!, locations[2])).err).toMatch('neither empty nor a copy');
   }));
 
+it('moves to a replica only once it has every object of its manifest, whatever the operator says', () =>
+  withDeployment(async ({ launch, moveArchive, pull }) => {
+    const replica = 's3://audit/replica';
+    await replicate(ARCHIVE, replica, (name) => !name.startsWith('payloads/'));
+    moveArchive(replica);
+    const waiting = await launch();
+    expect(await waiting.problem('archive-unchecked')).toMatch(/lacks objects.*finish the replication/);
+    expect((await admin(waiting, 'archive skip-check')).err).toMatch('cannot skip the check');
+    await waiting.stop();
+    expect(await pull(ARCHIVE)).toMatchObject({ exitCode: 0 });
+
+    await replicate(ARCHIVE, replica);
+    expect(has(await (await launch()).started, 'before')).toBe(true);
+  }));
+
+it('says that the replication is unfinished if a replica lacks only its manifest', () =>
+  withDeployment(async ({ launch, moveArchive }) => {
+    await replicate(ARCHIVE, 's3://audit/replica', (name) => name !== 'manifest');
+    moveArchive('s3://audit/replica');
+    expect(await (await launch()).problem('archive-unchecked')).toMatch('finish the replication');
+  }));
+
+it('cannot verify a rehearsal with keys from before a move, and names the new location', () =>
+  withDeployment(async ({ data, serve, recover, moveArchive }) => {
+    await replicate(ARCHIVE, 's3://audit/new');
+    moveArchive('s3://audit/new');
+    await serve(() => undefined);
+    rmSync(data, { recursive: true });
+    moveArchive(ARCHIVE);
+    const { err, exitCode } = await recover(['--dry-run']);
+    expect([exitCode, err]).toEqual([2, expect.stringMatching('set --archive to "s3://audit/new"')]);
+  }));
+
+it("leads to a rehearsal on the log's own machine, and leaves the node running", () =>
+  withDeployment(async ({ data, launch, recover }) => {
+    const server = await (await launch()).started;
+    const refused = await recover(['--dry-run']);
+    expect([refused.exitCode, refused.err]).toEqual([2, expect.stringMatching(/Leave .* running.*--path/)]);
+    expect(refused.err).not.toMatch(/stop/i);
+    const { err, exitCode } = await recover(['--dry-run', '--path', `${data}.rehearsal`]);
+    expect([exitCode, err]).toEqual([0, expect.stringContaining(`Source: the archive ${ARCHIVE}`)]);
+    expect([existsSync(`${data}.rehearsal`), await add(server, 'after')]).toEqual([false, { status: 201 }]);
+  }));
+
 it('closes no location for a replica that lags, or that another machine has written', () =>
   withDeployment(async ({ data, launch, serve, copy, kept, moveArchive }) => {
     await replicate(ARCHIVE, 's3://audit/lagging');
     await serve((server) => add(server, 'after'));
     moveArchive('s3://audit/lagging');
     const waiting = await launch();
-    expect(await waiting.problem('archive-unchecked')).toMatch('rolled back');
+    expect(await waiting.problem('archive-unchecked')).toMatch(
+      /lags.*Stop the node, and finish the replication.*Only if the old location is lost/,
+    );
     await waiting.stop();
 
     await replicate(ARCHIVE, 's3://audit/taken');

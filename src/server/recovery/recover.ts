@@ -15,7 +15,8 @@ import { join, resolve } from 'node:path';
 import { MANIFEST } from '../archive/object-names.ts';
 import { archiveFiles, isArchiveFiles } from '../archive/open-archive.ts';
 import { ArchiveChangedError, checkEvicted } from '../archive/publish/hand-over.ts';
-import { movedError, readUse } from '../archive/publish/location-mark.ts';
+import { readUse } from '../archive/publish/location-mark.ts';
+import { readManifest, readSegments } from '../archive/read/layout.ts';
 import { readNote } from '../archive/signed-notes.ts';
 import { discoverArchive } from '../archive/repair/discover.ts';
 import { type ObjectStore } from '../archive/store/object-store.ts';
@@ -94,7 +95,7 @@ import { repeatErasures } from './damaged/dropped-changes.ts';
 import { applyRecord } from './damaged/wal-tail.ts';
 import { readCheckpoint, restoreForRecovery, type RestoreOptions } from './restore.ts';
 import { checkNoOtherWriter, silenceNeededMs, type Watched } from './other-writer.ts';
-import { scanData } from './scan-data.ts';
+import { scanData, scanEvicted } from './scan-data.ts';
 import { withScratchCopy, type ScratchCopy } from './scratch-copy.ts';
 import { checkTakeover, otherKeys, rehearseTakeover, takeOverArchive } from './take-over.ts';
 import { type Gaps } from '../storage/sealed/gaps.ts';
@@ -160,6 +161,10 @@ export interface RecoveryReport extends RecoveryPlan {
   readonly replacesData: boolean;
   /** For a dry run: what would stop a real recovery for as long as the log runs elsewhere. */
   readonly obstacles: readonly string[];
+  /** The archive that this run has restored. Undefined if it has read the data directory. */
+  readonly restoredFrom: string | undefined;
+  /** For a dry run of a restore: the entries and payloads that the archive does not bring back. */
+  readonly losses: readonly string[];
 }
 
 interface Context extends RecoverOptions {
@@ -275,11 +280,19 @@ async function inspectLocations(
     const use = await readUse(location.store);
     // An interrupted recovery finds its own mark, and a left location may still be a source.
     if (use.kind === 'left' && use.movedTo !== archive?.name && location !== source)
-      throw movedError(location.name, use.movedTo);
+      throw staleLocation(location.name, use.movedTo);
     // A backup has the manifest of a running writer, but no writer of its own.
     if (use.kind === 'open') watched.push(location);
   }
   return { archiveState, watched, previous: left?.store };
+}
+
+/** Settings from before a move say nothing against the archive, so no verification has failed. */
+function staleLocation(location: string, movedTo: string): QedError {
+  const to = JSON.stringify(movedTo);
+  return new QedError('not-found', `the archive has moved from ${location} to ${to}`, {
+    hint: `If you have moved it, set --archive to ${to}. Only if that location is lost, recover with the old one as --from, and an empty location as --archive.`,
+  });
 }
 
 const copyPath = ({ to, path }: RecoverOptions): string => to ?? `${resolve(path)}-recovered`;
@@ -433,8 +446,8 @@ async function continueLog(given: Context, copied?: Copied): Promise<RecoveryRep
     const saved = savedPlan(context);
     // The earlier run may have had another --archive.
     if (saved?.cut) checkCut(path, { size: saved.cut, wasArchived: false }, context);
-    const { plan, term } = saved
-      ? { plan: saved, term: undefined }
+    const { plan, term, damage } = saved
+      ? { plan: saved, term: undefined, damage: [] }
       : await planRecovery(state, vkey, context, copied);
     const warnings = [...plan.warnings];
     if (context.isDryRun) await rehearseTakeover(state, context);
@@ -445,7 +458,9 @@ async function continueLog(given: Context, copied?: Copied): Promise<RecoveryRep
     const hadArchive = state.archiveFloor > 0 || context.from !== undefined;
     const replacesData = context.replacesData === true;
     const obstacles = context.isDryRun ? findObstacles(plan, context) : [];
-    return { ...plan, warnings, term, time, hadArchive, replacesData, obstacles };
+    const restoredFrom = saved ? undefined : context.from?.name;
+    const losses = context.isRehearsal ? [...damage, ...(await findEvictedLosses(state, context))] : [];
+    return { ...plan, warnings, term, time, hadArchive, replacesData, obstacles, restoredFrom, losses };
   } finally {
     await state.close();
   }
@@ -476,6 +491,17 @@ function findObstacles({ cut }: RecoveryPlan, { watched, archiveState, isRehears
       `${archiveState.name} has later events than the source. A recovery from that source needs an empty location for the archive`,
     );
   return obstacles;
+}
+
+/** With a cache size, a restore leaves the old segments in the archive without reading them. */
+async function findEvictedLosses({ sealed }: StateMachine, context: Context): Promise<string[]> {
+  const { archive, key } = context;
+  if (!archive || sealed.evictedEnd === 0) return [];
+  const segments = await readSegments(archive, await readManifest(archive, key, ...otherKeys(context)));
+  return scanEvicted(
+    archive,
+    segments.filter(({ first }) => first < sealed.evictedEnd),
+  );
 }
 
 /** The plan of an earlier run of the same command. */
@@ -623,8 +649,9 @@ async function planRecovery(state: StateMachine, vkey: string, context: Context,
     source?.scratch.withOriginalPaths ?? String,
   );
   requireConsent(warnings, context);
-  if (!copied && (acceptsDataLoss || warnings.length > 0))
-    warnings.push(...(await scanData(state, context.now())));
+  const damage =
+    !copied && (acceptsDataLoss || warnings.length > 0) ? await scanData(state, context.now()) : [];
+  warnings.push(...damage);
   const { size, rootAt } = treeOf(state);
   const plan: RecoveryPlan = {
     previousVkey: formatVkey(trustRoot.log),
@@ -636,7 +663,7 @@ async function planRecovery(state: StateMachine, vkey: string, context: Context,
     warnings,
     ...(copied && { notes: copied.notes, erasures: copied.erasures }),
   };
-  return { plan, term };
+  return { plan, term, damage };
 }
 
 /** Applies the node's remaining records. Returns the reasons why its cluster may have had more. */

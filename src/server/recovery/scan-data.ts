@@ -1,5 +1,9 @@
 // Finds the damaged entries and missing payloads that a recovered log would continue with.
+import { objectsOf, type Part } from '../archive/manifest.ts';
+import { findMissingObject } from '../archive/read/missing-object.ts';
+import { type ObjectStore } from '../archive/store/object-store.ts';
 import { QedError } from '../../core/base/errors.ts';
+import { hasMissing } from '../runtime/maintenance/unreferenced-objects.ts';
 import { payloadMatches } from '../runtime/read/payload-matches.ts';
 import { KIND } from '../../core/protocol/entry-kinds.ts';
 import { decodeHeader } from '../../core/protocol/header.ts';
@@ -40,6 +44,16 @@ export async function scanData(
     damage.length > 0 &&
       `damaged bundles of ${TILE_WIDTH} events: ${damage.length}, such as "${damage[0]!.message}". After the start, run qed archive repair`,
   ].filter((warning) => warning !== false);
+}
+
+/** Checks segments that a restore has left in the archive, and which `scanData` therefore skips. */
+export async function scanEvicted(store: ObjectStore, segments: readonly Part[]): Promise<string[]> {
+  const missing = await findMissingObject(store, objectsOf({ segments, tail: [], snapshots: [] }));
+  const incomplete = segments.filter(hasMissing).length;
+  return [
+    missing !== undefined && `${missing} of ${store.name} is missing or has the wrong length`,
+    incomplete > 0 && `evicted segments with missing payloads: ${incomplete}`,
+  ].filter((loss) => loss !== false);
 }
 
 async function missingIn(state: StateReader, first: number, end: number, now: number): Promise<number[]> {

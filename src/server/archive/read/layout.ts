@@ -30,9 +30,13 @@ export type LoadLayout = () => Promise<Layout | undefined>;
 
 const CACHED_PAGES = 16;
 
-/** Throws unless the manifest exists and is signed by the key. */
-export async function readManifest(store: ObjectStore, log: Verifier): Promise<Manifest> {
-  return openManifest(await readManifestBytes(store), [log]);
+/** Throws unless the manifest exists and is signed by one of the keys. */
+export async function readManifest(
+  store: ObjectStore,
+  log: Verifier,
+  ...others: Verifier[]
+): Promise<Manifest> {
+  return openManifest(await readManifestBytes(store), [log, ...others]);
 }
 
 /** Throws unless the manifest is signed by the key of the head, or by one that has succeeded it. */

@@ -147,6 +147,8 @@ export class ArchiveCheck {
         return undefined;
       } catch (error) {
         if (!(error instanceof QedError) || error.kind === 'bug') throw error;
+        if (error.code === 'archive-damaged')
+          return { obstacle: 'incomplete-replica', detail: error.message };
         if (error.code !== 'archive-foreign') return { obstacle: 'cannot-move', detail: withHint(error) };
         this.#options.logger.error(`cannot move the archive: ${error.message}`);
         await this.lose(node);

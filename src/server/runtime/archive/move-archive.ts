@@ -3,10 +3,14 @@
 // "Move the archive" in deploy/README.md is the operator's procedure.
 //
 // The move copies nothing: either replication has filled the new location, or a repair will. It
-// requires that no other machine has written either location, closes the old location, and then
-// records the new one on the disk. An interrupted move is repeated at the next start.
+// requires that no other machine has written either location, and that the new one has every object
+// that its manifest lists. It then closes the old location, and records the new one on the disk. An
+// interrupted move is repeated at the next start.
+import { objectsOf, type Manifest } from '../../archive/manifest.ts';
 import { markLeft } from '../../archive/publish/location-mark.ts';
 import { authorOf, otherWriterError, type OwnWrites } from '../../archive/publish/sole-writer.ts';
+import { readSegments } from '../../archive/read/layout.ts';
+import { findMissingObject } from '../../archive/read/missing-object.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { QedError } from '../../../core/base/errors.ts';
 import { type Logger } from '../../../core/base/logger.ts';
@@ -28,7 +32,8 @@ export interface Move {
 
 /**
  * Resolves with whether the disk now belongs to the location of the settings. Throws
- * `archive-foreign` if the log has continued without this disk, and any failure to write there.
+ * `archive-foreign` if the log has continued without this disk, `archive-damaged` if the location
+ * lacks an object of its manifest, and any failure to write there.
  */
 export async function moveArchive({ path, store, key, isVouchedFor, logger }: Move): Promise<boolean> {
   const own = await readOwnWrites(path);
@@ -42,6 +47,7 @@ export async function moveArchive({ path, store, key, isVouchedFor, logger }: Mo
     throw new QedError('archive-foreign', target.reason);
   const isCurrent = target.kind === 'manifest' && authorOf(target.manifest, own) !== 'outdated';
   if (!isCurrent && !isVouchedFor) return false;
+  if (target.kind === 'manifest') await checkComplete(store, target.manifest);
 
   const previous = openPreviousLocation(store, own);
   const warning = previous && (await leave(previous, own, store.name, key).finally(() => previous.close()));
@@ -49,6 +55,14 @@ export async function moveArchive({ path, store, key, isVouchedFor, logger }: Mo
   await saveOwnWrites(path, { ...own, location: store.name });
   logger.info(`the archive has moved from ${own.location} to ${store.name}`);
   return true;
+}
+
+/** The old location may have the only copy of an object, and is deleted after the move. */
+async function checkComplete(store: ObjectStore, manifest: Manifest): Promise<void> {
+  const segments = await readSegments(store, manifest);
+  const missing = await findMissingObject(store, objectsOf({ ...manifest, segments }));
+  if (missing !== undefined)
+    throw new QedError('archive-damaged', `${missing} of ${store.name} is missing or has the wrong length`);
 }
 
 /** Closes the old location if it holds this log's archive. Resolves with any warning. */

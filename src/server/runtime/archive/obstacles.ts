@@ -42,7 +42,7 @@ export function obstacleOf(situation: Situation): Obstacle | undefined {
     case 'damaged':
       if (disk.kind === 'empty') return 'empty-disk';
       // A node that has met another writer cannot skip its check, and so must not advise that.
-      return situation.standing === undefined ? 'damaged' : 'damaged-by-other';
+      return situation.standing === undefined ? damageOf(situation) : 'damaged-by-other';
     case 'nothing':
       if (disk.kind !== 'log') return 'no-log';
       return (disk.writes?.location ?? location) === location ? 'empty-location' : 'other-location';
@@ -56,13 +56,20 @@ export function outageOf(standing: Standing | undefined): Obstacle {
   return standing === undefined ? 'unreachable' : 'unreachable-after-other';
 }
 
-function obstacleIn(manifest: Manifest, { disk, standing, isOtherWriting }: Situation): Obstacle | undefined {
+/** A missing or old manifest in a location that the disk has not written means a replica lags. */
+function damageOf({ disk, location }: Situation): Obstacle {
+  const written = disk.kind === 'log' ? disk.writes?.location : undefined;
+  return (written ?? location) === location ? 'damaged' : 'lagging-replica';
+}
+
+function obstacleIn(manifest: Manifest, situation: Situation): Obstacle | undefined {
+  const { disk, standing, isOtherWriting } = situation;
   // Only this disk has some events, which a message about copies must not make the operator drop.
   if (standing === 'forked' || standing === 'ahead') return standing;
   if (disk.kind === 'log' && standing === undefined)
     // The claim refuses another writer's manifest, and the open node can then compare the
     // histories.
-    return authorOf(manifest, disk.writes) === 'outdated' ? 'damaged' : undefined;
+    return authorOf(manifest, disk.writes) === 'outdated' ? damageOf(situation) : undefined;
   if (disk.kind === 'empty' && isUnused(manifest)) return undefined;
   if (isOtherWriting) return 'in-use';
   if (disk.kind !== 'empty') return 'behind';
@@ -71,7 +78,7 @@ function obstacleIn(manifest: Manifest, { disk, standing, isOtherWriting }: Situ
 
 /** True if the node lacks evidence, so that an operator may vouch for its disk instead. */
 export function isSkippable(obstacle: Obstacle): boolean {
-  return ['unreachable', 'damaged', 'empty-location', 'other-location'].includes(obstacle);
+  return ['unreachable', 'damaged', 'lagging-replica', 'empty-location', 'other-location'].includes(obstacle);
 }
 
 /** The problem for the health URL, which names no bucket. */
@@ -83,6 +90,8 @@ export function describeObstacle(obstacle: Obstacle, recoverCommand: string): He
 
 const NOT_THE_ARCHIVE = "this is not the log's archive";
 const STAGING = 'A staging log needs a set-up of its own: see deploy/README.md#run-a-staging-log.';
+const FINISH_REPLICATION =
+  'Stop the node, and finish the replication: continue with step 3 of deploy/README.md#move-the-archive. Keep the old location until then.';
 
 /** Each remedy gets the steps of a recovery, which come last so that the command can be copied. */
 const OBSTACLES = {
@@ -127,6 +136,19 @@ const OBSTACLES = {
       'the node signs nothing until it has moved its archive to the new location, which it cannot write',
     remedy: () =>
       `Restore its access to the bucket: the node's log has the error. If you did not mean to move the archive, set QED_ARCHIVE in archive.env back. ${APPLY_SETTINGS} See deploy/README.md#move-the-archive.`,
+  },
+  'lagging-replica': {
+    code: 'archive-unchecked',
+    message:
+      'the node signs nothing until it has moved its archive to the new location, which lags behind the old one',
+    remedy: () => `${FINISH_REPLICATION} Only if the old location is lost, see the end of that section.`,
+  },
+  'incomplete-replica': {
+    code: 'archive-unchecked',
+    message:
+      'the node signs nothing until it has moved its archive to the new location, which lacks objects that its manifest lists',
+    remedy: () =>
+      `${FINISH_REPLICATION} Only if the old location lacks them too, see the end of that section.`,
   },
   'empty-location': {
     code: 'archive-foreign',
