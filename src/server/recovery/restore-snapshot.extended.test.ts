@@ -95,3 +95,19 @@ it('recovers without downloading old segments', () =>
     await grow(server, 1);
     expect(await contentOf(server)).toMatchObject({ payloads: content.payloads, erasedBy: content.erasedBy });
   }));
+
+it('finds a loss in the old segments that a rehearsal does not download', () =>
+  withTestCluster(async (cluster) => {
+    const { options, store } = await stoppedLog(cluster);
+    const { path, files: from, log } = options;
+    const logKeyPath = join(cluster.path, 'next.pem');
+    createKeyFiles(logKeyPath, { name: 'next', type: LOG_KEY });
+    const keys = { signer: readLogKey(logKeyPath, {}), trust: `${formatVkey(log)}\n` };
+    const rehearse = () =>
+      recover({ ...keys, path, from, archive: store, cacheBytes: 2 ** 30, isDryRun: true, now: Date.now });
+    expect((await rehearse()).losses).toEqual([]);
+    const { objects } = (await openArchive(store, log)).segments[0]!;
+    const { name } = objects.find(({ kind }) => kind === 'payloads')!;
+    store.content.delete(name);
+    expect((await rehearse()).losses).toEqual([expect.stringContaining(name)]);
+  }));
