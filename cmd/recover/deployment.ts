@@ -59,7 +59,7 @@ export interface FolderFlags {
 export interface DeploymentRecovery {
   readonly folder: string;
   /** The operator's --path, if any. Only a dry run may use another directory than the node's. */
-  readonly path: string | undefined;
+  readonly path?: string | undefined;
   /** The path of a key to use instead of the standby key. */
   readonly keyPath: string | undefined;
   readonly isDryRun: boolean;
