@@ -138,15 +138,17 @@ it('names the files that a saved folder lacks, in a rehearsal and before a recov
     const files = filesIn(folder);
     expect(await recover('--dry-run')).toMatchObject({
       exitCode: 2,
-      err: expect.stringMatching('lacks node/api_keys, proxy.env'),
+      err: expect.stringMatching('lacks node/api_keys, proxy.env') as string,
     });
     expect(await recover(LOSSY)).toMatchObject({
       exitCode: 2,
-      err: expect.stringMatching(/lacks node\/api_keys, which/),
+      err: expect.stringMatching(/lacks node\/api_keys, which/) as string,
     });
     expect(filesIn(folder)).toEqual(files);
     writeFileSync(join(folder, 'node/api_keys'), 'admin admin 12');
-    expect(await recover(LOSSY)).toMatchObject({ err: expect.stringMatching(/api_keys.*saved folder/s) });
+    expect(await recover(LOSSY)).toMatchObject({
+      err: expect.stringMatching(/api_keys.*saved folder/s) as string,
+    });
   }));
 
 it('passes no rehearsal that has read the data directory, and says what a recovery would do', () =>
@@ -158,7 +160,7 @@ it('passes no rehearsal that has read the data directory, and says what a recove
     await recover();
     expect(await recover('--dry-run')).toMatchObject({
       exitCode: 2,
-      err: expect.stringMatching('nothing was tested'),
+      err: expect.stringMatching('nothing was tested') as string,
     });
   }));
 
