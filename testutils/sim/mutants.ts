@@ -133,7 +133,7 @@ export const mutants: readonly Mutant[] = [
   // Records that take effect once
   bug('applies a repeated record twice', () => ({ patch: applyTwice })),
   bug('applies an expired duplicate', () => ({ patch: applyLate }), 15),
-  bug('evicts record ids before their duplicates expire', () => ({ patch: forgetEarly }), 25),
+  bug('evicts record ids before their duplicates expire', () => ({ patch: forgetEarly }), 69),
   bug('loses the table of records when it restarts', () => ({ patch: loadOtherIds }), 19),
   bug('loses the table of records when it catches up', () => ({ fetched: sendOtherIds }), 19),
   bug('omits the row of a record that contains only duplicates', () => ({ patch: skipQuietRows }), 2),
@@ -144,7 +144,7 @@ export const mutants: readonly Mutant[] = [
     () => ({
       mapErrorCode: (code) => (code === 'outcome-unknown' ? 'busy' : code),
     }),
-    27,
+    78,
   ),
   bug('repeats a record so fast that a stalled engine never recovers', () => ({ engine: repeatFast })),
 ];
