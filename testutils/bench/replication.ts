@@ -96,8 +96,10 @@ async function compareAppends(name: string, leaders: Pair<Qed>): Promise<void> {
 }
 
 async function compareWithEtcd(processes: Processes, path: string, leader: Qed): Promise<void> {
-  if (spawnSync('etcd', ['--version']).error)
-    return console.log('etcd is not installed, so it is not compared');
+  if (spawnSync('etcd', ['--version']).error) {
+    console.log('etcd is not installed, so it is not compared');
+    return;
+  }
   const etcd = await startEtcd(processes, path, 3);
   const sides: Pair<readonly [Target, () => Buffer]> = [
     [etcd, etcd.put],

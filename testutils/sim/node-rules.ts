@@ -134,7 +134,8 @@ export class NodeRules {
     switch (m.type) {
       case 'PreVote':
       case 'RequestVote':
-        return this.#checkVote(m, response?.type === 'send' ? response.message : undefined);
+        this.#checkVote(m, response?.type === 'send' ? response.message : undefined);
+        return;
       case 'PreVoteResponse':
         if (m.voteGranted && m.term === before.term) this.#preVotes.add(m.from);
         return;

@@ -42,7 +42,8 @@ function nodeRecord(number: number): NodeRecord {
 
 function createCluster(seed: number) {
   const clock = virtualClock();
-  const { bytes: random } = seededRandom(seed);
+  const source = seededRandom(seed);
+  const random = (length: number): Uint8Array => source.bytes(length);
   const nodes = new Map<number, { log: ReplicatedLog; admin: AdminCommands; records: string[] }>();
 
   async function until(what: string, condition: () => boolean): Promise<void> {

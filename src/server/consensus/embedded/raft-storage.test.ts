@@ -50,8 +50,10 @@ function save(
   snapshot?: Snapshot,
 ): Promise<void> {
   const write = { currentTerm: term, votedFor: vote || undefined, commitIndex: commit, entries, snapshot };
-  return new Promise((resolve, reject: (error: unknown) => void) =>
-    storage.write(write, (error) => (error === undefined ? resolve() : reject(error))),
+  return new Promise((resolve, reject) =>
+    storage.write(write, (error) =>
+      error === undefined ? resolve() : reject(new Error('the write failed', { cause: error })),
+    ),
   );
 }
 
