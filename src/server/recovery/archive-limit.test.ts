@@ -104,7 +104,8 @@ it('uses the standby key for one recovery only, and continues from the stale tru
     const { archive, backup, trust, refuses } = await open(cluster);
     const stale = { ...from(archive), trust };
     const first = await recoverIn(cluster, 'b', stale);
-    expect(await recoverIn(cluster, 'b', stale)).toEqual(first);
+    // The repeated run follows its saved plan, and restores nothing.
+    expect(await recoverIn(cluster, 'b', stale)).toEqual({ ...first, restoredFrom: undefined });
     // Node b may have signed receipts without publishing anything.
     await refuses('c', stale, 'has already signed');
     await refuses('c', stale, 'belongs to log/2', 3);
