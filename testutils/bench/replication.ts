@@ -26,7 +26,7 @@ const RATE_RATIO_MIN = 0.95;
 const TIME_RATIO_MAX = 1.1;
 const BULK_EVENTS_PER_TURN = 10_000;
 /** Each append of one writer is an entry of its own, and all of them stay in the leader's WAL. */
-const MISSED_APPENDS = 3_000;
+const MISSED_APPENDS = 1_000;
 const MISSED_BULK_EVENTS = 10_000;
 /** The election timeout is random, so a failover needs more turns than the other parts. */
 const FAILOVERS_PER_PAIR = 3;
@@ -62,6 +62,7 @@ async function inTurns<Side>(
       await untilMachineIdle();
       const sample = await measure(sides[at]);
       if (turn > 0) samples[at].push(sample);
+      console.error(`turn ${turn} of ${count}, side ${at + 1}: ${Math.round(sample)}`);
     }
   }
   return samples;
