@@ -62,8 +62,8 @@ export function tenantIdIn(header: Uint8Array): Uint8Array {
 }
 
 /** False if no policy suspends any expiry at this cutoff, so that no payload need be judged. */
-export function hasSuspension({ policies }: LogView, cutoff: number): boolean {
-  return policies.values().some(({ hold, keepUntil = 0 }) => hold || keepUntil > cutoff);
+export function hasSuspension({ policySummary }: LogView, cutoff: number): boolean {
+  return policySummary.holds > 0 || policySummary.keepUntil > cutoff;
 }
 
 /**

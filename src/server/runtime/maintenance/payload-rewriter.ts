@@ -169,7 +169,7 @@ export class PayloadRewriter {
     const { view } = state;
     // Readers of the archive must see the policy that releases payloads before they disappear.
     const { size } = this.#contents();
-    if (view.policies.values().some(({ version }) => version >= size)) throw conflict();
+    if (view.policySummary.changedAt >= size) throw conflict();
     const expired = (of: Part) =>
       payloadsOf(store, of).filter(({ descriptor }) => isExpired(descriptor, before));
     const held = new Set<number>();
@@ -252,8 +252,8 @@ function expiringObjects({ objects }: Part, held: ReadonlySet<string>): Payloads
  * True if a hold was logged at version `size` or later. A longer lifetime needs no such check: it
  * does not cover what was deletable before it.
  */
-function hasNewHold({ policies }: LogView, size: number): boolean {
-  return policies.values().some(({ hold, version }) => hold && version >= size);
+function hasNewHold({ policySummary }: LogView, size: number): boolean {
+  return policySummary.heldAt >= size;
 }
 
 /** Blocks have only checksums, and the next manifest must not sign a copy of forged ones. */
