@@ -1,6 +1,7 @@
 // `npm run bench replication -- --baseline ROOT [--pairs N] [--seconds S] [--parts PARTS]`: this
 // build against another built checkout, in turns. The parts are `one` and `three`, which append to
-// that many nodes, `failover` and `catch-up`. With etcd on the PATH, `three` also compares one
+// that many nodes, `failover` and `catch-up`. The part `bulk` has only the bulk appends of `one`,
+// whose rate varies most and needs more pairs. With etcd on the PATH, `three` also compares one
 // writer with etcd. Exits with 1 if a target is missed.
 import { spawnSync } from 'node:child_process';
 import { join, resolve } from 'node:path';
@@ -24,7 +25,7 @@ import {
 
 const RATE_RATIO_MIN = 0.95;
 const TIME_RATIO_MAX = 1.1;
-const BULK_EVENTS_PER_TURN = 10_000;
+const BULK_EVENTS_PER_TURN = 20_000;
 /** Each append of one writer is an entry of its own, and all of them stay in the leader's WAL. */
 const MISSED_APPENDS = 1_000;
 const MISSED_BULK_EVENTS = 10_000;
@@ -54,13 +55,13 @@ type Pair<Side> = readonly [baseline: Side, current: Side];
 async function inTurns<Side>(
   sides: Pair<Side>,
   count: number,
-  measure: (side: Side) => Promise<number>,
+  measure: (side: Side, turn: number) => Promise<number>,
 ): Promise<Pair<number[]>> {
   const samples: Pair<number[]> = [[], []];
   for (let turn = 0; turn <= count; turn++) {
     for (const at of turn % 2 === 0 ? ([0, 1] as const) : ([1, 0] as const)) {
       await untilMachineIdle();
-      const sample = await measure(sides[at]);
+      const sample = await measure(sides[at], turn);
       if (turn > 0) samples[at].push(sample);
       console.error(`turn ${turn} of ${count}, side ${at + 1}: ${Math.round(sample)}`);
     }
@@ -74,19 +75,37 @@ function describe(name: string, unit: string, samples: Pair<number[]>): string {
   return `${name}: ${spread(samples[0], 0)} before, ${spread(samples[1], 0)} now, in ${unit}`;
 }
 
-async function compareAppends(name: string, leaders: Pair<Qed>): Promise<void> {
-  const loads: Readonly<Record<string, (leader: Qed) => Promise<number>>> = {
-    'one writer': (leader) => sendFor(leader, 1, SECONDS, smallAppend),
-    '64 writers': (leader) => sendFor(leader, 64, SECONDS, smallAppend),
-    bulk: async (leader) => {
-      const requests = [...bulkRequests(leader, BULK_EVENTS_PER_TURN)];
-      return BULK_EVENTS_PER_TURN / (await sendAll(leader, BULK_CONNECTIONS, requests.values()));
-    },
-  };
+/** The rates of both sides in each turn, by the name of the load. */
+type Rates = Map<string, Pair<number[]>>;
+
+/** Measures each load on two logs that are still empty, and adds the turns to `rates`. */
+async function measureAppends(
+  leaders: Pair<Qed>,
+  pairs: number,
+  rates: Rates,
+  { isBulkOnly = false } = {},
+): Promise<void> {
+  async function measure(load: string, rateOf: (leader: Qed, turn: number) => Promise<number>) {
+    const [before, after] = await inTurns(leaders, pairs, rateOf);
+    const earlier = rates.get(load) ?? [[], []];
+    rates.set(load, [earlier[0].concat(before), earlier[1].concat(after)]);
+  }
+  // Bulk appends come first, and both sides get the same events. Otherwise one side would finish a
+  // segment in a turn in which the other does not, and that work dominates the turn.
+  const requests: Buffer[][] = [];
+  await measure('bulk', async (leader, turn) => {
+    const ofTurn = (requests[turn] ??= [...bulkRequests(leader, BULK_EVENTS_PER_TURN)]);
+    return BULK_EVENTS_PER_TURN / (await sendAll(leader, BULK_CONNECTIONS, ofTurn.values()));
+  });
+  if (isBulkOnly) return;
   // Node.js needs some thousand appends to optimize their path.
   for (const leader of leaders) await sendFor(leader, 1, 3 * SECONDS, smallAppend);
-  for (const [load, measure] of Object.entries(loads)) {
-    const samples = await inTurns(leaders, PAIRS, measure);
+  await measure('one writer', (leader) => sendFor(leader, 1, SECONDS, smallAppend));
+  await measure('64 writers', (leader) => sendFor(leader, 64, SECONDS, smallAppend));
+}
+
+function reportRates(name: string, rates: Rates): void {
+  for (const [load, samples] of rates) {
     const ratios = ratiosOf(samples);
     report(
       `${describe(`${name}, ${load}`, 'events/s', samples)}; ratio ${spread(ratios, 2)}`,
@@ -158,27 +177,39 @@ function reportTimes(name: string, samples: Pair<number[]>): void {
 
 async function startBoth<Side>(
   start: (name: string, options: { readonly build?: string }) => Promise<Side>,
+  first: 'baseline' | 'current' = 'baseline',
 ): Promise<Pair<Side>> {
-  return [await start('baseline', { build: BASELINE }), await start('current', {})];
+  const current = first === 'current' ? await start('current', {}) : undefined;
+  return [await start('baseline', { build: BASELINE }), current ?? (await start('current', {}))];
 }
 
 console.log(describeMachine());
-if (PARTS.includes('one'))
-  await withProcesses(async (processes, directory) => {
-    const nodes = await startBoth((name, options) => startQed(processes, join(directory, name), [], options));
-    await compareAppends('one node', nodes);
-  });
-if (PARTS.some((part) => part !== 'one'))
+if (PARTS.includes('one') || PARTS.includes('bulk')) {
+  const rates: Rates = new Map();
+  // A process keeps its luck in all its turns, so each half of the pairs gets new processes.
+  for (const first of ['current', 'baseline'] as const)
+    await withProcesses(async (processes, directory) => {
+      const nodes = await startBoth(
+        (name, options) => startQed(processes, join(directory, name), [], options),
+        first,
+      );
+      await measureAppends(nodes, Math.ceil(PAIRS / 2), rates, { isBulkOnly: !PARTS.includes('one') });
+    });
+  reportRates('one node', rates);
+}
+if (PARTS.some((part) => part !== 'one' && part !== 'bulk'))
   await withProcesses(async (processes, directory) => {
     const clusters = await startBoth((name, options) =>
       startQedCluster(processes, join(directory, name), options),
     );
-    if (PARTS.includes('failover'))
-      reportTimes('failover', await inTurns(clusters, FAILOVERS_PER_PAIR * PAIRS, failover));
     if (PARTS.includes('three')) {
       const leaders = [await leaderOf(clusters[0]), await leaderOf(clusters[1])] as const;
-      await compareAppends('three nodes', leaders);
+      const rates: Rates = new Map();
+      await measureAppends(leaders, PAIRS, rates);
+      reportRates('three nodes', rates);
       await compareWithEtcd(processes, join(directory, 'etcd'), leaders[1]);
     }
+    if (PARTS.includes('failover'))
+      reportTimes('failover', await inTurns(clusters, FAILOVERS_PER_PAIR * PAIRS, failover));
     if (PARTS.includes('catch-up')) reportTimes('catch-up', await inTurns(clusters, PAIRS, catchUp));
   });
