@@ -13,6 +13,8 @@ import { createClient, type Client } from '../../client/client.ts';
 import { type Match } from '../../core/search/verify/match.ts';
 import { originHeader } from '../../core/protocol/origin-header.ts';
 import { Histogram } from '../../core/search/folds.ts';
+import { parseQuery } from '../../core/search/parse.ts';
+import { indexedTerms } from '../../core/search/plan.ts';
 import { TOP_MAX } from '../../core/search/wire.ts';
 import { type Server } from './server.ts';
 
@@ -186,6 +188,9 @@ async function compareOne(random: Random, { url, reader, client }: Log, stage: s
   const limit = 1 + (expected.length >> 2) + random.below(expected.length);
   const { pages, events, unsearched } = await node.all({ ...question, ...sorting, limit });
   const stats = await node.stats({ ...question, by: [field], top: TOP_MAX, buckets });
+  // Within a tenant, each response may leave out the events that lack a label of the query.
+  const mayBeNarrowed = tenant !== undefined && indexedTerms(parseQuery(q)).length > 0;
+  const comparable = (counts: typeof unsearched) => (mayBeNarrowed ? counts.undecided : counts);
   const asked = { stage, ...question, ...sorting, field };
   expect({
     [JSON.stringify(asked)]: {
@@ -194,7 +199,7 @@ async function compareOne(random: Random, { url, reader, client }: Log, stage: s
       count: stats.count,
       values: stats.by[field]!.values,
       histogram: stats.histogram,
-      unsearched: sorting.sort === 'time' && !question.time ? pages[0]!.unsearched : unsearched,
+      unsearched: comparable(sorting.sort === 'time' && !question.time ? pages[0]!.unsearched : unsearched),
     },
   }).toEqual({
     [JSON.stringify(asked)]: {
@@ -203,7 +208,7 @@ async function compareOne(random: Random, { url, reader, client }: Log, stage: s
       count: expected.length,
       values,
       histogram: histogram.result(),
-      unsearched: stats.unsearched,
+      unsearched: comparable(stats.unsearched),
     },
   });
   return expected.length;

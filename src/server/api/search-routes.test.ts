@@ -149,11 +149,30 @@ describe('pages', () => {
   });
 
   it('returns no event of another tenant, even if the columns select it', async () => {
-    await add({ event: 'mine', tenant: 'acme' }, { event: 'secret', tenant: 'globex' });
+    await add(
+      { event: 'mine', tenant: 'acme' },
+      { event: 'secret', tenant: 'globex' },
+      { event: 'mine too', tenant: 'acme' },
+    );
     replaceMethod(api.state.search, 'answer', (answer, question, ...rest) =>
       answer({ ...question, scope: { first: 0, end: 3 } }, ...rest),
     );
     expect((await get('/search?tenant=acme')).json()).toMatchObject({ code: 'bug' });
+  });
+
+  it('counts only the unreadable events that have the rare label of a query', async () => {
+    await postAs(api, 'k', '/rules', { rules: [{ name: 'user', pointer: '/user', type: 'value' }] });
+    await add(...many(600, (i) => JSON.stringify({ user: i % 100 === 0 ? 'bob' : 'ann', i })));
+    await postAs(api, 'k', '/erasures', { ranges: [[1, 150]], reason: 'r' });
+    const asked = { q: 'user=bob', tenant: '' };
+    expect(await search.stats(asked)).toMatchObject({ count: 4, unsearched: { erased: 2 } });
+    for (const order of ['asc', 'desc'] as const)
+      for (const limit of [1, 9])
+        expect(await search.all({ ...asked, order, limit })).toMatchObject({
+          versions: { length: 4 },
+          unsearched: { erased: 2 },
+        });
+    expect(await search.stats({ ...asked, q: 'bob' })).toMatchObject({ unsearched: { erased: 150 } });
   });
 
   it('reads only the chain of a small tenant, or of a rare label', async () => {
@@ -351,23 +370,6 @@ describe('at the timeout', () => {
       });
     },
   );
-
-  it('ends a page of a rare label where it has counted the unreadable events', async () => {
-    await postAs(api, 'k', '/rules', { rules: [{ name: 'user', pointer: '/user', type: 'value' }] });
-    await add(...many(3_000, (i) => JSON.stringify({ user: i === 0 || i === 2_500 ? 'bob' : 'ann', i })));
-    const stalled: AbortSignal[] = [];
-    const restore = replaceMethod(api.state.search, 'unreadable', async (count, versions, scope) => {
-      if ((versions as VersionRange).first >= 1_000) return count(versions, scope);
-      stalled.push(...many(api.state.search.concurrency, () => scope.signal!));
-      await once(scope.signal!, 'abort');
-      throw scope.signal!.reason;
-    });
-    const parameters = { q: 'user=bob', tenant: '' };
-    const first = await timeOut(stalled, (timeoutMs) => search.page({ ...parameters, timeoutMs }));
-    restore();
-    const { versions } = await search.all({ ...parameters, cursor: first.next! });
-    expect([first.events.map(({ version }) => version), versions]).toEqual([[2_501], [1]]);
-  });
 
   it('says so if the node is still building columns', async () => {
     // The node's own maintenance would race the search.

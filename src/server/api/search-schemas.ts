@@ -136,7 +136,9 @@ const common = {
       withheld: count.describe('the node lacks a payload that it should have, so the result is incomplete'),
       undecided: count.describe('truncated, so that the query is neither true nor false'),
     })
-    .describe('the events of the scope that could not be searched; pages by version add up'),
+    .describe(
+      'the events of the scope that could not be searched, perhaps without those that lack a label of the query; pages by version add up',
+    ),
   notes: z
     .array(
       z.strictObject({

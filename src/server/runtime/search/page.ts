@@ -146,17 +146,20 @@ async function countUnsearched(
   order: PageRequest['order'],
 ): Promise<Unsearched> {
   let sum = NOTHING_UNSEARCHED;
-  for (const { range, answers, unreadable } of results) {
+  for (const { range, candidates, answers, unreadable } of results) {
     const part = partUpTo(range, last, order);
     if (isEmpty(part)) break;
     const isWhole = part.first === range.first && part.end === range.end;
+    const isInPart = (version: number) => version >= part.first && version < part.end;
     const counts =
       isWhole || Object.values(unreadable).every((count) => count === 0)
         ? unreadable
-        : await state.search.unreadable(part, { chain, now: now(), signal: cancelled });
-    const undecided = answers
-      .flatMap((answer) => answer.undecided)
-      .filter((version) => version >= part.first && version < part.end);
+        : await state.search.unreadable(candidates?.filter(isInPart) ?? part, {
+            chain,
+            now: now(),
+            signal: cancelled,
+          });
+    const undecided = answers.flatMap((answer) => answer.undecided).filter(isInPart);
     sum = addUnsearched(sum, { ...counts, undecided: undecided.length });
   }
   return sum;

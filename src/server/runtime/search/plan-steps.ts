@@ -1,6 +1,7 @@
-// Divides a search into short steps: along a label chain if few events qualify, else by version.
+// Divides a search into short steps: along a chain if few events qualify, else by version. Within
+// a tenant, neither the plan nor its steps cost more than reading that tenant's chain would.
 import { encodeHex } from '../../../core/crypto/encoding.ts';
-import { indexKey, type ChainId } from '../../../core/protocol/labels.ts';
+import { indexKey } from '../../../core/protocol/labels.ts';
 import { chainIdOf, type ChainSelector } from '../../../core/protocol/proofs/chain-query.ts';
 import { tenantIdOf, type Tenant } from '../../../core/protocol/tenant.ts';
 import { plan } from '../../../core/search/plan.ts';
@@ -14,7 +15,7 @@ import { type VersionRange } from '../../storage/sealed/object.ts';
 import { split } from '../../storage/segments/layout.ts';
 import { historyOf } from './rule-histories.ts';
 
-type Source = Pick<StateReader, 'balloon' | 'entries' | 'search'>;
+type Source = Pick<StateReader, 'balloon' | 'entries' | 'sealed' | 'search'>;
 type Order = 'asc' | 'desc';
 
 export interface Step extends Pick<SearchStep, 'skipped'> {
@@ -24,7 +25,7 @@ export interface Step extends Pick<SearchStep, 'skipped'> {
 }
 
 export interface StepPlan {
-  /** The steps. Their ranges are adjacent, in the requested order, and cover the scope. */
+  /** The steps. Their ranges are adjacent, in the requested order, and have all of the scope. */
   readonly steps: Iterable<() => Promise<Step>>;
   /** True if the query's labels have chosen the candidates, which then are not the whole scope. */
   readonly isNarrowed: boolean;
@@ -33,8 +34,6 @@ export interface StepPlan {
 /** Reading this many scattered events costs about as much as one step over columns. */
 const EVENTS_PER_STEP_COST = 24;
 const CHAIN_STEP_EVENTS = 64;
-/** The unreadable events of so many segments can be counted in time, even from the archive. */
-const COUNTED_SEGMENTS = 4;
 
 /** `tenant` is the one that the question's scope names, if any. */
 export async function planSteps(
@@ -43,32 +42,39 @@ export async function planSteps(
   tenant: Tenant | undefined,
   order: Order,
 ): Promise<StepPlan> {
-  const { first, end, tenantId, label } = question.scope;
-  const range = { first, end };
-  if (first >= end) return { steps: [], isNarrowed: false };
-  if (tenantId !== undefined) {
-    const { selector, id, length } = shortestChain(source, question, tenant);
-    const costly = [...source.search.steps(question, order)].filter(({ isCheap }) => !isCheap);
-    if (length < EVENTS_PER_STEP_COST * (costly.length - 1))
-      return { steps: await chainSteps(source, id, range, order), isNarrowed: selector.label !== label };
-  }
-  return { steps: rangeSteps(source, question, order), isNarrowed: false };
+  const { scope } = question;
+  if (scope.first >= scope.end) return { steps: [], isNarrowed: false };
+  if (scope.tenantId === undefined) return { steps: rangeSteps(source, question, order), isNarrowed: false };
+
+  const whole = chainOf(source, { label: scope.label }, tenant);
+  const span = whole.open().span();
+  const range = { first: Math.max(span.first, scope.first), end: Math.min(span.end, scope.end) };
+  if (range.first >= range.end) return { steps: [], isNarrowed: false };
+  const spanned = { ...question, scope: { ...scope, ...range } };
+  const segmentsIn = ({ first, end }: VersionRange) => Math.ceil((end - first) / source.sealed.segmentLength);
+
+  // A narrowed plan counts only its candidates as unsearched, so a response shows this choice.
+  // The choice therefore ignores the column files, which depend on the events of other tenants.
+  const label = requiredLabel(source, spanned, tenant);
+  const narrow = label === scope.label ? undefined : chainOf(source, { label }, tenant);
+  if (narrow && narrow.length < EVENTS_PER_STEP_COST * (segmentsIn(span) - 1))
+    return { steps: await chainSteps(source, narrow, range, order), isNarrowed: true };
+
+  const isShort = whole.length < segmentsIn(range) || costsMoreByVersion(source, spanned, whole.length);
+  const steps = isShort ? await chainSteps(source, whole, range, order) : rangeSteps(source, spanned, order);
+  return { steps, isNarrowed: false };
 }
 
-/**
- * Divides a step of a narrowed plan. A few candidates can span the whole log, whose unreadable
- * events take long to count without columns. A page that times out ends after a part.
- */
-export function divideStep({ sealed }: Pick<StateReader, 'sealed'>, step: Step, order: Order): Step[] {
-  const { range, candidates = [] } = step;
-  const parts = Array.from(
-    split(range.first, range.end, COUNTED_SEGMENTS * sealed.segmentLength),
-    ([first, end]) => ({
-      range: { first, end },
-      candidates: candidates.filter((version) => version >= first && version < end),
-    }),
-  );
-  return order === 'asc' ? parts : parts.reverse();
+/** True if the steps by version cost more than reading so many events. Stops once that is known. */
+function costsMoreByVersion({ search }: Source, question: Question, events: number): boolean {
+  // The chain takes a step too.
+  let cost = -EVENTS_PER_STEP_COST;
+  // The newest files come first, because the oldest have often expired, and are cheap.
+  for (const { isCheap } of search.steps(question, 'desc')) {
+    if (!isCheap) cost += EVENTS_PER_STEP_COST;
+    if (cost > events) return true;
+  }
+  return false;
 }
 
 function* rangeSteps({ search }: Source, question: Question, order: Order): StepPlan['steps'] {
@@ -76,16 +82,29 @@ function* rangeSteps({ search }: Source, question: Question, order: Order): Step
     yield () => Promise.resolve({ range: { first, end }, skipped });
 }
 
-const headOf = ({ balloon }: Source, id: ChainId) => balloon.index.latest(indexKey(balloon.view.hash, id));
+/** A chain as the index has it now. */
+interface IndexedChain {
+  readonly length: number;
+  /** Steps run concurrently, and a `Chain` remembers where it has walked, so each opens its own. */
+  readonly open: () => Chain;
+}
 
-/** The chain that the complete search would read, or that of the scope if it would read several. */
-function shortestChain(
+function chainOf(source: Source, selector: ChainSelector, tenant: Tenant | undefined): IndexedChain {
+  const { view, index } = source.balloon;
+  const id = chainIdOf(view.hash, selector, tenant);
+  const head = index.latest(indexKey(view.hash, id));
+  return { length: head?.count ?? 0, open: () => new Chain(source, id, head) };
+}
+
+/** The label whose chain the complete search would read. The scope's if it would read several. */
+function requiredLabel(
   source: Source,
   { query, scope, histories, listsFields }: Question,
   tenant: Tenant | undefined,
-) {
-  const idOf = (selector: ChainSelector) => chainIdOf(source.balloon.view.hash, selector, tenant);
-  const length = (selector: ChainSelector) => headOf(source, idOf(selector))?.count ?? 0;
+): string | undefined {
+  // Field names come from all events of the scope, whether or not they match.
+  if (listsFields) return scope.label;
+  const length = (selector: ChainSelector) => chainOf(source, selector, tenant).length;
   const whole: ChainSelector = { label: scope.label };
   const history = historyOf(histories, encodeHex(tenantIdOf(tenant)));
   const { steps } = plan(
@@ -93,20 +112,15 @@ function shortestChain(
     { history, last: scope.end - 1, scope: whole, system: [], length },
   );
   const [one = whole, ...others] = steps.flatMap(({ chains }) => chains);
-  // Field names come from all events of the scope, whether or not they match.
-  const selector = !listsFields && others.every(({ label }) => label === one.label) ? one : whole;
-  return { selector, id: idOf(selector), length: length(selector) };
+  return others.every(({ label }) => label === one.label) ? one.label : scope.label;
 }
 
 async function chainSteps(
   source: Source,
-  id: ChainId,
+  { open }: IndexedChain,
   range: VersionRange,
   order: Order,
 ): Promise<StepPlan['steps']> {
-  const head = headOf(source, id);
-  // Steps run concurrently, and a `Chain` remembers where it has walked.
-  const open = () => new Chain(source, id, head);
   const bounds = both(open().countBefore(range.first, 0), open().countBefore(range.end, 0));
   const [start, end] = await runReads(source.entries, [], bounds);
   if (start === end) return [() => Promise.resolve({ range, candidates: [] })];

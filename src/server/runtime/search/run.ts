@@ -17,7 +17,7 @@ import { type UnreadableCounts } from '../../storage/column-cache/searcher.ts';
 import { type Answer, type Question } from '../../storage/columns/question.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
 import { type ReadOptions } from '../read/read-scheduler.ts';
-import { divideStep, planSteps, type Step } from './plan-steps.ts';
+import { planSteps, type Step } from './plan-steps.ts';
 import { type ReadRuleHistories } from './rule-histories.ts';
 
 export interface SearchSource {
@@ -64,6 +64,8 @@ export interface SearchRun extends SearchControl, Pick<SearchSource, 'state'> {
 
 export interface StepResult {
   readonly range: VersionRange;
+  /** The events that the step has examined, if they were not all of its range. */
+  readonly candidates: Step['candidates'];
   readonly answers: readonly Answer[];
   readonly unreadable: UnreadableCounts;
   /** True if the answers have seen only the events with a label of the query. */
@@ -126,12 +128,6 @@ export interface StepVisitor {
   readonly isDone?: () => boolean;
 }
 
-/** The result of a step's first part, and its other parts. */
-interface StartedStep {
-  readonly result: StepResult;
-  readonly rest: readonly Step[];
-}
-
 /** Rejects at the deadline. No step continues after this has returned. */
 export async function runSteps(run: SearchRun, { order, ask, visit, isDone }: StepVisitor): Promise<void> {
   const { state, question, tenant, chain, now, schedule, deadline } = run;
@@ -139,52 +135,37 @@ export async function runSteps(run: SearchRun, { order, ask, visit, isDone }: St
   const { steps, isNarrowed } = await schedule(planned, { signal: deadline });
 
   async function answer({ range, candidates, skipped }: Step, signal: AbortSignal): Promise<StepResult> {
-    if (skipped) return { range, answers: [], unreadable: skipped, isNarrowed };
+    if (skipped) return { range, candidates, answers: [], unreadable: skipped, isNarrowed };
     // Counted first: in the other order, a payload that is refilled in between would be in neither.
-    const unreadable = await state.search.unreadable(isNarrowed ? range : (candidates ?? range), {
+    const unreadable = await state.search.unreadable(candidates ?? range, {
       chain,
       now: now(),
       signal,
     });
     const answers = await state.search.answer({ ...question, ...ask() }, candidates ?? range, signal);
-    return { range, answers, unreadable, isNarrowed };
+    return { range, candidates, answers, unreadable, isNarrowed };
   }
 
   const ended = new AbortController();
   await withAnySignal([deadline, ended.signal], async (signal) => {
     // Each step in flight adds a listener to this signal.
     setMaxListeners(0, signal);
-    const started: Promise<StartedStep>[] = [];
+    const started: Promise<StepResult>[] = [];
     const options = { lane: 'threads', signal } as const;
-
-    async function start(load: () => Promise<Step>): Promise<StartedStep> {
-      const step = await load();
-      const [first, ...rest] = isNarrowed ? divideStep(state, step, order) : [step];
-      return { result: await answer(first!, signal), rest };
-    }
-
-    async function finishOldest(): Promise<void> {
-      const { result, rest } = await started.shift()!;
-      visit(result);
-      for (const part of rest) {
-        if (isDone?.()) return;
-        visit(await schedule(() => answer(part, signal), options));
-      }
-    }
 
     // The first step alone often fills a page.
     let ahead = isDone ? 0 : state.search.concurrency;
     try {
       for (const step of steps) {
-        const result = schedule(() => start(step), options);
+        const result = schedule(async () => answer(await step(), signal), options);
         // The result is awaited later, or abandoned.
         result.catch(() => undefined);
         if (started.push(result) <= ahead) continue;
-        await finishOldest();
+        visit(await started.shift()!);
         if (isDone?.()) return;
         ahead = state.search.concurrency;
       }
-      while (started.length > 0 && !isDone?.()) await finishOldest();
+      while (started.length > 0 && !isDone?.()) visit(await started.shift()!);
     } finally {
       if (started.length > 0) ended.abort();
     }

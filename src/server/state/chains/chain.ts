@@ -7,6 +7,7 @@ import { versionsFrom } from '../payloads.ts';
 import { SEEK_INTERVAL } from './label-index.ts';
 import { type Reads } from './reads.ts';
 import { type Entries } from '../../storage/segments/entries.ts';
+import { type VersionRange } from '../../storage/sealed/object.ts';
 import { bisect } from '../../../core/base/bisect.ts';
 import { corrupt } from '../../storage/store.ts';
 
@@ -47,6 +48,12 @@ export class Chain {
 
   has(position: number): boolean {
     return position >= 0 && position < this.length;
+  }
+
+  /** The versions from the first event to the last. Reads no header. */
+  span(): VersionRange {
+    if (this.length === 0) return { first: 0, end: 0 };
+    return { first: this.#versionAt(0), end: this.#versionAt(this.length - 1) + 1 };
   }
 
   /** Finds the versions at these positions. */

@@ -26,8 +26,6 @@ import { BlockFetch, localReader, readBlockSync, relocating, type NamedObject } 
 import { type EntryReader } from '../segments/entries.ts';
 import { type Hash } from '../../../core/crypto/hash.ts';
 
-/** About the most that one takes. */
-const FOOTER_BYTES = 80 * 1024;
 /** Fewer blocks cost less than a round trip to a thread. */
 const THREAD_BLOCKS_MIN = 8;
 
@@ -60,7 +58,10 @@ export function copyOf({ version, payload, labels, tenant }: StoredPayload): Sto
 
 export class PayloadLoader {
   readonly #parts: PayloadLoaderParts;
-  readonly #indexes = new Lru<string, PayloadsIndex>(memoryBudget().payloadFooters / FOOTER_BYTES);
+  /** Weighed, because a log with several lifetimes has many small files in each segment. */
+  readonly #indexes = new Lru<string, PayloadsIndex>(memoryBudget().payloadFooters, {
+    weigh: ({ memoryBytes }) => memoryBytes,
+  });
 
   constructor(parts: PayloadLoaderParts) {
     this.#parts = parts;

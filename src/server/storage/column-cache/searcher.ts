@@ -16,7 +16,7 @@ export interface SearchScope {
 }
 
 export interface SearchStep extends VersionRange {
-  /** True if the step is expected to have no event in the range of time, and so to cost little. */
+  /** True if the step is expected to have no event in the range of time, and nothing to count. */
   readonly isCheap?: boolean;
   /**
    * Set if the step certainly has no event in the range of time. The step then needs no further

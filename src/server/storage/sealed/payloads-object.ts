@@ -36,6 +36,8 @@ const GROUP_BYTES_MAX = 512 * 1024;
 export const NO_ABSENCES: Absences = { erased: new Map(), missing: [] };
 
 export interface PayloadsIndex extends Absences {
+  /** The approximate memory of this index. */
+  readonly memoryBytes: number;
   /** The block with this version's payload. Undefined if the object has none. */
   readonly block: (version: number) => PayloadBlock | undefined;
   /** The blocks that overlap [from, to), by offset. By default, all. */
@@ -140,6 +142,10 @@ function mergeSmall(codec: Codec, blocks: readonly CompressedRows[]): readonly C
 /** Minimum number of lookups for which `findBlocks` decodes whole bundles. */
 const DENSE_VERSIONS_MIN = 32;
 
+/** The approximate memory of an empty index, and of each bundle or absence in it. */
+const INDEX_BYTES = 4_096;
+const ITEM_BYTES = 192;
+
 type Named = Omit<ObjectSource<PayloadsDescriptor>, 'read'>;
 
 export function payloadsFooter(codec: Codec, object: Named): Block<PayloadsIndex> {
@@ -148,6 +154,7 @@ export function payloadsFooter(codec: Codec, object: Named): Block<PayloadsIndex
 
 /** Decodes the blocks of a bundle on demand, because most reads need only one. */
 function readIndex(codec: Codec, { name, descriptor }: Named, reader: ByteReader): PayloadsIndex {
+  const encodedBytes = reader.remaining;
   const erased = new Map(readVersions(reader, descriptor).map((version) => [version, reader.varint()]));
   const missing = readVersions(reader, descriptor);
   const bundles = new Map<number, { start: number; stop: number; row: Uint8Array }>();
@@ -194,6 +201,7 @@ function readIndex(codec: Codec, { name, descriptor }: Named, reader: ByteReader
   }
 
   return {
+    memoryBytes: INDEX_BYTES + encodedBytes + ITEM_BYTES * (bundles.size + erased.size + missing.length),
     erased,
     missing,
     block(version) {
