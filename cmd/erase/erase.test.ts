@@ -51,6 +51,17 @@ function withLog(work: (setup: Awaited<ReturnType<typeof setUp>>) => Promise<voi
   );
 }
 
+it('says in the preview and the proof that it relies on the index, unless it scans', () =>
+  withLog(async ({ add, erase, verify }) => {
+    const query = `--tenant acme --query label:${label} --yes`;
+    for (const scans of [false, true]) {
+      await add('alice');
+      const { err, out } = await erase(scans ? `${query} --no-quick` : query, 'admin');
+      const texts = [err, out, (await verify()).out].map((text) => text.replaceAll(/\s+/g, ' '));
+      expect(texts.map((text) => text.includes('by the index'))).toEqual([!scans, !scans, !scans]);
+    }
+  }));
+
 it('previews, requires confirmation, stays in its tenant, and logs nothing when repeated', () =>
   withLog(async ({ api: { node }, add, erase, verify, file }) => {
     const versions = [

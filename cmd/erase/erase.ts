@@ -60,8 +60,8 @@ const options = {
   'dry-run': { type: 'boolean', default: false, describe: 'With --query: only show the preview' },
   quick: {
     type: 'boolean',
-    default: false,
-    describe: 'With --query: let the node select, without a scan; it could omit a match',
+    describe:
+      'With --query: let the node select, without a scan; it could omit a match. --no-quick scans even for one tenant',
   },
   save: { type: 'string', describe: 'With --query: file for a proof of the erasures with this reason' },
   tenant: {
@@ -107,7 +107,7 @@ export const eraseCommand: Command<typeof options> = {
     readWaitSeconds(flags);
     if (query !== undefined && version === undefined) return eraseByQuery(flags, query.trim(), context);
     if (version === undefined || query !== undefined) throw usage('specify either --version or --query');
-    if (flags['dry-run'] || flags.quick || flags.save !== undefined)
+    if (flags['dry-run'] || flags.quick !== undefined || flags.save !== undefined)
       throw usage('--dry-run, --quick and --save require --query');
     return eraseByVersion(flags, readRanges(version), context);
   },
@@ -247,7 +247,12 @@ async function eraseByQuery(flags: Flags, text: string, context: ProcessContext)
   const connection = { ...connectionFlagsOf(flags), 'api-key': secret, tenant: undefined };
   const session = openSession((await connect(connection, context)).clientOptions);
   const { quick } = flags;
-  const scope = { ...tenantOrAll(tenant), quick, onProgress: showProgress(context, !quick) };
+  const scope = {
+    ...tenantOrAll(tenant),
+    quick,
+    scan: quick === false,
+    onProgress: showProgress(context, !quick),
+  };
   const preview = await previewErasure(session, text, scope, senderOf(flags, context));
   if (flags['dry-run']) {
     printPlan(preview, flags, context);
@@ -319,6 +324,7 @@ function printPlan(plan: ErasurePreview, flags: Flags, context: ProcessContext):
   const json = {
     matches: plan.matches,
     strategy: plan.status.strategy,
+    reliesOnIndex: plan.status.verdict.reliesOnIndex,
     erasable: plan.erasable,
     versions: Array.from(plan.versions, ([tenant = null, versions]) => ({
       tenant,

@@ -1,6 +1,7 @@
 // Shows what an erasure would remove, asks for confirmation, and shows the progress.
 import { describeListedActors } from '../../src/client/erasure/listed-actors.ts';
 import { type Match } from '../../src/core/search/verify/match.ts';
+import { BY_INDEX, type IndexReliance } from '../../src/core/verify/index-reliance.ts';
 import { usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { counted, eventLine, visible } from '../client/print-events.ts';
@@ -29,7 +30,7 @@ export function describePlan({
           `Found ${counted(matches, 'event')} by a quick search. Each is authentic and matches, but the list is the node's word: others may be missing.`,
           ...status.caveats.map((caveat) => `Note: ${caveat}.`),
         ]
-      : [`Found ${status.summary}.`]),
+      : [`Found ${status.summary}.`, ...describeReliance(status.verdict)]),
     'Words match only whole identifiers, and name:text only whole values, as in qed search --strict.',
     ...status.hints,
     ...Array.from(blocked, ([cause, count]) => `Cannot erase ${counted(count, 'payload')}: ${cause}.`),
@@ -48,6 +49,13 @@ export function describePlan({
   const listedActors = describeListedActors(indexedFields);
   if (listedActors !== undefined) lines.push(listedActors);
   return [...lines, ...describeNearMisses(nearMisses)].join('\n');
+}
+
+function describeReliance({ reliesOnIndex }: IndexReliance): readonly string[] {
+  if (reliesOnIndex !== 'completeness') return [];
+  return [
+    `The list is complete ${BY_INDEX}. With an API key for all tenants, --no-quick scans the log instead.`,
+  ];
 }
 
 export function describeTenantMentions(mentions: TenantMentions | undefined): readonly string[] {

@@ -363,6 +363,7 @@ const ERASURE: OptionNames<ErasurePreviewOptions> = {
   ...TENANT_READ,
   allTenants: SWITCH,
   quick: SWITCH,
+  scan: SWITCH,
   signal: true,
   onProgress: true,
 };

@@ -13,6 +13,12 @@ export interface ErasurePreviewOptions extends WideScope, ErasureControl {
    * erased, but the node can omit one, so the verdict is at best `partial`.
    */
   readonly quick?: boolean | undefined;
+  /**
+   * Reads every version of the log, so that the result does not rely on the log's index. Without
+   * it, the erasure of one tenant follows that tenant's chains where a search would. An API key
+   * that is bound to a tenant can only follow chains.
+   */
+  readonly scan?: boolean | undefined;
 }
 
 export interface ErasureOptions extends ErasureControl {

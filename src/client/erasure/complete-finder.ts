@@ -1,5 +1,5 @@
-// Selects by a complete search, which reads the log once. The near misses and the earlier erasures
-// are observed on the way, and the final check continues the same search.
+// Selects by a complete search, which reads the log or a tenant's chain once. The near misses and
+// the earlier erasures are observed on the way, and the final check continues the same search.
 import { QedError } from '../../core/base/errors.ts';
 import { KIND } from '../../core/protocol/entry-kinds.ts';
 import { type VerifiedEvent } from '../../core/protocol/proofs/payloads.ts';
@@ -25,10 +25,11 @@ import {
 import { NearMissCollector } from './near-misses.ts';
 import { erasureProof, proofOfVersions } from './proof.ts';
 
-export function completeFinder(selection: Selection): Finder {
+/** With `scan`, no chain replaces the versions, unless the credential can read nothing else. */
+export function completeFinder(selection: Selection, scan: boolean): Finder {
   const { session, tenant, query, control } = selection;
-  const options = { ...tenantOrAll(tenant), order: 'asc', system: false, strict: true } as const;
-  const request = readRequest(query, options, session.now());
+  const options = { ...tenantOrAll(tenant), order: 'asc', system: false, strict: true, scan } as const;
+  const request = { ...readRequest(query, options, session.now()), ignoresLabels: scan };
   const collector = new NearMissCollector(query);
   const { observed } = collector;
   const collect = {
@@ -124,7 +125,8 @@ export function completeFinder(selection: Selection): Finder {
       return { ...(await planOf(selection, again.run.matches())), verdict: again.status.verdict };
     },
     save(reason, own) {
-      if (!hasAllErasures) return erasureProof(session, tenant, reason, own);
+      const byIndex = main.status.verdict.reliesOnIndex === 'completeness';
+      if (!hasAllErasures) return erasureProof(session, tenant, reason, own, byIndex ? { byIndex } : {});
       return proofOfVersions(session, reason, [...earlierAmong(passed.erasures, reason).withReason, ...own]);
     },
   };

@@ -55,12 +55,14 @@ export async function previewErasure(
   options: ErasurePreviewOptions = {},
   send = senderOf(session, 'the erasure', REPEAT_HINT),
 ): Promise<ErasurePreview> {
+  if (options.quick && options.scan)
+    throw new QedError('bad-request', 'previewErasure: quick and scan exclude each other');
   const origin = await currentOrigin(session);
   const tenant = await selectedTenant(session, options);
   const query = readSelection(text.trim(), Boolean(tenant));
   let control: ErasureControl = options;
   const selection = { session: readingSession(session), tenant, query, control: () => control };
-  const finder = (options.quick ? quickFinder : completeFinder)(selection);
+  const finder = options.quick ? quickFinder(selection) : completeFinder(selection, options.scan ?? false);
   const preview = await finder.preview();
   const tenantMentions = await mentionsOf(selection);
   options.signal?.throwIfAborted();

@@ -143,6 +143,10 @@ describe('in a small log', () => {
     expect(erased()).toEqual([false, false, false]);
   });
 
+  it('refuses to be quick and to scan at once', async () => {
+    await expect(erase(admin, 'ann', { ...QUICK, scan: true })).rejects.toThrow('exclude each other');
+  });
+
   it('erases no false match of a node that claims another query language', async () => {
     await erase(connect({ asked: { q: 'ann OR bob' }, answered: () => ({ language: 0 }) }), 'ann', QUICK);
     expect(erased()).toEqual([true, false, true]);

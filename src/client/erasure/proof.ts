@@ -2,7 +2,7 @@
 // interrupted run, whose events no query finds any more.
 import { QedError } from '../../core/base/errors.ts';
 import { type VerifiedEvent } from '../../core/protocol/proofs/payloads.ts';
-import { erasureIn, type SavedErasure } from '../../core/verify/queries/erasure.ts';
+import { erasureIn, type ErasureCoverage } from '../../core/verify/queries/erasure.ts';
 import {
   END_OF_MATCHES,
   formatMatches,
@@ -28,21 +28,21 @@ interface Page {
 
 /**
  * Yields the lines of the proof. Covers all tenants if none is given, which takes a scan. Throws
- * unless the proof has the `required` versions. The file names the `tenants`, if they are given.
+ * unless the proof has the `required` versions. The file states the `coverage`.
  */
 export function erasureProof(
   session: Session,
   tenant: TenantOption | null | undefined,
   reason: string,
   required: readonly number[],
-  tenants?: SavedErasure['tenants'],
+  coverage: ErasureCoverage = {},
 ): AsyncGenerator<string, void> {
   async function* pages(): AsyncGenerator<Page, void> {
     const request = readRequest('label:qed:erasure', { ...tenantOrAll(tenant), order: 'asc' }, session.now());
     const source = await openSource(withRecord(session), request, false);
     for await (const page of source.pages('save')) yield { ...page, pinned: source.pinned };
   }
-  return proofLines(session, partsOf(session, pages(), reason, required, tenants));
+  return proofLines(session, partsOf(session, pages(), reason, required, coverage));
 }
 
 /** Like `erasureProof`, for erasures whose versions are known. */
@@ -50,13 +50,13 @@ export function proofOfVersions(
   session: Session,
   reason: string,
   versions: readonly number[],
-  tenants?: SavedErasure['tenants'],
+  coverage: ErasureCoverage = {},
 ): AsyncGenerator<string, void> {
   async function* pages(): AsyncGenerator<Page, void> {
     const ascending = [...new Set(versions)].sort((a, b) => a - b);
     for await (const page of readVersions(session, ascending)) yield { ...page, proofs: () => [page.proof] };
   }
-  return proofLines(session, partsOf(session, pages(), reason, versions, tenants));
+  return proofLines(session, partsOf(session, pages(), reason, versions, coverage));
 }
 
 async function* partsOf(
@@ -64,7 +64,7 @@ async function* partsOf(
   pages: AsyncIterable<Page>,
   reason: string,
   required: readonly number[],
-  tenants: SavedErasure['tenants'],
+  coverage: ErasureCoverage,
 ): AsyncGenerator<SavedPart, void> {
   const found = new Set<number>();
   let head: Omit<SavedPart, 'inputs'> | undefined;
@@ -75,7 +75,7 @@ async function* partsOf(
       .map((event) => ({ ...event, tenant: undefined }));
     for (const { version } of erasures) found.add(version);
     for (const group of splitMatches(erasures)) {
-      head ??= { kind: 'erasure', request: tenants ? { tenants } : {}, pinned };
+      head ??= { kind: 'erasure', request: coverage, pinned };
       yield {
         ...head,
         inputs: [{ response: formatMatches(session.primitives.hash, group, proofs(), size) }],

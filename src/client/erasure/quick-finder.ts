@@ -111,8 +111,8 @@ export function quickFinder(selection: Selection): Finder {
     },
     async *save(reason, own) {
       const versions = [...withReason, ...own];
-      if (isOneTenant) yield* erasureProof(session, tenant, reason, own, tenants);
-      else if (versions.length > 0) yield* proofOfVersions(session, reason, versions, tenants);
+      if (isOneTenant) yield* erasureProof(session, tenant, reason, own, { tenants });
+      else if (versions.length > 0) yield* proofOfVersions(session, reason, versions, { tenants });
       else throw new QedError('result-incomplete', NOT_LOOKED_FOR);
     },
   };

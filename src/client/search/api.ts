@@ -50,7 +50,7 @@ export interface SearchOptions extends SearchBounds, WideScope {
   /**
    * Reads every version even where one tenant's chain is much cheaper, so that the verdict does not
    * rely on the index. Has no effect on a query by labels or indexed fields, or with a credential
-   * that is bound to a tenant. `strict` and `follow` never replace a long scan either.
+   * that is bound to a tenant. `follow` never replaces a long scan either.
    */
   readonly scan?: boolean | undefined;
   /**

@@ -45,7 +45,7 @@ const TENANT_HINT =
 const WIDER_CREDENTIAL_HINT = 'A complete export needs a key or token for the whole tenant.';
 
 const SHORTCUT_NOTE =
-  "the tenant's chain was read instead of every version (to scan, use qed search --no-quick, or the option scan)";
+  "the tenant's chain was read instead of every version (to scan, use --no-quick, or the option scan)";
 
 /** A run of a search, with its status. */
 export class DescribedRun {

@@ -63,6 +63,11 @@ export function Preview({
           <Caveats preview={preview} />
         </Note>
       )}
+      {!isQuick && status.verdict.reliesOnIndex === 'completeness' && (
+        <p>
+          The list is complete by the index. To scan the log instead, run <code>qed erase --no-quick</code>.
+        </p>
+      )}
       {erasable === 0 && blocked.size === 0 && (
         <p>
           {matches > 0

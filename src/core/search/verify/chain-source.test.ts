@@ -56,13 +56,29 @@ it.each<[string, SearchOptions, string]>([
   ['on request', { tenant: 'small', scan: true }, 'paid'],
   ['on request, to count all events', { tenant: 'small', scan: true }, ''],
   ['on request, with a limit', { tenant: 'small', scan: true, limit: 9 }, ''],
-  ['for a strict search', { tenant: 'small', strict: true }, 'paid'],
+  ['on request, in a strict search', { tenant: 'small', strict: true, scan: true }, 'paid'],
   ['a short range', { tenant: 'small', to: 398 }, 'paid'],
   ['for a tenant with a large share', { tenant: 'medium' }, 'paid'],
 ])('scans %s', async (_, options, query) => {
   const { strategy, headline, summary } = await statusOf(options, query);
   expect([strategy, headline]).toEqual(['scan', expect.stringMatching(/, complete$/)]);
   expect(summary).not.toContain('--no-quick');
+});
+
+it.each([
+  ['paid', false, 'chains'],
+  ['*', false, 'chains'],
+  ['label:none', false, 'chains'],
+  ['paid', true, 'scan'],
+  ['*', true, 'scan'],
+  ['label:none', true, 'scan'],
+])('previews the erasure of %s in a small tenant (scan: %s) by %s', async (query, scan, strategy) => {
+  const { status, erasable } = await client.previewErasure(query, { tenant: 'small', scan });
+  expect([status.strategy, status.verdict.reliesOnIndex, erasable]).toEqual([
+    strategy,
+    scan ? undefined : 'completeness',
+    query === 'label:none' ? 0 : 5,
+  ]);
 });
 
 it('scans while it follows the log', async () => {

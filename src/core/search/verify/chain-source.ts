@@ -7,6 +7,7 @@
 //
 //   the search                                        route           chosen in
 //   spans tenants, or all system events of the log    versions        openSource
+//   must scan despite its labels, for an erasure      versions        plannedSource
 //   has useful labels, but looks for near misses      widened-chain   chainRoute
 //   has useful labels                                 label-chains    chainRoute
 //   has a bound credential, or only lists a page      scope-chain     chainRoute, resolveScope
@@ -180,7 +181,8 @@ async function plannedSource(
   const index = { history: owner.history, last: snapshot.version, scope: chain, system, length };
   const planned = plan(request, index);
   const scopeSize = [chain, ...system].reduce((sum, one) => sum + length(one)!, 0);
-  const amongChains = chainRoute(request, planned.steps, scopeSize);
+  const ignoresLabels = request.ignoresLabels === true && scope.scansByVersion;
+  const amongChains = ignoresLabels ? 'scope-chain' : chainRoute(request, planned.steps, scopeSize);
   const sizes = await mapConcurrently(planned.steps, (step) => sizeOf(heads, step, chain));
   const clauses = planned.steps.every(({ isExact }, i) => isExact || sizes[i] === 0)
     ? planned.clauses

@@ -42,8 +42,7 @@ export async function resolveScope(session: VerifierSession, request: SearchRequ
   const isAll = isWholeLog(session, request);
   const readsVersions = !session.isBound && !session.isApplication;
   const scansByVersion = readsVersions && (isAll || request.scan || !isBrowsing(request));
-  // A strict search selects events for an erasure, which must not miss what the index omits.
-  const allowsShortcut = !isAll && !request.scan && !request.strict;
+  const allowsShortcut = !isAll && !request.scan;
   const needsSecret = isAll || isUnscoped(session, request);
   return { tenant, chain: { label }, system, isWholeLog: isAll, needsSecret, scansByVersion, allowsShortcut };
 }

@@ -33,6 +33,8 @@ export interface SearchRequest extends PlanRequest, WideScope {
   readonly strict: boolean;
   /** Whether the caller refuses a tenant's chain in place of a scan. */
   readonly scan: boolean;
+  /** Whether the caller also refuses the chains of labels, if the credential can read versions. */
+  readonly ignoresLabels?: boolean;
   readonly sort: 'version' | 'time';
   readonly order: 'asc' | 'desc';
   readonly limit: number;

@@ -7,19 +7,26 @@ import { type ListedEntry } from '../../protocol/proofs/listed-entry.ts';
 import { list, malformed, nullable, readObject, readText } from '../../protocol/proofs/proof.ts';
 import { countVersions, erasureEvent, type Erasure } from '../../protocol/system-events/erasure.ts';
 import { passed } from '../checks.ts';
+import { BY_INDEX } from '../index-reliance.ts';
 import { type SavedContext, type SavedEvents, type SavedQuery } from '../saved/kind.ts';
 import { includedPages } from './matches.ts';
 
-export interface SavedErasure extends SavedEvents {
+/** What a file says about the search behind its erasures. None of it is verified. */
+export interface ErasureCoverage {
+  /** Set if the erasures of only these tenants were looked for. The default tenant is null. */
+  readonly tenants?: readonly (string | null)[] | undefined;
+  /** Set if the events to erase were selected by the log's index, and not by a scan. */
+  readonly byIndex?: true | undefined;
+}
+
+export interface SavedErasure extends SavedEvents, ErasureCoverage {
   readonly kind: 'erasure';
   /** The total number of versions that the erasures name. */
   readonly versionCount: number;
-  /**
-   * Set if the erasures of only these tenants were looked for. The default tenant is null. The list
-   * is not verified.
-   */
-  readonly tenants?: readonly (string | null)[] | undefined;
 }
+
+/** The words for `byIndex`. */
+export const SELECTED_BY_INDEX = `${BY_INDEX}, according to the file`;
 
 const TENANTS_MAX = 1_000_000;
 const readTenants = list(nullable(readText), TENANTS_MAX);
@@ -34,9 +41,18 @@ export function erasureIn({ kind, payload }: ListedEntry): Erasure | undefined {
   return kind === KIND.erasure && payload ? erasureEvent.decode(payload) : undefined;
 }
 
+function readCoverage(json: unknown): ErasureCoverage {
+  const present = (['tenants', 'byIndex'] as const).filter((name) => fieldOf(json, name) !== undefined);
+  const { tenants, byIndex } = readObject(json, 'request', present);
+  if (byIndex !== undefined && byIndex !== true) throw malformed('byIndex', 'is not true');
+  return {
+    ...(tenants !== undefined && { tenants: readTenants(tenants, 'tenants') }),
+    ...(byIndex && { byIndex }),
+  };
+}
+
 export function* savedErasure(json: unknown, context: SavedContext): SavedQuery<SavedErasure> {
-  const { tenants } = readObject(json, 'request', fieldOf(json, 'tenants') === undefined ? [] : ['tenants']);
-  const covered = tenants === undefined ? {} : { tenants: readTenants(tenants, 'tenants') };
+  const covered = readCoverage(json);
   let versionCount = 0;
   yield* includedPages('asc', context, (event) => {
     const erasure = erasureIn(event);

@@ -128,6 +128,14 @@ describe('a proof of erasure', () => {
       );
   });
 
+  it('may say that its events were selected by the index', () => {
+    const saying = (byIndex: unknown) =>
+      savedText('erasure', { byIndex }, head, ...included([log.event(10)]));
+    expect(verify(saying(true))).toBe('accepted');
+    for (const other of [false, null, 'no'])
+      expect(verify(saying(other))).toBe(`${MALFORMED} byIndex is not true`);
+  });
+
   it('must not disclose the tenant key', () => {
     const disclosing = { ...log.event(11), tenant: tenantJson('acme')! };
     expect(verify(fileOf([disclosing]))).toBe(`${MALFORMED} an erasure has a tenant key`);
