@@ -90,7 +90,7 @@ function memberRoutes(app: App, node: Node): void {
       throw new QedError('node-mismatch', `node ${joiner.nodeId} does not hold the signing key`);
     checkReachable(node, joiner.raftAddr, request.ip);
     const joined = await admin.join(joiner);
-    await logMembership(node, request, 'join', joiner.nodeId);
+    await logMembership(node, request, 'join', joiner.nodeId, identity.joinMac.saltOf(nonce, joiner));
     const proof = { vkey: identity.signer.vkey, mac: identity.joinMac.ofResponse(nonce, joined) };
     return sendJson(reply, formatJson({ ...joined, ...proof }));
   });

@@ -185,7 +185,11 @@ export interface Writer {
   /** Counts an erasure, or throws `rate-limited`. Appends cannot use up this allowance. */
   readonly chargeErasure: (tenant: string) => void;
   readonly add: (request: ClientRequest) => Promise<Added>;
-  /** Logs a system event. Rejects with `system-event-rejected` if it violates a rule of the log. */
+  /**
+   * Logs a system event. Rejects with `system-event-rejected` if it violates a rule of the log.
+   * Only an access or membership event may be retried after `outcome-unknown`: with the same salt,
+   * it is logged once, and the outcome of a repetition is `present`.
+   */
   readonly addSystemEvent: <T>(
     type: Pick<SystemEvent<T>, 'kind' | 'encode'>,
     value: T,

@@ -6,7 +6,7 @@
 //   source    0 ‖ idempotency key[16], zeros if none
 //           | 1 ‖ u64 range ‖ u64 offset ‖ salt key[32] ‖ u8 length ‖ owner
 //           | 2 ‖ u64 readAtSize, for a credential event or label rules
-//           | 3 ‖ idempotency key[16], for a client event with `ifAbsent`
+//           | 3 ‖ idempotency key[16], for a client or activity event with `ifAbsent`
 //   content   u16 number of events ‖ digests ‖ flags(payload was sent)
 //             ‖ (0 | 1 ‖ names(tenants)) ‖ (0 | 1 ‖ u8 number of labels per event ‖ names(labels))
 //   flags     0 if none is set | 1 ‖ u8 per event
@@ -20,6 +20,7 @@ import { checkGivenLabels } from '../../core/protocol/labels.ts';
 import { BATCH_EVENTS_MAX, EVENT_BYTES_MAX, REQUEST_LABELS_MAX } from '../../core/protocol/limits.ts';
 import { SEED_BYTES } from '../../core/protocol/salt.ts';
 import { checkTenantName } from '../../core/protocol/tenant.ts';
+import { isActivityKind } from '../../core/protocol/system-events/activity.ts';
 import { upgradeRequired } from '../../core/base/versions.ts';
 import { parseWriter, RANGE_MAX } from '../../core/protocol/writer-identity.ts';
 import {
@@ -273,7 +274,8 @@ export function requestViolation(request: AppendRequest): string | undefined {
 
 function isConditionValid(request: AppendRequest): boolean {
   const { kind, gateway, ifAbsent, readAtSize } = request;
-  if (ifAbsent && (kind || gateway || entryCountOf(request) > 1)) return false;
+  if (ifAbsent && kind && !isActivityKind(kind)) return false;
+  if (ifAbsent && (gateway || entryCountOf(request) > 1)) return false;
   if (readAtSize === undefined) return true;
   return (kind === KIND.retention || hasSizeInSource(kind)) && isSize(readAtSize);
 }

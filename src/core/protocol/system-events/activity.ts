@@ -18,6 +18,8 @@ import { type SystemEvent } from './system-event.ts';
 const ACCESS_COUNTS_MAX = 1_000;
 const TEXT_BYTES_MAX = 256;
 
+export const isActivityKind = (kind: number): boolean => kind === KIND.membership || kind === KIND.access;
+
 export interface MembershipChange {
   readonly action: string;
   readonly nodeId: string;

@@ -1,7 +1,10 @@
 // --log-access: counts reads, exports and denied requests, and appends them as access events.
+//
+// Each count is logged at most once. If the outcome of an append is unknown, the same event is
+// retried, which the log recognises. Only counts that were certainly not logged are counted again.
 import { type FastifyBaseLogger } from 'fastify';
 import { waitAtMost } from '../../../core/base/clock.ts';
-import { reasonOf } from '../../../core/base/errors.ts';
+import { hasCode, reasonOf } from '../../../core/base/errors.ts';
 import { type App } from '../../http-toolkit/create-server.ts';
 import { credentialName } from '../../http-toolkit/request-log.ts';
 import { type Node } from '../../runtime/node.ts';
@@ -36,18 +39,24 @@ export function startAccessLog(node: Node, now: () => number, logger: Pick<Fasti
   const counter = new AccessCounter();
   const tenantIdOf = createSubjectResolver(node);
   const inFlight = new Map<MinuteCounts, Promise<void>>();
+  /** The salt of each event that may have been logged. No new event is made meanwhile. */
+  const uncertain = new Map<MinuteCounts, Uint8Array>();
   const timer = setInterval(() => void flush(), FLUSH_MS).unref();
   let isFailing = false;
   let flushedVersion = reader.version;
 
   async function append(summary: MinuteCounts): Promise<void> {
+    const salt = uncertain.get(summary) ?? randomSeed();
     try {
-      await writer.addSystemEvent(accessEvent, { ...summary, nodeId: identity.nodeId, salt: randomSeed() });
+      await writer.addSystemEvent(accessEvent, { ...summary, nodeId: identity.nodeId, salt });
+      uncertain.delete(summary);
       isFailing = false;
     } catch (error) {
       if (!isFailing) logger.warn(`cannot log access: ${reasonOf(error)}`);
       isFailing = true;
-      counter.requeue(summary);
+      if (hasCode(error, 'outcome-unknown')) uncertain.set(summary, salt);
+      // A retry that fails says nothing about the earlier attempt.
+      else if (!uncertain.has(summary)) counter.requeue(summary);
     }
   }
 
@@ -76,7 +85,8 @@ export function startAccessLog(node: Node, now: () => number, logger: Pick<Fasti
 
   /** Appends the minutes that have ended. Never rejects: failed appends are retried. */
   function flush(): Promise<void> {
-    return appendAll(inFlight.size > 0 ? [] : counter.take(now(), isActive()));
+    if (inFlight.size > 0) return appendAll([]);
+    return appendAll(uncertain.size > 0 ? [...uncertain.keys()] : counter.take(now(), isActive()));
   }
 
   return {
@@ -98,8 +108,11 @@ export function startAccessLog(node: Node, now: () => number, logger: Pick<Fasti
     /** Appends all remaining counts, or else writes them to the process log. */
     close: async () => {
       clearInterval(timer);
-      await waitAtMost(CLOSE_MS, appendAll(counter.take(Infinity, true)));
-      for (const summary of [...inFlight.keys(), ...counter.take(Infinity, true)])
+      const retries = [...uncertain.keys()].filter((summary) => !inFlight.has(summary));
+      await waitAtMost(CLOSE_MS, appendAll([...retries, ...counter.take(Infinity, true)]));
+      for (const summary of new Set([...uncertain.keys(), ...inFlight.keys()]))
+        logger.warn(summary, 'cannot confirm that these access counts were logged');
+      for (const summary of counter.take(Infinity, true))
         logger.warn(summary, 'cannot append these access counts');
     },
   };

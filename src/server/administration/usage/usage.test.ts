@@ -2,7 +2,10 @@ import { administrators, postAs, withApi } from '../../../../testutils/fixtures/
 import { add, joining, OPERATOR_KEY, withTestCluster } from '../../../../testutils/fixtures/servers.ts';
 import { silent } from '../../../../testutils/fixtures/silent-logger.ts';
 import { until } from '../../../../testutils/fixtures/wait-until.ts';
+import { QedError } from '../../../core/base/errors.ts';
 import { fieldOf, itemsOf } from '../../../core/base/json.ts';
+import { PEER_PROTOCOLS } from '../../../core/base/versions.ts';
+import { encodeHex } from '../../../core/crypto/encoding.ts';
 import { type Node } from '../../runtime/node.ts';
 import { KIND } from '../../../core/protocol/entry-kinds.ts';
 import { startAccessLog } from './access-log.ts';
@@ -18,6 +21,21 @@ it('logs a join and a removal with their credential', () =>
       { action: 'join', nodeId: 'b', writer: 'local:default' },
       { action: 'remove', nodeId: 'b', writer: 'local:default' },
     ]);
+  }));
+
+it('logs a join once, although the joining node has missed the response and repeats its request', () =>
+  withTestCluster(async ({ start }) => {
+    const a = await start('a');
+    await add(a, 'first');
+    const { signer, joinMac } = a.node.identity;
+    const addresses = { raftAddr: '127.0.0.1:1', httpAddr: '127.0.0.1:2', mgmtAddr: '127.0.0.1:3' };
+    const record = { nodeId: 'b', nodeKey: new Uint8Array(32).fill(7), ...addresses };
+    const nonce = '12'.repeat(16);
+    const proof = { vkey: signer.vkey, nonce, mac: joinMac.ofRequest(nonce, record) };
+    const body = { protocols: PEER_PROTOCOLS, ...record, nodeKey: encodeHex(record.nodeKey), ...proof };
+    for (let attempt = 0; attempt < 2; attempt++)
+      expect((await post(a.addresses.mgmtAddr, '/join', body)).status).toBe(200);
+    expect(logged(a.node, KIND.membership)).toMatchObject([{ action: 'join', nodeId: 'b' }]);
   }));
 
 it('logs access on both ports at shutdown, with all unauthenticated callers as one', () =>
@@ -112,6 +130,45 @@ it('retries failed appends, and writes to the process log if they fail at shutdo
     await log.close();
     expect(warnings.at(-1)).toMatchObject({ minute: 60_000, counts: [{ denied: 1 }] });
   }));
+
+it.each([
+  ['was logged', ['logged, unknown']],
+  ['was not logged', ['unknown']],
+  ['was logged, and whose retries fail', ['logged, unknown', 'refused', 'logged, unknown', 'unknown']],
+  ['is logged only after its retry', ['late, unknown']],
+])('counts once what an event with an unknown outcome has, which %s', (_name, outcomes) =>
+  withApi({ api: { access: administrators('alice') } }, async (api) => {
+    let time = 0;
+    let attempts = 0;
+    let late: (() => Promise<unknown>) | undefined;
+    const addSystemEvent: Node['writer']['addSystemEvent'] = async (type, value) => {
+      const append = () => api.node.writer.addSystemEvent(type, value);
+      const outcome = outcomes[attempts++];
+      if (outcome === undefined) return append();
+      if (outcome.startsWith('logged')) await append();
+      if (outcome.startsWith('late')) late = append;
+      throw new QedError(outcome === 'refused' ? 'no-leader' : 'outcome-unknown', outcome);
+    };
+    const node: Node = { ...api.node, writer: { ...api.node.writer, addSystemEvent } };
+    const log = startAccessLog(node, () => time, { warn: () => undefined });
+    log.watch(api.app);
+    // Each minute has one denial. The last retry is the one at shutdown.
+    for (let minute = 0; minute < outcomes.length; minute++) {
+      await api.app.inject('/members');
+      time += 60_000;
+      await log.flush();
+    }
+    await log.close();
+    await late?.();
+    expect(logged(node, KIND.access)).toMatchObject(
+      outcomes.map((_, minute) => ({ minute: minute * 60_000, counts: [{ denied: 1 }] })),
+    );
+    expect(node.reader.version).toBe(outcomes.length - 1);
+    // A repetition must leave nothing behind at the version that it would have got.
+    await postAs(api, 'alice', '/events', { event: 'next' });
+    expect(node.reader.entry(outcomes.length).kind).toBe(KIND.client);
+  }),
+);
 
 it('limits each tenant on every append route', () =>
   withTestCluster(async ({ start }) => {

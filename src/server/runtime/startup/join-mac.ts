@@ -3,12 +3,15 @@
 // joining node's nonce binds the response to its request.
 import { createHmac, timingSafeEqual, type KeyObject } from 'node:crypto';
 import { decodeHex } from '../../../core/crypto/encoding.ts';
+import { SYSTEM_SALT_BYTES } from '../../../core/protocol/system-events/codec.ts';
 import { formatJson, type JoinResponse, type NodeRecord } from '../../consensus/peers/members.ts';
 
 export interface JoinMac {
   /** The MAC of a join request. Like that of the response, it has 64 hex digits. */
   readonly ofRequest: (nonce: string, record: NodeRecord) => string;
   readonly ofResponse: (nonce: string, response: JoinResponse) => string;
+  /** The salt of the event that logs a join: the same for every retry, and never sent to anyone. */
+  readonly saltOf: (nonce: string, record: NodeRecord) => Uint8Array;
 }
 
 const MAC_BYTES = 32;
@@ -36,6 +39,8 @@ export function createJoinMac(logKey: KeyObject): JoinMac {
     ofRequest: (nonce: string, record: NodeRecord) => mac('request', nonce, fieldsOf(record)),
     ofResponse: (nonce: string, { id, members }: JoinResponse) =>
       mac('response', nonce, [id, members.map((member) => [member.id, ...fieldsOf(member)])]),
+    saltOf: (nonce: string, record: NodeRecord) =>
+      decodeHex(mac('salt', nonce, fieldsOf(record)), MAC_BYTES)!.slice(0, SYSTEM_SALT_BYTES),
   };
 }
 

@@ -11,6 +11,7 @@ import { checkRequest } from './validate-request.ts';
 import { type NodeContext, type Sender, type Writer } from '../node.ts';
 import { type AppendRequest, randomSeed, systemRequest } from '../../state/request.ts';
 import { TENANT_SECRET_BYTES, tenantIdOf } from '../../../core/protocol/tenant.ts';
+import { isActivityKind } from '../../../core/protocol/system-events/activity.ts';
 import { tenantSecretEvent } from '../../../core/protocol/system-events/tenant-secret.ts';
 import { nodeClock } from '../../../core/base/clock.ts';
 import { type ClockSkewGuard } from '../safety/clock-skew.ts';
@@ -138,8 +139,10 @@ export function createWriter(context: NodeContext, backpressure: Pick<Backpressu
     async addSystemEvent(type, value, writer, tenant, readAtSize) {
       const request = systemRequest(hash, type, value, { writer, tenant, readAtSize });
       const scope = type.kind === KIND.erasure ? await resolveErasure(request) : undefined;
-      const added = await propose({ ...request, scope });
-      if (added.kind === 'logged' || added.kind === 'repeated') return { ...added, scope };
+      // The salted digest is an idempotency key that never expires, as an outage may last hours.
+      const ifAbsent = isActivityKind(type.kind) || undefined;
+      const added = await propose({ ...request, scope, ifAbsent });
+      if (added.kind === 'logged' || added.kind === 'present') return { ...added, scope };
       throw new QedError('system-event-rejected', reasonFor(added));
     },
   };

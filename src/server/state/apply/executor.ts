@@ -224,10 +224,12 @@ export class Executor {
     const { writeBuffer, entries, balloon, tables, payloads } = this.#storage;
     const { requests, records } = this.#progress.seen;
     const versionFirst = balloon.size;
-    const { time, rejections, builder, systemEvent } = this.#admitNext(record.requests, record.time);
+    const { time, rejections, builder, ...admitted } = this.#admitNext(record.requests, record.time);
     const check = conditionCheck(this.#storage, record.requests);
     const deduplicated = requests.deduplicate(record.requests, versionFirst, time, rejections, check);
     const { count, outcomes } = deduplicated;
+    // An admitted system event has no effect if the log already has it.
+    const systemEvent = count > 0 ? admitted.systemEvent : undefined;
     const batch = builder.build(record.requests.filter((_, i) => outcomes[i]!.kind === 'logged'));
     const update = planTables(count > 0 ? tables : [], { runs: batch.runs, systemEvent });
     const writes = [...deduplicated.writes, ...update.writes, ...(systemEvent?.writes ?? [])];
