@@ -86,6 +86,37 @@ itWithPromtool('alerts last as long as an outage, and end a day after an uninsta
   }),
 );
 
+itWithPromtool('a full disk is forecast from hours of growth, and never from a burst', () =>
+  withTempDir(async (directory) => {
+    await Promise.resolve();
+    // Free space out of 100,000 bytes, every five minutes for ten hours.
+    const free = {
+      'fills within a day': '45000-200x120',
+      'fills within a week': '40000-20x120',
+      'a new node catches up': '90000-21000x3 27000x116',
+      'an import': '47000x72 42000-5000x3 27000x43',
+    };
+    const test = {
+      interval: '5m',
+      input_series: Object.entries(free).flatMap(([log, values]) => [
+        { series: `qed_disk_free_bytes{log="${log}"}`, values },
+        { series: `qed_disk_size_bytes{log="${log}"}`, values: '100000x120' },
+      ]),
+      promql_expr_test: [
+        {
+          expr: 'count by (log) (count_over_time(ALERTS{alertname="QedDiskNearlyFull", alertstate="firing"}[10h]))',
+          eval_time: '10h',
+          exp_samples: [{ labels: '{log="fills within a day"}', value: 1 }],
+        },
+      ],
+    };
+    const file = join(directory, 'test.yaml');
+    const rules = [join(MONITORING, 'rules.yaml')];
+    writeFileSync(file, stringify({ rule_files: rules, evaluation_interval: '5m', tests: [test] }));
+    promtool('test', 'rules', file);
+  }),
+);
+
 itWithPromtool('every dashboard query is valid PromQL', () =>
   withTempDir(async (directory) => {
     await Promise.resolve();

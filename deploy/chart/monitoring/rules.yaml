@@ -137,10 +137,15 @@ groups:
           summary: 'Most requests of shippers must be retried, so their queues are growing'
           runbook: docs/reference/alerts.md#qedshipperdelayed
       - alert: QedDiskNearlyFull
-        # The forecast alone would fire for a deleted pod, and for a new node that catches up.
+        # The disk must be filling now, and must have been two hours ago. One forecast would fire
+        # for a burst of minutes, such as an import or a new node that catches up.
         expr: >-
           qed_disk_free_bytes < 0.1 * qed_disk_size_bytes
-          or (qed_disk_free_bytes < 0.5 * qed_disk_size_bytes and predict_linear(qed_disk_free_bytes[6h], 86400) < 0)
+          or (
+            qed_disk_free_bytes < 0.5 * qed_disk_size_bytes
+            and qed_disk_free_bytes + 86400 * deriv(qed_disk_free_bytes[1h]) < 0
+            and qed_disk_free_bytes + 86400 * deriv(qed_disk_free_bytes[1h] offset 2h) < 0
+          )
         for: 10m
         labels: { severity: critical }
         annotations:

@@ -64,7 +64,7 @@ function execute(name: string, deployed: readonly Workload[], report: (line: str
     const prometheus = await startPrometheus(directory, resolveTarget);
     try {
       await new Promise((resolve) => setTimeout(resolve, QUIET_MS));
-      // The disk forecast extrapolates from seconds here, and includes other programs' writes.
+      // The disk of this machine may really be nearly full.
       const early = [...(await prometheus.alerts())].filter((one) => one !== 'QedDiskNearlyFull');
       if (early.length > 0) throw new Error(`unexpected Prometheus alerts: ${early.join(', ')}`);
       await Promise.all(nodes.map((one) => one.process.kill('SIGKILL')));

@@ -167,7 +167,8 @@ export const cases: readonly Case[] = [
   ['QedSinkFailing', 'qed_sink_failures_total{instance="c"}', '0x20 6+6x9'],
   ['QedElections', 'qed_term{instance="a"}', '3x20 4+1x10'],
   ['QedDiskNearlyFull', 'qed_disk_free_bytes{instance="a"}', '9000x30'],
-  ['QedDiskNearlyFull', 'qed_disk_free_bytes{instance="a"}', '40000-100x30'],
+  // Half an hour is too short for a forecast. monitoring.extended.test.ts has longer series.
+  ['', 'qed_disk_free_bytes{instance="a"}', '30000-100x30'],
   // A deleted pod, and a new node that has caught up.
   ['', 'qed_disk_free_bytes{instance="a"}', '40000-100x3 stale'],
   ['', 'qed_disk_free_bytes{instance="a"}', '99000-5000x3 84000x26'],
