@@ -11,6 +11,7 @@ import { type Files } from '../../src/server/storage/archive-files.ts';
 import { type Agent } from '../runtime/agent.ts';
 import { followLog } from '../runtime/log/follower.ts';
 import { createLogClient } from '../runtime/log/log-client.ts';
+import { discoverNodeLists } from '../runtime/log/node-lists.ts';
 import { type TrustedLog } from '../runtime/log/resolve-trust.ts';
 import { createSnapshotSource } from '../runtime/log/snapshot-source.ts';
 import { openInventories, watchStore } from '../store/cross-check.ts';
@@ -223,6 +224,7 @@ async function start(agent: Agent, options: AuditorOptions, known: TrustedLog, c
     checks.every(2 * options.probeIntervalMs, `${kind} probes`, probe);
   }
   const access = { apiKey: options.storeKey, transport, now: Date.now };
+  const nodeLists = discoverNodeLists({ source: agent.source, transport, now: Date.now });
   const stores = inventories.map(({ url, inventory }) =>
     watchStore({
       ...shared,
@@ -235,6 +237,8 @@ async function start(agent: Agent, options: AuditorOptions, known: TrustedLog, c
       },
       onRelisted: (signed) => audit.recheck(signed),
       onFailure: (error) => logger.error({ err: error }, 'cannot save a snapshot'),
+      nodeLists,
+      standingOf: (signed) => tracker.standingOf(signed),
       logSize: () => tracker.knownSize(),
       hasRoom: () => tracker.hasRoom(),
     }),

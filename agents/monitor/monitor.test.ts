@@ -775,14 +775,40 @@ describe('a store', () => {
     expect(at.alerts.some(({ kind }) => kind === 'tampering')).toBe(false);
   });
 
-  it('raises inconsistent when it drops a snapshot', async () => {
+  it('has a gap, and fails its check, while it drops a snapshot', async () => {
     const at = await watch({ snapshots: [...range(0, 5), ...range(6, 10)] });
-    await isReported(at, 'inconsistent store http://store snapshot-mismatch');
-    expect(alertsOf(at)).toHaveLength(1);
+    await isReported(at, 'lag store http://store gap');
+    await pass(at, 80);
+    expect([alertsOf(at).length, unmet(at)]).toEqual([1, ['store http://store']]);
+    at.stores.get('http://store')!.snapshots = published;
+    await until('it is ready', () => unmet(at).length === 0);
+    expect(at.cleared).toEqual(['lag store http://store gap']);
   });
 
   it.each([
-    ['inconsistent store http://store snapshot-mismatch', [...range(0, 5), ...range(6, 10)]],
+    ['is proven', snapshot(5), undefined, []],
+    ['has no proof', snapshot(5), { code: 'not-found', path: /incremental/ }, ['lag store http://store gap']],
+    ['is a fork', snapshot(5, forked), undefined, ['lag store http://store gap']],
+  ] as const)(
+    'lacks a snapshot that only gossip has, and that %s',
+    async (_name, lost, rejection, alerts) => {
+      const rest = [...range(0, 5), ...range(6, 10)];
+      const at = world({ a: {} }, { store: { snapshots: rest } });
+      at.published.push(...rest);
+      const monitor = await start(at);
+      await until('all is proven', () =>
+        /"snapshots":0,"unproven":0.*"versionLast":9/.test(JSON.stringify(monitor.status())),
+      );
+      at.nodes.get('http://a')!.rejection = rejection;
+      at.hear(received(lost));
+      await until('it is journaled', () => JSON.stringify(monitor.status()).includes('"waiting":0'));
+      await pass(at, 120);
+      expect(alertsOf(at).filter((alert) => alert.includes('store'))).toEqual(alerts);
+    },
+  );
+
+  it.each([
+    ['lag store http://store gap', [...range(0, 5), ...range(6, 10)]],
     ['lag store http://store', range(0, 8)],
     [undefined, range(3, 10)],
   ])('is compared with the journal after a restart: %s', async (alert, left) => {
@@ -890,6 +916,38 @@ describe('a node that is no longer listed', () => {
     await rounds(at);
     a.shards = ['hidden2:80'];
     await isReported(at, TAMPERING);
+  });
+});
+
+describe('a node that is configured by name and listed by address', () => {
+  async function cluster() {
+    const at = world({ a: { size: 20 }, b: { size: 12, shards: ['hidden:80'] }, hidden: { size: 12 } });
+    const monitor = await startMonitor(await agentOf(at), {
+      endpoints: ['http://a', 'http://b'],
+      stores: [],
+      keep: 1_000,
+      timing: { everyMs: 1 },
+      now: () => at.now,
+    });
+    open.push(monitor);
+    await rounds(at);
+    return { at, monitor, name: at.nodes.get('http://b')!, address: at.nodes.get('http://hidden')! };
+  }
+
+  it('is reported once when it lags, and once when it is down', async () => {
+    const { at, monitor, name, address } = await cluster();
+    await pass(at, 30);
+    expect(monitor.status()['nodes']).toMatchObject([{ url: 'http://a' }, { url: 'http://b' }]);
+    name.rejection = address.rejection = { code: 'forbidden' };
+    await pass(at, 40);
+    expect(alertsOf(at)).toEqual(['lag node http://b', 'outage node http://b forbidden']);
+  });
+
+  it('cannot hide another node by claiming its address', async () => {
+    const { at, name } = await cluster();
+    name.size = 20;
+    await pass(at, 30);
+    expect(alertsOf(at)).toEqual(['lag node http://hidden:80']);
   });
 });
 

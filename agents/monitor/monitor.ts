@@ -79,7 +79,7 @@ export async function startMonitor(agent: Agent, options: MonitorOptions): Promi
         nodes.watch(poll);
         heartbeat.watch(
           poll,
-          nodes.list().some((node) => node.gossips),
+          nodes.all().some((node) => node.gossips),
         );
       },
       onAdded: (added) => added.forEach(stores.expect),
@@ -91,6 +91,8 @@ export async function startMonitor(agent: Agent, options: MonitorOptions): Promi
       journal,
       tracker,
       stores: inventories,
+      nodeLists: () =>
+        Promise.resolve(nodes.all().map(({ url, source }) => ({ url, published: source.published }))),
       recentSnapshots: options.recentSnapshots,
       apiKey: options.storeKey,
       onFailure: (error) => logger.error({ err: error }, 'cannot save a snapshot'),

@@ -4,22 +4,20 @@
 // Member lists are unsigned, so they decide only who must respond, never whose heads are checked.
 // A discovered address is retired once it fails and no working node lists it. It is still probed,
 // and watched again if it returns. Configured addresses are never retired.
-import { z } from 'zod';
+//
+// A node that is configured by name is also discovered at its advertised address. Both addresses
+// are checked, but a problem that they share is reported once, for the configured one.
 import { formatVkey } from '../../src/core/crypto/vkey.ts';
-import { dialable } from '../../src/client/transport/node-pool.ts';
 import { type Transport } from '../../src/client/transport/transport.ts';
 import { createLogClient } from '../runtime/log/log-client.ts';
+import { fetchMembers, type Members } from '../runtime/log/node-lists.ts';
 import { createSnapshotSource, type SnapshotSource } from '../runtime/log/snapshot-source.ts';
+import { type AlertKind } from '../runtime/alerts/alerts.ts';
+import { type Failure } from '../runtime/alerts/conditions.ts';
 import { type Readiness } from '../runtime/readiness.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { pollMaxAgeMs, type FollowTiming, type LogNode, type Poll } from '../runtime/log/follower.ts';
 import { watchVkey } from '../runtime/log/resolve-trust.ts';
-
-/** Only the fields that are needed. */
-const shardsResponse = z.object({
-  uriScheme: z.enum(['http', 'https']),
-  shards: z.record(z.string(), z.object({ httpAddr: z.string().max(300) })),
-});
 
 export interface NodesOptions extends Omit<WatchContext, 'raise'>, FollowTiming {
   /** Configured nodes, which must respond. Discovered nodes must after their first response. */
@@ -41,9 +39,14 @@ export interface WatchedNode extends LogNode {
   sizeMax: number | undefined;
   /** True if the node advertises a gossip address. */
   gossips: boolean;
-  /** The URLs of the members that it last listed, or undefined if it never has. */
-  members: readonly string[] | undefined;
+  /** The members that the node last listed, or undefined if it never has. */
+  members: Members | undefined;
+  /** True once several nodes have answered at this address, as they do behind a proxy. */
+  isShared: boolean;
 }
+
+/** Sets or clears a condition of one node. */
+type Report = (kind: AlertKind, failure: Failure | undefined, afterMs: number) => void;
 
 /** The most retired addresses that are probed. The oldest is forgotten first. */
 const RETIRED_MAX = 64;
@@ -80,7 +83,7 @@ export function watchNodes(options: NodesOptions) {
   }
 
   function retireDeparted(polled: Poll['nodes']): void {
-    const listed = polled.flatMap(({ url, error }) => (error ? [] : (nodes.get(url)!.members ?? [])));
+    const listed = polled.flatMap(({ url, error }) => (error ? [] : (nodes.get(url)!.members?.urls ?? [])));
     // Without any list, a departure cannot be told from an outage.
     if (listed.length === 0) return;
     for (const { url, error } of polled)
@@ -103,8 +106,10 @@ export function watchNodes(options: NodesOptions) {
     if (info === undefined) return;
     node.gossips = info.gossipAddr !== undefined;
     if (info.vkey !== undefined && !watchVkey(conditions, node.url, info.vkey, log)) return;
-    node.members = (await shardsOf(node, options.now)) ?? node.members;
-    source.addClusterUrls(node.members ?? []);
+    const before = node.members;
+    node.members = (await fetchMembers(node.url, node.source, options.now)) ?? before;
+    node.isShared ||= before !== undefined && before.nodeId !== node.members?.nodeId;
+    source.addClusterUrls(node.members?.urls ?? []);
     source.urls.forEach(add);
   }
 
@@ -112,22 +117,35 @@ export function watchNodes(options: NodesOptions) {
     const isLogUp = polled.some(({ error }) => !error);
     const isRolledBack = (polled[0]?.head?.size ?? 0) < expected;
     retireDeparted(polled);
-    for (const { url, head, error } of polled) {
-      const node = nodes.get(url);
-      if (!node) continue;
+    const reported = new Set<string>();
+    // The configured addresses come first.
+    for (const node of nodes.values()) {
+      const result = polled.find((one) => one.url === node.url);
+      if (!result) continue;
+      const { url, head, error } = result;
+      const report: Report = (kind, failure, afterMs) => {
+        const problem = `${kind} ${addressOf(node)}`;
+        conditions.set(kind, `node ${url}`, reported.has(problem) ? undefined : failure, afterMs);
+        if (failure) reported.add(problem);
+      };
       node.size = error ? undefined : (head?.size ?? 0);
       if (node.size !== undefined) node.sizeMax = Math.max(node.sizeMax ?? 0, node.size);
       if (head || (!error && expected === 0)) checks.get(url)?.pass();
       const mustRespond = isLogUp && (node.sizeMax !== undefined || checks.has(url));
       const failure = error && { message: `${url} is unavailable: ${error.message}`, code: error.code };
-      conditions.set('outage', `node ${url}`, mustRespond ? failure : undefined, maxOutageMs);
-      watchSize(node, isRolledBack ? 0 : expected, options);
+      report('outage', mustRespond ? failure : undefined, maxOutageMs);
+      watchSize(node, isRolledBack ? 0 : expected, options.maxLagMs, report);
     }
   }
 
   return {
-    /** Reachable nodes come first. */
-    list: () => [...nodes.values()].sort((a, b) => (b.size ?? -1) - (a.size ?? -1)),
+    /** Every watched address. */
+    all: () => [...nodes.values()],
+    /** Each node once. Reachable nodes come first. */
+    list: () =>
+      [...nodes.values()]
+        .filter((node, at, all) => all.findIndex((one) => addressOf(one) === addressOf(node)) === at)
+        .sort((a, b) => (b.size ?? -1) - (a.size ?? -1)),
     discover: async () => {
       source.urls.forEach(add);
       await Promise.all([...nodes.values()].map(learnFrom));
@@ -142,7 +160,21 @@ export function watchNodes(options: NodesOptions) {
 function createNode(url: string, options: NodesOptions): WatchedNode {
   const source = createSnapshotSource({ ...options, apiKey: options.source.apiKey, urls: [url] });
   const client = createLogClient(source, options.now);
-  return { url, source, client, size: undefined, sizeMax: undefined, gossips: false, members: undefined };
+  return {
+    url,
+    source,
+    client,
+    size: undefined,
+    sizeMax: undefined,
+    gossips: false,
+    members: undefined,
+    isShared: false,
+  };
+}
+
+/** The URL under which the cluster lists the node that answers at a watched address. */
+function addressOf({ url, members, isShared }: WatchedNode): string {
+  return (isShared ? undefined : members?.ownUrl) ?? url;
 }
 
 /** Sends no API key, because the address may have a new owner. */
@@ -154,38 +186,13 @@ async function servesLog(url: string, { log, transport, now }: NodesOptions): Pr
 function watchSize(
   { url, size, sizeMax }: WatchedNode,
   expected: number,
-  { conditions, maxLagMs }: NodesOptions,
+  maxLagMs: number,
+  report: Report,
 ): void {
   if (size === undefined || sizeMax === undefined) return;
   const isBack = size < sizeMax;
   const back = `${url} reports ${size} events, down from ${sizeMax}; it was rebuilt from its peers or rolled back to an older copy`;
-  conditions.set(
-    'stale',
-    `node ${url}`,
-    isBack ? { message: back, code: 'head-rollback' } : undefined,
-    maxLagMs,
-  );
+  report('stale', isBack ? { message: back, code: 'head-rollback' } : undefined, maxLagMs);
   const behind = `${url} is behind: at ${size} events, expected at least ${expected}`;
-  conditions.set('lag', `node ${url}`, !isBack && size < expected ? { message: behind } : undefined, 0);
-}
-
-const SHARDS_MS = 3_000;
-
-/** The cluster URLs that a node advertises. A port-only address uses that node's host. */
-async function shardsOf(
-  { url, source }: WatchedNode,
-  now: () => number,
-): Promise<readonly string[] | undefined> {
-  try {
-    const request = { method: 'GET', path: '/info/shards' } as const;
-    const json = await source.caller()?.callJson(request, now() + SHARDS_MS);
-    const { uriScheme, shards } = shardsResponse.parse(json);
-    const { hostname } = new URL(url);
-    return Object.values(shards).flatMap(({ httpAddr }) => {
-      const address = httpAddr.startsWith(':') ? `${hostname}${httpAddr}` : httpAddr;
-      return dialable(url, uriScheme, address) ?? [];
-    });
-  } catch {
-    return undefined;
-  }
+  report('lag', !isBack && size < expected ? { message: behind } : undefined, 0);
 }

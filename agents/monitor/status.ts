@@ -68,7 +68,7 @@ export function registerMetrics(
   gauges(
     registry,
     'qed_monitor_store_missing',
-    'Snapshots found missing from a store since the monitor started.',
+    'Published snapshots that a store has yet to receive, although it has later ones.',
     'store',
     () => stores().map(({ url, missing }) => [url, missing]),
   );

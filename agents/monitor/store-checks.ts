@@ -13,7 +13,7 @@ import { watchStore, type StoreWatchOptions } from '../store/cross-check.ts';
 import { type HeadTracker } from '../runtime/snapshots/head-tracker.ts';
 import { type FollowTiming } from '../runtime/log/follower.ts';
 
-export interface StoresOptions extends WatchContext, FollowTiming {
+export interface StoresOptions extends WatchContext, FollowTiming, Pick<StoreWatchOptions, 'nodeLists'> {
   readonly stores: readonly Pick<StoreWatchOptions, 'url' | 'inventory'>[];
   readonly recentSnapshots?: number | undefined;
   readonly apiKey: string | undefined;
@@ -60,6 +60,7 @@ export function watchStores(options: StoresOptions) {
       store,
       inventory,
       onSigned: take,
+      standingOf: (signed) => tracker.standingOf(signed),
       logSize: () => tracker.knownSize(),
       async afterPoll() {
         for (const one of await conflictsOf(store, log, primitives, now)) raise(conflictAlert(log, one));

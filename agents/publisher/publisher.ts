@@ -1,5 +1,6 @@
-// The publisher delivers every published snapshot to all sinks, at least once and in order. Sinks
-// do not wait for each other. If a snapshot contradicts another one, even one in a sink, that is an
+// The publisher delivers every published snapshot to all sinks, at least once and in order. Only a
+// snapshot that is found late, for example by the sweep (sweep.ts), follows newer ones. Sinks do
+// not wait for each other. If a snapshot contradicts another one, even one in a sink, that is an
 // alert with both as evidence.
 import { reasonOf } from '../../src/core/base/errors.ts';
 import { Mutex } from '../../src/core/base/mutex.ts';
@@ -12,12 +13,14 @@ import { type Contradiction } from '../runtime/snapshots/snapshot-index.ts';
 import { subscribeToLog, registerSubscriptionMetrics } from '../runtime/snapshots/subscription.ts';
 import { type Ingester } from '../runtime/snapshots/ordered-ingest.ts';
 import { openJournal, type Journal } from '../runtime/snapshots/journal.ts';
+import { discoverNodeLists } from '../runtime/log/node-lists.ts';
 import { type TrustedLog } from '../runtime/log/resolve-trust.ts';
 import { startRole } from '../runtime/role.ts';
 import { openFileSink } from './file-sink.ts';
 import { type Sink, type SinkName } from './sink.ts';
 import { openSqliteSink } from './sqlite-sink.ts';
 import { openStoreSink } from './store-sink.ts';
+import { createSweep } from './sweep.ts';
 import { openWsServer, type WsServer } from './ws-sink.ts';
 import { verifiedEventsGauge } from '../runtime/metrics-server.ts';
 
@@ -34,6 +37,8 @@ export interface PublisherOptions {
 
 const BATCH = 256;
 const EVERY_MS = 2_000;
+/** The number of polls from one sweep to the next. */
+const SWEEP_POLLS = 5;
 const SINK_OUTAGE_MS = 30_000;
 /** Several polls of the list, and time for witnesses to cosign. */
 const UNLISTED_MS = 120_000;
@@ -69,9 +74,18 @@ export async function startPublisher(agent: Agent, options: PublisherOptions) {
       },
     });
     ingester = subscription.intake;
-    const sinks = openSinks(agent, options, log, (found) =>
-      agent.alert(conflictAlert(log.verifier, found)),
-    ).map(serialised);
+    const onContradiction = (found: Contradiction): void => agent.alert(conflictAlert(log.verifier, found));
+    const sweep = createSweep({
+      ...agent,
+      journal,
+      log: log.verifier,
+      nodeLists: discoverNodeLists({ ...agent, now: Date.now }),
+      onAdded: (count) => metrics.follow.snapshots.inc({ from: 'log' }, count),
+      onContradiction,
+      onFailure: (error) => agent.logger.debug({ err: error }, 'cannot sweep the list of a node; retrying'),
+    });
+    const stopSweeps = repeat(SWEEP_POLLS * everyMs, sweep);
+    const sinks = openSinks(agent, options, log, onContradiction).map(serialised);
     workers.push(...sinks.map((sink) => deliver(agent, journal, sink, metrics)));
     const all = [...sinks, ...servers];
     const stopChecks = all.map((sink, at) => repeat(everyMs, sinkCheck(agent, journal, sink, workers[at])));
@@ -81,6 +95,7 @@ export async function startPublisher(agent: Agent, options: PublisherOptions) {
     return async () => {
       await Promise.all([
         subscription.close(),
+        stopSweeps(),
         ...workers.map((one) => one.close()),
         ...stopChecks.map((one) => one()),
       ]);

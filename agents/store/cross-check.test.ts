@@ -4,6 +4,7 @@ import { QedError } from '../../src/core/base/errors.ts';
 import { type AlertInput } from '../runtime/alerts/alerts.ts';
 import { trackReadiness, type Readiness } from '../runtime/readiness.ts';
 import { watchConditions } from '../runtime/alerts/conditions.ts';
+import { type Standing } from '../runtime/snapshots/head-tracker.ts';
 import { openMemoryStore } from '../../src/server/storage/memory.ts';
 import { openInventory } from './inventory.ts';
 import { watchStore, type StoreWatch, type StoreWatchOptions } from './cross-check.ts';
@@ -27,6 +28,8 @@ interface World {
   /** Number of requests for a single snapshot. */
   lookups: number;
   hasRoom: boolean;
+  /** What the log's only node lists, or undefined while that node is down. */
+  listed: SignedSnapshot[] | undefined;
   skewMs: number;
   readonly signed: number[];
   readonly alerts: AlertInput[];
@@ -49,6 +52,7 @@ async function start(
     turns: 0,
     lookups: 0,
     hasRoom: true,
+    listed: range(0, 40),
     skewMs: 0,
     signed: [],
     alerts: [],
@@ -59,6 +63,10 @@ async function start(
     if (!at.alerts.some(({ kind, subject }) => kind === alert.kind && subject === alert.subject))
       at.alerts.push(alert);
   };
+  const published = (from: number, limit: number) =>
+    at.listed
+      ? Promise.resolve(at.listed.filter(({ snapshot }) => snapshot.version >= from).slice(0, limit))
+      : Promise.reject(new QedError('unreachable', 'no'));
   const readiness = trackReadiness(now);
   const watch = watchStore({
     readiness,
@@ -75,6 +83,8 @@ async function start(
     log: log.trust.log,
     primitives: NATIVE,
     inventory: await openInventory(state, Uint8Array.of(1)),
+    nodeLists: () => Promise.resolve([{ url: 'http://node', published }]),
+    standingOf: () => Promise.resolve('proven'),
     logSize: () => 0,
     onFailure: () => undefined,
     onSigned(list) {
@@ -102,6 +112,8 @@ const turnsOn = async (at: World): Promise<void> => {
 };
 const kinds = ({ alerts }: World): string[] =>
   alerts.map(({ kind, subject, code }) => `${kind} ${subject} ${code}`);
+
+const GAP = ['lag store http://store gap undefined'];
 
 it('raises no alert for a store that matches gossip in any order', async () => {
   const { at, watch } = await start(range(0, 10));
@@ -217,9 +229,54 @@ it('reports missing snapshots, except late ones and those predating the store', 
   await turnsOn(at);
   at.skewMs += 30_000;
   await until('the gap is detected', () => at.alerts.length > 0);
-  expect(kinds(at)).toEqual(['inconsistent store http://store snapshot-mismatch']);
+  expect(kinds(at)).toEqual(GAP);
   expect(at.alerts[0]?.message).toContain('version 22');
   expect(watch.stats().missing).toBe(1);
+  at.holds = range(10, 25);
+  await until('the gap is filled', () => at.cleared.includes('lag store http://store gap'));
+  expect([kinds(at), watch.stats().missing]).toEqual([GAP, 0]);
+});
+
+describe('a snapshot that the store has never listed', () => {
+  const others = [...range(0, 2), ...range(3, 5)];
+  const forged = { ...snapshotOf(3), checkpoint: snapshotOf(4).checkpoint };
+
+  it.each<[string, Partial<World>, Record<number, Standing>, number]>([
+    ['is excused if no node lists it, and it is proven', {}, {}, 0],
+    ['is a gap if a node lists it', { listed: range(0, 5) }, {}, 1],
+    ['is a gap if no node responds', { listed: undefined }, {}, 1],
+    ['is a gap if the lists of the nodes end before it', { listed: range(0, 2) }, {}, 1],
+    ['is a gap if it is not proven', {}, { 2: 'unproven' }, 1],
+    ['is a gap if it is a fork', {}, { 2: 'forked' }, 1],
+    ['is a gap if the later one is not proven', {}, { 3: 'unproven' }, 1],
+    ['is a gap if the later one is a fork', {}, { 3: 'forked' }, 1],
+    ['is a gap if the later one is not signed', { holds: others.with(2, forged) }, {}, 1],
+  ])('%s', async (_name, change, standings, missing) => {
+    let proofs = 0;
+    const standingOf = ({ snapshot }: SignedSnapshot): Promise<Standing> => {
+      proofs += 1;
+      return Promise.resolve(standings[snapshot.version] ?? 'proven');
+    };
+    const { at, watch } = await start(others, { standingOf });
+    Object.assign(at, { listed: others }, change);
+    watch.expect(snapshotOf(2));
+    at.skewMs += 30_000;
+    await until('several polls', () => at.turns > 20);
+    expect(watch.stats().missing).toBe(missing);
+    expect(kinds(at).filter((kind) => kind.includes('gap'))).toEqual(missing ? GAP : []);
+    // Each proof of a fork raises an alert.
+    if (Object.values(standings).includes('forked')) expect(proofs).toBe(2);
+  });
+
+  it('is compared with the snapshot that fills its gap', async () => {
+    const { at, watch } = await start(others);
+    watch.expect(snapshotOf(2));
+    at.skewMs += 30_000;
+    await until('the gap is detected', () => at.alerts.length > 0);
+    at.holds = range(0, 5).with(2, snapshotOf(2, other));
+    await until('the gap is filled', () => at.cleared.length > 0);
+    expect(kinds(at)).toEqual([...GAP, 'inconsistent store http://store version 2 snapshot-mismatch']);
+  });
 });
 
 it('reports a missing snapshot although the request for it failed at first', async () => {
@@ -230,7 +287,7 @@ it('reports a missing snapshot although the request for it failed at first', asy
   await turnsOn(at);
   at.lookupFails = undefined;
   await until('the gap is detected', () => at.alerts.length > 0);
-  expect(kinds(at)).toEqual(['inconsistent store http://store snapshot-mismatch']);
+  expect(kinds(at)).toEqual(GAP);
 });
 
 it('reports lag until the store catches up', async () => {
@@ -344,11 +401,12 @@ describe('a thinned store', () => {
   it.each([
     ['is thinned', thinned(40), 15, []],
     ['follows the one that its period has kept', without(thinned(0), 19), 19, []],
-    ['has no other of its period', without(thinned(40), 19), 15, MISMATCH],
-    ['is recent', without(thinned(40), 45), 45, MISMATCH],
-    ['only has a low version', [...without(thinned(40), 45), all[699]!], 45, MISMATCH],
+    ['has no other of its period', without(thinned(40), 19), 15, GAP],
+    ['is recent', without(thinned(40), 45), 45, GAP],
+    ['only has a low version', [...without(thinned(40), 45), all[699]!], 45, GAP],
   ])('checks an absent snapshot from gossip that %s', async (_name, holds, version, alerts) => {
     const { at, watch } = await start(holds, rule);
+    at.listed = all;
     watch.expect(all[version]!);
     at.skewMs += 30_000;
     await relisted(at);
@@ -398,5 +456,7 @@ it('repeats the request for a missing snapshot if the receiver had no room for t
   watch.expect(snapshotOf(2));
   at.skewMs += 30_000;
   await until('the gap is detected', () => at.alerts.length > 0);
-  expect([at.lookups, watch.stats().missing]).toEqual([2, 1]);
+  expect([kinds(at), watch.stats().missing]).toEqual([GAP, 1]);
+  // The third request is the first examination of the gap.
+  expect(at.lookups).toBeGreaterThanOrEqual(3);
 });

@@ -1,6 +1,6 @@
 // Cross-checks a snapshot store against the log and gossip. Validly signed snapshots are passed on
-// for auditing. Unsigned or missing ones are attributed to the store or its publisher; late ones
-// count as lag.
+// for auditing. Unsigned or deleted ones are attributed to the store. Late ones count as lag, and
+// so do those that the store has never listed, unless they are excused (gaps.ts).
 //
 // The watch resumes where an earlier run stopped. While it is far behind, it reads the store's
 // newest snapshots first, so that they do not wait for the old ones.
@@ -14,6 +14,7 @@ import { type Store } from '../../src/server/storage/store.ts';
 import { POLL_OVERDUE_MS, type Readiness } from '../runtime/readiness.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { type Journal } from '../runtime/snapshots/journal.ts';
+import { Gaps, type GapSources } from './gaps.ts';
 import { openInventory, type Inventory } from './inventory.ts';
 import { PAGE, StoreReader, type StoreReaderOptions } from './reader.ts';
 
@@ -26,7 +27,7 @@ export interface StoreTiming {
 
 const storeTiming: StoreTiming = { everyMs: 2_000, graceMs: 30_000, outageMs: 30_000 };
 
-export interface StoreWatchOptions extends WatchContext, StoreReaderOptions {
+export interface StoreWatchOptions extends WatchContext, StoreReaderOptions, GapSources {
   readonly inventory: Inventory;
   readonly readiness: Readiness;
   /** The largest size that the log is known to have signed. */
@@ -39,9 +40,15 @@ export interface StoreWatchOptions extends WatchContext, StoreReaderOptions {
 }
 
 export interface StoreWatch {
-  readonly expect: (state: State) => void;
+  /** Records a published snapshot that the store must receive. */
+  readonly expect: (signed: SignedSnapshot) => void;
   readonly stats: () => StoreStats;
   readonly close: () => Promise<void>;
+}
+
+export interface StoreCheck extends Omit<StoreWatch, 'close'> {
+  /** Reads the store once, and updates the alerts. Calls must not overlap. */
+  readonly poll: (signal: AbortSignal) => Promise<void>;
 }
 
 const PAGES_AT_ONCE = 8;
@@ -53,13 +60,18 @@ const RELIST_POLLS = 5;
 
 type State = Pick<SignedSnapshot, 'snapshot'>;
 
+interface Expected {
+  readonly signed: SignedSnapshot;
+  readonly at: number;
+}
+
 export interface StoreStats {
   readonly url: string;
   /** New signed snapshots read from the store since startup. */
   readonly read: number;
   /** The version up to which the store has been read, or -1. */
   readonly versionLast: number;
-  /** Snapshots found missing since startup, although the store had newer ones. */
+  /** The number of open gaps: snapshots that the store lacks without an excuse. */
   readonly missing: number;
 }
 
@@ -77,6 +89,11 @@ export function openInventories(
 }
 
 export function watchStore(options: StoreWatchOptions): StoreWatch {
+  const { poll, ...check } = createStoreCheck(options);
+  return { ...check, close: repeat(options.timing?.everyMs ?? storeTiming.everyMs, poll) };
+}
+
+export function createStoreCheck(options: StoreWatchOptions): StoreCheck {
   const { url, inventory, journal, conditions, now } = options;
   const { cursors } = inventory;
   const timing = { ...storeTiming, ...options.timing };
@@ -85,23 +102,26 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
     subject,
     timing.everyMs + Math.max(timing.outageMs, POLL_OVERDUE_MS),
   );
-  const gossiped = new Recent<State & { readonly at: number }>(KNOWN_MAX);
+  const gossiped = new Recent<Expected>(KNOWN_MAX);
   /** Expected snapshots that the store has skipped. Separate, so that a backfill evicts none. */
-  const skipped = new Recent<State & { readonly at: number }>(KNOWN_MAX);
+  const skipped = new Recent<Expected>(KNOWN_MAX);
   /** Snapshots recently read from the store. */
   const served = new Recent<State>(KNOWN_MAX);
   /** True while more than a page of the store is unread. */
   let hasBacklog = false;
   let pollsUntilRelist = 0;
   let read = 0;
-  let missing = 0;
+  const gaps = new Gaps({ ...options, lookUp });
   const reader = new StoreReader(
     {
       ...options,
       onSigned(list, isBacklog) {
         read += list.length;
-        for (const { snapshot } of list)
+        for (const { snapshot } of list) {
           if (!served.has(snapshot.version)) served.set(snapshot.version, { snapshot });
+          const awaited = gaps.fill(snapshot.version);
+          if (awaited) requireSame({ snapshot }, awaited);
+        }
         return options.onSigned(list, isBacklog);
       },
     },
@@ -118,12 +138,19 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
     options.raise({ kind: 'inconsistent', subject: about, code, message });
   }
 
-  /** Records a snapshot received over gossip. */
-  function expect({ snapshot }: State): void {
-    const { version } = snapshot;
+  function requireSame(stored: State, published: State): void {
+    if (!contradict(stored, published)) return;
+    const { version } = stored.snapshot;
+    // If the log has signed both, the audit finds the contradiction and keeps it as evidence.
+    const message = `${url} and gossip have different snapshots for version ${version}`;
+    reportInconsistency('snapshot-mismatch', message, `${subject} version ${version}`);
+  }
+
+  function expect(signed: SignedSnapshot): void {
+    const { version } = signed.snapshot;
     if (gossiped.has(version) || skipped.has(version)) return;
     const isSkipped = version < cursors.readTo && !served.has(version);
-    (isSkipped ? skipped : gossiped).set(version, { snapshot, at: now() });
+    (isSkipped ? skipped : gossiped).set(version, { signed, at: now() });
   }
 
   /** Expects the next of the journal's snapshots that the store has not listed. */
@@ -132,7 +159,7 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
     let listed = new Set<number>();
     let listedTo = 0;
     for await (const { version, line } of journal.from(Math.max(journalFrom, versionFirst()), KNOWN_MAX)) {
-      if (version >= cursors.readTo) break;
+      if (version >= cursors.readTo || skipped.size >= KNOWN_MAX) break;
       if (version >= listedTo) {
         listed = new Set(inventory.list(version, PAGE).map((item) => item.version));
         listedTo = Math.max(...listed) + 1;
@@ -140,7 +167,7 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
       journalFrom = version + 1;
       if (listed.has(version)) continue;
       const signed = parseLine(line);
-      if (!reader.acceptAsThinned(signed.snapshot)) expect(signed);
+      if (!reader.isThinned(signed.snapshot) && !reader.recheckDeleted(signed.snapshot)) expect(signed);
     }
   }
 
@@ -175,14 +202,14 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
     let isBehind = false;
     let lookups = 0;
     for (const expected of [skipped, gossiped]) {
-      for (const [version, { snapshot, at }] of [...expected]) {
+      for (const [version, { signed, at }] of [...expected]) {
         if (now() - at < timing.graceMs) break;
         isBehind ||= version > versionLast && !hasBacklog;
         if (version > versionLast) continue;
         // A store may start later than the log.
         const isDue = version >= first;
         if (isDue && !served.has(version) && ++lookups > LOOKUPS_MAX) continue;
-        if (!isDue || (await compare({ snapshot }))) expected.delete(version);
+        if (!isDue || (await compare(signed))) expected.delete(version);
       }
     }
     const seconds = Math.round(timing.graceMs / 1000);
@@ -191,7 +218,7 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
   }
 
   /** Returns false if the comparison has to wait. */
-  async function compare(signed: State): Promise<boolean> {
+  async function compare(signed: SignedSnapshot): Promise<boolean> {
     const { version } = signed.snapshot;
     let known = served.get(version);
     if (known === undefined) {
@@ -202,21 +229,30 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
       if (!page) return false;
       known = page.snapshots.find(({ snapshot }) => snapshot.version === version);
     }
-    if (known === undefined) {
-      if (reader.acceptAsThinned(signed.snapshot)) return true;
-      missing += 1;
-      const message = `${url} lacks the snapshot of version ${version}, but has newer ones (${missing} missing in total)`;
-      reportInconsistency('snapshot-mismatch', message);
-    } else if (contradict(known, signed)) {
-      // If the log has signed both, the audit finds the contradiction and keeps it as evidence.
-      const message = `${url} and gossip have different snapshots for version ${version}`;
-      reportInconsistency('snapshot-mismatch', message, `${subject} version ${version}`);
-    }
+    if (known === undefined)
+      return reader.isThinned(signed.snapshot) || reader.recheckDeleted(signed.snapshot) || gaps.add(signed);
+    requireSame(known, signed);
     return true;
   }
 
-  if (journal?.head) expect(journal.head);
-  const close = repeat(timing.everyMs, async (signal) => {
+  async function lookUp({ snapshot }: SignedSnapshot): Promise<SignedSnapshot | 'thinned' | undefined> {
+    const page = await reader.read(snapshot.version, 1);
+    return reader.isThinned(snapshot) ? 'thinned' : page?.firstSigned;
+  }
+
+  /** Returns true if the store has no gap. */
+  async function watchGaps(signal: AbortSignal): Promise<boolean> {
+    if (!hasBacklog) await gaps.examine(signal);
+    const open = gaps.open();
+    const [first] = open;
+    const message =
+      first &&
+      `${url} has a gap: it lacks the snapshot of version ${first.version}, which ${first.why} (${open.length} missing in total); check that its publisher runs, and reaches every node`;
+    conditions.set('lag', `${subject} gap`, message === undefined ? undefined : { message });
+    return first === undefined;
+  }
+
+  async function poll(signal: AbortSignal): Promise<void> {
     try {
       const isRead = await (hasBacklog ? readNewest() : readNext());
       if (isRead) {
@@ -224,8 +260,10 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
         await compareGossiped();
         await readOlder(signal);
       }
+      const isComplete = isRead && (await watchGaps(signal));
       await options.afterPoll?.();
-      if (isRead) check.pass();
+      // A gap that lasts makes the check overdue, because the store may be discarding snapshots.
+      if (isComplete) check.pass();
       conditions.set('outage', subject);
     } catch (error) {
       if (signal.aborted) return;
@@ -240,11 +278,12 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
     } finally {
       await reader.save();
     }
-  });
+  }
 
+  if (journal?.head) expect(journal.head);
   return {
     expect,
-    stats: (): StoreStats => ({ url, read, versionLast: cursors.readTo - 1, missing }),
-    close,
+    stats: (): StoreStats => ({ url, read, versionLast: cursors.readTo - 1, missing: gaps.open().length }),
+    poll,
   };
 }

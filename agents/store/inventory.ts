@@ -42,6 +42,9 @@ export interface Inventory {
   readonly countFrom: (version: number) => number;
   /** Replaces the items of the versions [from, to). */
   readonly replace: (from: number, to: number, items: readonly Item[]) => void;
+  /** Remembers for good that the store has listed a version, and may have deleted it wrongly. */
+  readonly markDeleted: (version: number) => void;
+  readonly wasDeleted: (version: number) => boolean;
   /** Writes all changes atomically. If that fails, they still apply in memory. */
   readonly save: () => Promise<void>;
 }
@@ -51,6 +54,7 @@ export async function openInventory(state: Store, name: Uint8Array): Promise<Inv
   const keyOf = (suffix: string): Uint8Array => concat(encodeUtf8('s'), name, encodeUtf8(suffix));
   const prefix = keyOf('#');
   const chunkKey = (from: number): Uint8Array => concat(prefix, encodeU64(from));
+  const deletedKey = (version: number): Uint8Array => concat(keyOf('-'), encodeU64(version));
   const chunks: { readonly from: number; readonly count: number }[] = [];
   for await (const [key, value] of state.range({ from: prefix, to: concat(prefix, Uint8Array.of(0xff)) }))
     chunks.push({ from: readU64(key, prefix.length)!, count: value.length / ITEM_BYTES });
@@ -59,6 +63,7 @@ export async function openInventory(state: Store, name: Uint8Array): Promise<Inv
   let savedCursors = JSON.stringify(cursors);
   /** Changed chunks by their first version. A deleted chunk is empty. */
   const unsaved = new Map<number, readonly Item[]>();
+  const unsavedDeleted = new Set<number>();
 
   /** The index of the chunk in which a version belongs. */
   function chunkOf(version: number): number {
@@ -101,15 +106,19 @@ export async function openInventory(state: Store, name: Uint8Array): Promise<Inv
         unsaved.set(part[0]!.version, part);
       }
     },
+    markDeleted: (version) => void unsavedDeleted.add(version),
+    wasDeleted: (version) => unsavedDeleted.has(version) || state.get(deletedKey(version)) !== undefined,
     async save() {
-      if (unsaved.size === 0 && JSON.stringify(cursors) === savedCursors) return;
+      if (unsaved.size + unsavedDeleted.size === 0 && JSON.stringify(cursors) === savedCursors) return;
       const writes = [...unsaved].map(([from, items]) =>
         items.length > 0 ? put(chunkKey(from), encodeItems(items)) : del(chunkKey(from)),
       );
       for (const [cursor, version] of Object.entries(cursors)) writes.push(putNumber(keyOf(cursor), version));
+      for (const version of unsavedDeleted) writes.push(putNumber(deletedKey(version), 1));
       // After a power failure, the agent reads the last pages again.
       await state.write(writes, { durable: false });
       unsaved.clear();
+      unsavedDeleted.clear();
       savedCursors = JSON.stringify(cursors);
     },
   };

@@ -3,6 +3,7 @@
 //
 // A store lists by version, not by arrival, so snapshots can be inserted among those that were
 // read, or deleted. The reader therefore lists the whole store again and again, slowly.
+import { bisect } from '../../src/core/base/bisect.ts';
 import { QedError, type ErrorCode } from '../../src/core/base/errors.ts';
 import { encodeUtf8, equalBytes } from '../../src/core/crypto/encoding.ts';
 import { formatLine } from '../../src/server/gossip/snapshots.ts';
@@ -34,6 +35,8 @@ export interface StoreReaderOptions extends Pick<WatchContext, 'log' | 'primitiv
 
 export interface Page {
   readonly snapshots: readonly SignedSnapshot[];
+  /** The first snapshot of the page that the log has signed. */
+  readonly firstSigned: SignedSnapshot | undefined;
   /** The version after those that were compared, or Infinity at the end of the store. */
   readonly to: number;
   readonly hasChanged: boolean;
@@ -70,6 +73,7 @@ export class StoreReader {
     const known = new Map(before.map((item) => [item.version, item.fingerprint]));
     const valid = new Map<number, Item>();
     const added: SignedSnapshot[] = [];
+    let firstSigned: SignedSnapshot | undefined;
     for (const signed of snapshots) {
       const item = this.#itemOf(signed);
       const fingerprint = known.get(item.version);
@@ -79,6 +83,7 @@ export class StoreReader {
       if (valid.has(item.version))
         this.reportInconsistency('snapshot-conflict', `lists version ${item.version} twice`, ' duplicate');
       valid.set(item.version, item);
+      firstSigned ??= signed;
     }
     const listed = new Set(snapshots.map(({ snapshot }) => snapshot.version));
     const deleted = before.filter(({ version }) => !listed.has(version));
@@ -87,7 +92,7 @@ export class StoreReader {
     const hasChanged = added.length + deleted.length > 0;
     const items = [...valid.values()].filter(({ version }) => version < to);
     if (hasChanged) this.#inventory.replace(from, to, items);
-    return { snapshots, to, hasChanged };
+    return { snapshots, firstSigned, to, hasChanged };
   }
 
   /** Lists the next page again. Returns true if the page after it should follow without a pause. */
@@ -102,7 +107,7 @@ export class StoreReader {
     }
     // Only now is every later snapshot counted, including those that were delivered late.
     if (cursors.thinnedTo > 0) {
-      const finding = `lacks the snapshot of version ${cursors.thinnedTo - 1}, which is too recent to be thinned`;
+      const finding = `has deleted the snapshot of version ${cursors.thinnedTo - 1}, which is too recent to be thinned`;
       this.reportInconsistency('snapshot-mismatch', finding);
     }
     cursors.thinnedTo = 0;
@@ -110,18 +115,22 @@ export class StoreReader {
     return false;
   }
 
-  /**
-   * True if thinning may explain why the store has never listed a snapshot. Relisting reports the
-   * snapshot if it turns out to be too recent.
-   */
-  acceptAsThinned(absent: Position): boolean {
+  /** True if what the store has listed so far allows it to lack this snapshot. */
+  isThinned(absent: Position): boolean {
     const { list, before } = this.#inventory;
     const { version } = absent;
-    if ((before(Infinity)?.version ?? 0) - version < this.#recentSnapshots) return false;
     // A thinned period takes no further snapshot, even one after the snapshot that it has kept.
     const neighbours = [before(version), ...list(version, 1)];
-    if (!neighbours.some((one) => one && periodOf(one) === periodOf(absent))) return false;
-    this.#requireOld(version);
+    return this.#isOld(version) && neighbours.some((one) => one && periodOf(one) === periodOf(absent));
+  }
+
+  /**
+   * Checks again an absent snapshot that the store has once listed, so that a restart does not end
+   * the alert about its deletion. Returns false for any other snapshot.
+   */
+  recheckDeleted(absent: Position): boolean {
+    if (!this.#inventory.wasDeleted(absent.version)) return false;
+    this.#checkDeleted([absent], this.#inventory.list(absent.version, 1));
     return true;
   }
 
@@ -135,21 +144,26 @@ export class StoreReader {
     this.#options.onFailure(error);
   };
 
-  #checkDeleted(deleted: readonly Item[], remaining: readonly Item[]): void {
+  #checkDeleted(deleted: readonly Position[], remaining: readonly Position[]): void {
+    const { cursors, markDeleted } = this.#inventory;
     const lastOfPeriod = new Map(remaining.map((item) => [periodOf(item), item.version]));
     const lost = deleted.filter((item) => (lastOfPeriod.get(periodOf(item)) ?? -1) < item.version);
+    const early = deleted.slice(bisect(0, deleted.length, (at) => !this.#isOld(deleted[at]!.version)));
+    for (const { version } of [...lost, ...early]) markDeleted(version);
+    const newest = early.at(-1)?.version;
     if (lost.length > 0) {
       const finding = `has deleted snapshots that it listed between versions ${lost[0]!.version} and ${lost.at(-1)!.version}`;
       this.reportInconsistency('snapshot-mismatch', finding);
-    } else if (deleted.length > 0) this.#requireOld(deleted.at(-1)!.version);
+    } else if (newest !== undefined && newest >= cursors.thinnedTo) {
+      // Relisting must confirm that the store has enough snapshots after this version.
+      cursors.thinnedTo = newest + 1;
+      cursors.relistFrom = Math.min(cursors.relistFrom, newest);
+    }
   }
 
-  /** Makes relisting confirm that the store has enough snapshots after this version. */
-  #requireOld(version: number): void {
-    const { cursors, countFrom } = this.#inventory;
-    if (version < cursors.thinnedTo || countFrom(version + 1) >= this.#recentSnapshots) return;
-    cursors.thinnedTo = version + 1;
-    cursors.relistFrom = Math.min(cursors.relistFrom, version);
+  /** True if the store has listed so many later snapshots that this version may be thinned. */
+  #isOld(version: number): boolean {
+    return this.#inventory.countFrom(version + 1) >= this.#recentSnapshots;
   }
 
   #itemOf(signed: SignedSnapshot): Item {

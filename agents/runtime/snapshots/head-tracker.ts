@@ -67,6 +67,9 @@ type Attempt =
   /** No node responded, which says nothing about the log. */
   | { readonly kind: 'unreachable'; readonly error: QedError };
 
+/** Two snapshots that are both `proven` belong to one history. */
+export type Standing = 'proven' | 'unproven' | 'forked';
+
 const CAPACITY = 4_096;
 /** Stores serve snapshots faster than the log proves them. */
 const ROOM = 64;
@@ -151,6 +154,17 @@ export class HeadTracker {
     if (queued) this.failed.add(queued.head);
     await this.flush();
     return outage;
+  }
+
+  /** Tries to prove a snapshot, and returns how it relates to the verified head. */
+  async standingOf(signed: SignedSnapshot): Promise<Standing> {
+    const head = headOf(this.options.log, signed);
+    const isProven = (): boolean => isSameTree(head, verifiedAt(this.state, head.size));
+    const isPending = (): boolean => this.state.pending.some((one) => isSameTree(one.head, head));
+    // A pending head is retried anyway.
+    if (!isProven() && !isPending()) await this.verify(signed);
+    if (isProven()) return 'proven';
+    return isPending() || this.unproven() >= CAPACITY ? 'unproven' : 'forked';
   }
 
   /** Must be called regularly. */
