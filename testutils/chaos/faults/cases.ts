@@ -23,7 +23,7 @@ import {
 import { QedError } from '../../../src/core/base/errors.ts';
 import { jumpClock } from './clock.ts';
 import { ETCD_CASES } from './etcd-cases.ts';
-import { detachArchive, killGateway, loseQuorum, replace } from './feature-cases.ts';
+import { detachArchive, killGateway, loseQuorum, replace, stopAgent } from './feature-cases.ts';
 import { replaceWhileDown } from './replace-node.ts';
 import { request, tryRequest } from './requests.ts';
 import { between, bothWays, namesOf, type Cut, type Round } from './context.ts';
@@ -47,6 +47,9 @@ export const CASES = {
   quorum: loseQuorum,
   gateway: killGateway,
   archive: detachArchive,
+  publisher: stopAgent('publisher'),
+  auditor: stopAgent('auditor'),
+  monitor: stopAgent('monitor'),
   ...ETCD_CASES,
 };
 

@@ -1,6 +1,7 @@
 // Context and helpers shared by the fault cases.
 import { type Cluster, type ClusterNode, type Runner } from '../../../cmd/cluster/local/layout.ts';
 import { type Random } from '../../fixtures/random.ts';
+import { type Agents } from './agents.ts';
 import { type FaultArchive } from './archive.ts';
 import { type Gateway } from './deployment.ts';
 import { type FullDisk } from './disk.ts';
@@ -13,6 +14,7 @@ export interface FaultContext {
   readonly archive: FaultArchive;
   readonly disk: FullDisk;
   readonly gateway: Gateway;
+  readonly agents: Agents;
   readonly load: Workload;
   readonly random: Random;
   readonly report: (line: string) => void;

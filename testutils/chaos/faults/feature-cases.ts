@@ -1,11 +1,19 @@
-// Faults that involve membership, readiness, the gateway and the archive.
+// Faults that involve membership, readiness, the gateway, the archive and the agents.
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { dataPath, urlOf } from '../../../cmd/cluster/local/layout.ts';
-import { killNode, pauseNode, resumeNode, startNode } from '../../../cmd/cluster/local/processes.ts';
+import { dataPath, urlOf, type Cluster, type ClusterNode } from '../../../cmd/cluster/local/layout.ts';
+import {
+  killNode,
+  pauseNode,
+  resumeNode,
+  startNode,
+  stopNode,
+} from '../../../cmd/cluster/local/processes.ts';
 import { seconds } from '../../../cmd/cluster/print-status.ts';
-import { until } from '../../../cmd/cluster/local/node-status.ts';
+import { fetchSnapshot, until } from '../../../cmd/cluster/local/node-status.ts';
+import { fieldOf, itemsOf } from '../../../src/core/base/json.ts';
+import { type Role } from './agents.ts';
 import { APPEND_LIMIT_MS, isReady, RECOVERY } from './liveness.ts';
 import { tryRequest } from './requests.ts';
 import { between, namesOf, type Round } from './context.ts';
@@ -57,4 +65,36 @@ export async function detachArchive({ cluster, archive, load, random }: Round): 
   await Promise.all(cluster.nodes.map((node) => load.expectAppend(node)));
   archive.setAvailable(true);
   return `detached the archive for ${seconds(downMs)}`;
+}
+
+/**
+ * The leader crashes while an agent is stopped, and returns only after the agent. So the agent
+ * catches up from nodes that do not list the leader's last snapshots.
+ */
+export function stopAgent(role: Role): (round: Round) => Promise<string> {
+  return async ({ cluster, agents, leader, load, random, round }) => {
+    const start = performance.now();
+    // Kills alternate with stops, because an agent rightly alerts after three crashes in a row.
+    const isKilled = round % 2 === 0;
+    await (isKilled ? killNode : stopNode)(cluster, agents[role]);
+    await sleep(between(random, 1_000, 3_000));
+    await untilPublication(cluster, leader);
+    await killNode(cluster, leader);
+    await load.expectAppend(cluster.nodes.find((node) => node !== leader)!);
+    await sleep(between(random, 2_000, 4_000));
+    await agents[role].start();
+    const downMs = performance.now() - start;
+    await sleep(between(random, 2_000, 4_000));
+    await startNode(cluster, leader);
+    return `${isKilled ? 'killed' : 'stopped'} the ${role} for ${seconds(downMs)}, and meanwhile killed ${leader.nodeId}, the leader`;
+  };
+}
+
+/** Resolves just after the node has published a snapshot, before its followers fetch that. */
+async function untilPublication(cluster: Cluster, node: ClusterNode): Promise<void> {
+  const { version } = await fetchSnapshot(cluster, node, 'latest');
+  await until({ what: `${node.nodeId} publishes a snapshot`, ...RECOVERY, everyMs: 10 }, async () => {
+    const list = await tryRequest(cluster, `${urlOf(node)}/snapshots?from=${version + 1}&limit=1`);
+    return itemsOf(fieldOf(list, 'snapshots')).length > 0 || undefined;
+  });
 }

@@ -1,9 +1,9 @@
 // `npm run chaos faults -- --faults 30 --seed 1 [--etcd] [--s3]`: injects faults into three nodes,
-// a gateway and an archive under load, with tiny segments, eviction, erasure and expiry. `--s3`
-// puts the archive in SeaweedFS. Checks liveness after each fault, and safety at the end. The
-// properties are listed in docs/design/measurements.md. The seed determines the faults, but not
-// their timing. `--only clock,disk` selects faults by their names in cases.ts, and `--faults each`
-// injects each kind once.
+// a gateway, an archive and the three agents under load, with tiny segments, eviction, erasure and
+// expiry. `--s3` puts the archive in SeaweedFS. Checks liveness after each fault, and safety and
+// the agents' alerts at the end. The properties are listed in docs/design/measurements.md. The seed
+// determines the faults, but not their timing. `--only clock,disk` selects faults by their names in
+// cases.ts, and `--faults each` injects each kind once.
 import { randomBytes } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -25,6 +25,7 @@ import { untilAgree, untilSettled } from '../../../cmd/cluster/local/node-status
 import { refuseSkipInRelease } from '../../fixtures/prerequisites.ts';
 import { seededRandom } from '../../fixtures/random.ts';
 import { describeMachine } from '../../bench/machine.ts';
+import { checkAgents, createAgents } from './agents.ts';
 import { CASES, type CaseName } from './cases.ts';
 import {
   auditArchive,
@@ -100,11 +101,13 @@ async function run(directory: string): Promise<string[]> {
     const created = await createCluster({ directory, count: NODES, hosts, launcher, ...etcd });
     const cluster = { ...created, isFounded: true };
     const gateway = await createGateway(cluster, program);
+    const agents = await createAgents(cluster, program, network.ownHost);
     const disk = openFullDisk(dataPath(cluster, cluster.nodes.at(-1)!));
     cleanups.push(
       disk.close,
       () => stopAll(cluster),
       () => stopNode(cluster, gateway),
+      agents.stop,
     );
     setClocks(directory, cluster.nodes, -BACKDATING_MS);
     await startAll(created);
@@ -120,9 +123,21 @@ async function run(directory: string): Promise<string[]> {
       await client.addBulk(Array.from({ length: PRELOAD_BATCH }, () => randomBytes(8).toString('hex')));
     await waitForArchive(archive, PRELOADED_EVENTS - 1, PRELOAD_LIMIT_MS);
     await request(cluster, `${urlOf(cluster.nodes[0]!)}/retention`, { body: { lifetimeMs: LIFETIME_MS } });
+    // Only now, because an auditor would rightly report the backdated events above.
+    await agents.start();
     const load = new Workload(cluster, gateway, { rate, expiring, staleReads: values['stale-reads'] });
     cleanups.push(() => load.stop());
-    const context = { cluster, gateway, network, archive, disk, load, random: seededRandom(seed), report };
+    const context = {
+      cluster,
+      gateway,
+      agents,
+      network,
+      archive,
+      disk,
+      load,
+      random: seededRandom(seed),
+      report,
+    };
     await expectRecovery(context);
     await injectFaults(context);
     await load.stop();
@@ -169,8 +184,9 @@ async function expectRecovery({ cluster, gateway, archive, load }: FaultContext)
 }
 
 async function verify(context: FaultContext, program: Program, expiring: ExpiringEvents): Promise<string[]> {
-  const { cluster, gateway, archive, load } = context;
-  await waitForCatchUp(cluster, gateway, archive);
+  const { cluster, gateway, agents, archive, load } = context;
+  const healedAt = performance.now();
+  const version = await waitForCatchUp(cluster, gateway, archive);
   await untilAgree(cluster, 'latest', RECOVERY);
   const verdict = await verifyLoad(cluster, load, 0);
   const problems = [
@@ -178,7 +194,9 @@ async function verify(context: FaultContext, program: Program, expiring: Expirin
     ...(await checkPayloads(context)),
     ...(await checkErasure(context)),
     ...(await checkExpiry(context, expiring)),
+    ...(await checkAgents(context, version, healedAt)),
   ];
+  await agents.stop();
   await stopAll(cluster);
   problems.push(
     ...(await auditArchive(context, program)),
