@@ -1,33 +1,61 @@
 // A log can hide a hold or a longer lifetime behind an old head until the auditor has accepted a
 // missing payload as expired. Such payloads are therefore checked against later policies.
-import { isHeldIn, withPolicy } from '../../src/server/archive/holds.ts';
+import { withPolicy } from '../../src/server/archive/holds.ts';
 import { eventsOfKind, type PrivateSource } from '../../src/server/archive/private-source.ts';
 import { QedError } from '../../src/core/base/errors.ts';
 import { KIND } from '../../src/core/protocol/entry-kinds.ts';
 import { concatAll, encodeHex, encodeU64, readU64 } from '../../src/core/crypto/encoding.ts';
-import { type Header } from '../../src/core/protocol/header.ts';
+import { type LogView } from '../../src/core/protocol/system-events/log-view.ts';
+import {
+  effectivePolicy,
+  outlivesExpiry,
+  type ExpiringEvent,
+} from '../../src/core/protocol/system-events/retention.ts';
 import { AUDIT_ENTRIES, type AuditReplica } from '../../src/server/replay/audit-replica.ts';
 
-const EXPIRED = Uint8Array.of(0x78, 0x70); // x p
-/** u64(expiresAt), u64(size), tenantId[16]. */
-const ROW_BYTES = 32;
+/** Rows of u64(expiresAt), u64(size), tenantId[16], u64(version), u64(policy). */
+const EXPIRED = { key: Uint8Array.of(0x78, 0x76), rowBytes: 48 }; // x v
+/** Earlier builds saved one row for each tenant, without the last two members. */
+const EXPIRED_BY_TENANT = { key: Uint8Array.of(0x78, 0x70), rowBytes: 32 }; // x p
 
-/** A hold that covers any missing payload of a tenant also covers the last one to expire. */
-interface LastExpiry extends Pick<Header, 'tenantId' | 'expiresAt'> {
+/**
+ * The last to expire of the missing payloads that one tenant logged under one policy. An extension
+ * ends at the version of a policy, so whatever covers one of those payloads also covers this one.
+ */
+interface LastExpiry extends ExpiringEvent {
+  /** The version of that policy. */
+  readonly policy: number;
   /** The size whose policies allowed the deletion. Earlier policies may have a lifted hold. */
   readonly size: number;
 }
 
-export function openExpiredPayloads(replica: AuditReplica, now: () => number) {
-  const byTenant = new Map<string, LastExpiry>();
-  const saved = replica.store.get(EXPIRED);
-  for (let at = 0; saved && at < saved.length; at += ROW_BYTES) {
-    const row = saved.slice(at, at + ROW_BYTES);
-    const expiresAt = readU64(row.slice(0, 8))!;
-    const size = readU64(row.slice(8, 16))!;
-    const tenantId = row.slice(16);
-    byTenant.set(encodeHex(tenantId), { tenantId, expiresAt, size });
+const keyOf = ({ tenantId, policy }: LastExpiry): string => `${encodeHex(tenantId)} ${policy}`;
+
+function* savedRows({ store }: AuditReplica): Generator<LastExpiry> {
+  for (const { key, rowBytes } of [EXPIRED_BY_TENANT, EXPIRED]) {
+    const saved = store.get(key);
+    for (let at = 0; saved && at < saved.length; at += rowBytes) {
+      const row = saved.slice(at, at + rowBytes);
+      const size = readU64(row, 8)!;
+      // The highest possible version accuses no log falsely, because the fewest extensions cover it.
+      const [version, policy] =
+        rowBytes === EXPIRED.rowBytes ? [readU64(row, 32)!, readU64(row, 40)!] : [size - 1, size - 1];
+      yield { expiresAt: readU64(row, 0)!, size, tenantId: row.slice(16, 32), version, policy };
+    }
   }
+}
+
+/** The version of the policy under which an event was logged. */
+function policyOf({ tenantId, version }: ExpiringEvent, view: LogView): number {
+  let policy = effectivePolicy(view, tenantId);
+  while (policy && policy.version > version) policy = policy.superseded;
+  return policy?.version ?? 0;
+}
+
+export function openExpiredPayloads(replica: AuditReplica, now: () => number) {
+  const rows = new Map([...savedRows(replica)].map((one) => [keyOf(one), one]));
+  /** The policies that were found to cover no row. Only a new policy can change that. */
+  let cleared: LogView['policies'] | undefined;
   let isSaved = true;
   /** Policies beyond the replica. Kept across passes, so that a retry does not read them again. */
   let ahead = { size: replica.size, config: replica.config };
@@ -45,13 +73,18 @@ export function openExpiredPayloads(replica: AuditReplica, now: () => number) {
   }
 
   /** Judges a missing payload by the latest policies of the source, and records it if expired. */
-  async function isHeld(header: Header, source: PrivateSource, signal?: AbortSignal): Promise<boolean> {
+  async function isHeld(event: ExpiringEvent, source: PrivateSource, signal?: AbortSignal): Promise<boolean> {
     await readPolicies(source, signal);
-    if (isHeldIn(ahead.config, header, now())) return true;
-    const { tenantId, expiresAt } = header;
-    const tenant = encodeHex(tenantId);
-    if (expiresAt > (byTenant.get(tenant)?.expiresAt ?? 0)) {
-      byTenant.set(tenant, { tenantId: Uint8Array.from(tenantId), expiresAt, size: ahead.size });
+    const { config, size } = ahead;
+    if (outlivesExpiry(event, config, now())) return true;
+    const row = {
+      ...event,
+      tenantId: Uint8Array.from(event.tenantId),
+      policy: policyOf(event, config),
+      size,
+    };
+    if (row.expiresAt > (rows.get(keyOf(row))?.expiresAt ?? 0)) {
+      rows.set(keyOf(row), row);
       isSaved = false;
     }
     return false;
@@ -60,18 +93,27 @@ export function openExpiredPayloads(replica: AuditReplica, now: () => number) {
   /** Must complete before the replica grows. */
   async function save(): Promise<void> {
     if (isSaved) return;
-    const rows = [...byTenant.values()].flatMap((one) => [
+    const parts = [...rows.values()].flatMap((one) => [
       encodeU64(one.expiresAt),
       encodeU64(one.size),
       one.tenantId,
+      encodeU64(one.version),
+      encodeU64(one.policy),
     ]);
-    await replica.store.write([{ type: 'put', key: EXPIRED, value: concatAll(rows) }]);
+    await replica.store.write([
+      { type: 'put', key: EXPIRED.key, value: concatAll(parts) },
+      { type: 'del', key: EXPIRED_BY_TENANT.key },
+    ]);
     isSaved = true;
   }
 
   function withheld(): QedError | undefined {
-    const isRequired = (one: LastExpiry) => one.size <= replica.size && isHeldIn(replica.config, one, now());
-    if (![...byTenant.values()].some(isRequired)) return undefined;
+    const { config, size } = replica;
+    const isRequired = (one: LastExpiry) => one.size <= size && outlivesExpiry(one, config, now());
+    if (cleared === config.policies || ![...rows.values()].some(isRequired)) {
+      cleared = config.policies;
+      return undefined;
+    }
     return new QedError(
       'payload-withheld',
       'a payload was withheld as expired, but a hold or a longer lifetime covers it',

@@ -111,7 +111,7 @@ export async function openReplayer(options: ReplayerOptions): Promise<Replayer> 
       now,
       segmentEntries: AUDIT_ENTRIES,
       evidence: { log: head.key, earlierNote: await rotateNotes(replica, head) },
-      isHeld: (header) => expired.isHeld(header, { ...readers, hash, tree }, signal),
+      isHeld: (event) => expired.isHeld(event, { ...readers, hash, tree }, signal),
       beforeApply: expired.save,
     };
     const stages = [

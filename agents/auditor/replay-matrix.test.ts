@@ -154,6 +154,10 @@ it.each(['audit', 'agent'] as const)('the %s requires a payload under a longer l
   expect(await judge(short, event, retention({ keepUntil: Date.now() - 1 }))).toBe('accepted');
   expect(await judge(short, event, retention({ lifetimeMs: 0 }))).toBe('accepted');
   expect(await judge(retention({ lifetimeMs: 1 }), event, raised)).toBe('accepted');
+  const until = Date.now() + 3_600_000;
+  const bounded = (before: number) => retention({ keepUntil: until, extensions: [{ before, until }] });
+  expect(await judge(short, event, bounded(2))).toMatch(/^payload-withheld/);
+  expect(await judge(short, event, bounded(1))).toBe('accepted');
 });
 
 it('reports a missing payload whose hold was hidden behind an old head', () =>

@@ -13,6 +13,7 @@ import { type RetentionChange } from '../../src/server/administration/retention/
 import { setRetention } from '../../src/server/administration/retention/service.ts';
 import { readAll } from '../../src/server/ingest/http/append-bodies.ts';
 import { decodeHeader } from '../../src/core/protocol/header.ts';
+import { type LoggedExtension } from '../../src/core/protocol/system-events/log-view.ts';
 import { countOf } from '../fixtures/column-files.ts';
 import { seededRandom, type Random } from '../fixtures/random.ts';
 import { flipBit } from './bit-flips.ts';
@@ -100,8 +101,8 @@ class Simulation implements World {
   readonly #trace: (line: string) => void;
   /** The tenants whose hold is acknowledged. That of the default tenant covers all. */
   readonly #held = new Set<string | undefined>();
-  /** The acknowledged `keepUntil`, or 0, of each tenant that may have a policy of its own. */
-  readonly #keptUntil = new Map<string | undefined, number>();
+  /** The acknowledged extensions of each tenant that may have a policy of its own. */
+  readonly #extensions = new Map<string | undefined, readonly LoggedExtension[]>();
   /** The tenants whose last change of policy may or may not have been logged. */
   readonly #unsettled = new Set<string | undefined>();
   #serials = 0;
@@ -299,8 +300,12 @@ class Simulation implements World {
     return this.#held.has(undefined) || this.#held.has(tenant);
   }
 
-  #isKept({ tenant }: Event): boolean {
-    return (this.#keptUntil.get(tenant) ?? this.#keptUntil.get(undefined) ?? 0) > Date.now();
+  #isKept({ tenant, version }: Event): boolean {
+    return this.#extensionsOf(tenant).some(({ before, until }) => version < before! && until > Date.now());
+  }
+
+  #extensionsOf(tenant: string | undefined): readonly LoggedExtension[] {
+    return this.#extensions.get(tenant) ?? this.#extensions.get(undefined) ?? [];
   }
 
   /** Mostly a recent one, because the tail changes most often. */
@@ -404,21 +409,21 @@ class Simulation implements World {
     await this.#request(`set ${JSON.stringify(change)}`, async ({ node }) => {
       if (hold === false) this.#held.delete(tenant);
       // Until the response arrives, only what both lifetimes keep is certain.
-      const previous = this.#keptUntil.get(tenant) ?? this.#keptUntil.get(undefined) ?? 0;
       const oldest = this.events.find((event) => event.expiresAt > 0 && isRequired(event));
-      this.#keptUntil.set(
+      const limit = lifetimeMs && oldest ? oldest.time + lifetimeMs : Infinity;
+      this.#extensions.set(
         tenant,
-        lifetimeMs && oldest ? Math.min(previous, oldest.time + lifetimeMs) : previous,
+        this.#extensionsOf(tenant).map(({ before, until }) => ({ before, until: Math.min(until, limit) })),
       );
       this.#unsettled.add(tenant);
       const { policy } = await setRetention(node, { ...change, confirmDeletion: true });
       this.#markExpired();
       this.#unsettled.delete(tenant);
-      this.#keptUntil.set(tenant, policy.keepUntil ?? 0);
+      this.#extensions.set(tenant, policy.extensions ?? []);
       if (hold) this.#held.add(tenant);
     });
     // Whether the tenant still inherits the default policy is unknown too.
-    if (this.#unsettled.has(tenant)) this.#keptUntil.set(tenant, 0);
+    if (this.#unsettled.has(tenant)) this.#extensions.set(tenant, []);
   }
 
   #skip(ms: number): void {

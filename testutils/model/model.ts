@@ -49,7 +49,8 @@ export class Model {
     readonly tenant: Tenant;
     readonly day: number;
     readonly version: number;
-    readonly keepUntil: number;
+    /** For each earlier version, the day until which the policy extends it. */
+    readonly keepUntil: readonly number[];
   })[] = [];
   readonly keys = new Keys();
   day = 0;
@@ -100,8 +101,12 @@ export class Model {
   setPolicy(change: Partial<Policy>, writer: string, tenant: Tenant): void {
     const version = this.appendSystem('retention', writer, tenant);
     const hold = this.#policies.findLast((policy) => policy.tenant === tenant)?.hold ?? false;
-    const keepUntil =
-      change.lifetime === undefined ? this.keepUntil(tenant) : this.#extend(tenant, change.lifetime);
+    const { lifetime } = change;
+    const keepUntil = this.events.map((event) =>
+      lifetime === undefined
+        ? this.keepUntil(tenant, event.version)
+        : this.#extend(tenant, lifetime, event.version),
+    );
     this.#policies.push({
       ...this.policy(tenant),
       hold,
@@ -124,46 +129,60 @@ export class Model {
     for (const event of this.events) event.mayBeDeleted ||= this.mustBeDeleted(event);
   }
 
-  mustBeDeleted({ day, lifetime, tenant, mayBeDeleted }: ModelEvent): boolean {
-    const isKept = !mayBeDeleted && this.day < this.keepUntil(tenant);
+  mustBeDeleted({ day, lifetime, tenant, version, mayBeDeleted }: ModelEvent): boolean {
+    const isKept = !mayBeDeleted && this.day < this.keepUntil(tenant, version);
     return lifetime > 0 && day + lifetime < this.day && !this.#isHeld(tenant) && !isKept;
   }
 
-  /** The day until which a longer lifetime keeps the tenant's earlier events, or 0. */
-  keepUntil(tenant: Tenant): number {
-    return this.#history(tenant).at(-1)?.keepUntil ?? 0;
+  /** The day until which a longer lifetime keeps a version, or 0. The oldest is kept longest. */
+  keepUntil(tenant: Tenant, version = 0): number {
+    return this.#history(tenant).at(-1)?.keepUntil[version] ?? 0;
   }
 
   /** True if this lifetime is refused without a confirmation. */
   needsConfirmation(tenant: Tenant, lifetime: number): boolean {
     const isLower = (lifetime || Infinity) < (this.policy(tenant).lifetime || Infinity);
-    const current = this.#history(tenant).at(-1)?.version ?? -1;
-    const hadEvents = this.events.some((event) => event.tenant === tenant && event.version <= current);
-    return (
-      isLower && hadEvents && this.keepUntil(tenant) > Math.max(this.day, this.#extend(tenant, lifetime))
-    );
+    const isShortened = ({ version }: ModelEvent) => {
+      const kept = this.keepUntil(tenant, version);
+      return kept > this.day && kept > this.#extend(tenant, lifetime, version);
+    };
+    return isLower && this.#hadEvents(tenant) && this.events.some(isShortened);
   }
 
-  /** The end of the extension after a confirmed change of the lifetime. */
-  #extend(tenant: Tenant, lifetime: number): number {
+  /** False for a tenant that began after the policy that it inherits. */
+  #hadEvents(tenant: Tenant): boolean {
+    const current = this.#history(tenant).at(-1)?.version ?? -1;
+    return this.events.some((event) => event.tenant === tenant && event.version <= current);
+  }
+
+  /** The end of a version's extension after a confirmed change of the lifetime. */
+  #extend(tenant: Tenant, lifetime: number, version: number): number {
     const days = lifetime || Infinity;
     const isRaise = days > (this.policy(tenant).lifetime || Infinity);
-    const floor = isRaise ? Infinity : this.#dayOfAge(tenant, this.#minimumAge(tenant));
-    return Math.max(this.#dayOfAge(tenant, days), Math.min(this.keepUntil(tenant), floor));
+    const kept = this.keepUntil(tenant, version);
+    const needed = this.#dayOfAge(tenant, days, version);
+    if (kept <= needed || !this.#hadEvents(tenant)) return needed;
+    const floor = isRaise ? Infinity : this.#dayOfAge(tenant, this.#minimumAge(tenant), version);
+    return Math.max(needed, Math.min(kept, floor));
   }
 
-  /** The day on which all events that were logged with a shorter lifetime have reached this age. */
-  #dayOfAge(tenant: Tenant, days: number): number {
+  /**
+   * The day on which all events that were logged with a shorter lifetime have reached this age. It
+   * is 0 for a version after all their policies.
+   */
+  #dayOfAge(tenant: Tenant, days: number, version: number): number {
     const history = this.#history(tenant);
-    const follows = (one: Tenant) => one === tenant || this.#history(one).at(-1)?.tenant === tenant;
-    const ends = this.events
-      .filter((event) => event.lifetime > 0 && follows(event.tenant))
-      .map((event) => {
-        const at = history.findLastIndex(({ version }) => version < event.version);
-        const { lifetime, minimumAge } = history[at]!;
-        return Math.max(lifetime, minimumAge) < days ? (history[at + 1]?.day ?? this.day) + days : 0;
-      });
-    return Math.max(0, ...ends);
+    const inherits = (one: Tenant) => !this.#policies.some((policy) => policy.tenant === one);
+    const follows = (one: Tenant) => one === tenant || (tenant === undefined && inherits(one));
+    for (let at = history.length - 1; at >= 0; at--) {
+      const { lifetime, minimumAge, version: first } = history[at]!;
+      const end = history[at + 1] ?? { day: this.day, version: this.events.length };
+      if (version >= end.version) break;
+      if (lifetime === 0 || Math.max(lifetime, minimumAge) >= days) continue;
+      const logged = this.events.slice(first, end.version);
+      if (logged.some((event) => event.lifetime > 0 && follows(event.tenant))) return end.day + days;
+    }
+    return 0;
   }
 
   #isHeld(tenant: Tenant): boolean {

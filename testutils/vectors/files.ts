@@ -5,6 +5,7 @@ import { makeHeaderVectors } from './headers.ts';
 import { makeMembershipVectors } from './memberships.ts';
 import { makePayloadVectors } from './payloads.ts';
 import { makeReceiptVectors } from './receipts.ts';
+import { makeRetentionVectors } from './retention.ts';
 import { makeRuleVectors } from './rules.ts';
 import { makeTrustVectors } from './trust.ts';
 import { makeSavedVectors } from './saved.ts';
@@ -13,6 +14,7 @@ import { makeSecretVectors } from './secrets.ts';
 export const GENERATORS = {
   headers: makeHeaderVectors,
   rules: makeRuleVectors,
+  retention: makeRetentionVectors,
   receipts: makeReceiptVectors,
   payloads: makePayloadVectors,
   chains: makeChainVectors,

@@ -173,14 +173,15 @@ function isHeld(history: Entries, tenant: TenantName, version = Infinity): boole
   return [tenant, null].some((name) => effective(entriesOf(history, 'retention'), name, version)?.hold);
 }
 
-/** The time until which the policies before `version` suspend the tenant's expiry, or 0. */
-function suspendedUntil(history: Entries, tenant: TenantName, version: number): number {
+/** The time until which the policies before `version` suspend the event's expiry, or 0. */
+function suspendedUntil(history: Entries, event: Entry, version: number): number {
+  const { tenant } = event;
   if (isHeld(history, tenant, version)) return Infinity;
-  return keepUntilOf(history, effective(entriesOf(history, 'retention'), tenant, version));
+  return keepUntilOf(history, effective(entriesOf(history, 'retention'), tenant, version), event);
 }
 
-/** The time until which a policy keeps the stored events that had a shorter lifetime, or 0. */
-function keepUntilOf(history: Entries, policy: Entry<'retention'> | undefined): number {
+/** The time until which a policy keeps an event from before a raise, or 0. */
+function keepUntilOf(history: Entries, policy: Entry<'retention'> | undefined, event: Entry): number {
   if (!policy) return 0;
   const all = entriesOf(history, 'retention');
   const lifetimeAt = (version: number) =>
@@ -197,8 +198,8 @@ function keepUntilOf(history: Entries, policy: Entry<'retention'> | undefined): 
     last &&
     all.find((one) => one.version > last.version && effective(all, policy.tenant, one.version + 1) === one);
   const isRaise = lifetime > lifetimeAt(policy.version);
-  const kept = isRaise ? keepUntilOf(history, effective(all, policy.tenant, policy.version)) : 0;
-  return Math.max(kept, next ? next.time + lifetime : 0);
+  const kept = isRaise ? keepUntilOf(history, effective(all, policy.tenant, policy.version), event) : 0;
+  return Math.max(kept, next && event.version < next.version ? next.time + lifetime : 0);
 }
 
 /**
@@ -216,7 +217,7 @@ export function dutyFor(history: History, entry: Entry): 'owed' | 'held' | 'rele
   if (lifetimeMs === 0 || expiresAt > history.now) return 'owed';
   const later = entriesOf(history, 'retention').filter(({ time }) => time >= expiresAt);
   const isKept = [...later, { version: Infinity, time: history.now }].every(
-    ({ version, time }) => suspendedUntil(history, entry.tenant, version) > time,
+    ({ version, time }) => suspendedUntil(history, entry, version) > time,
   );
   return isKept ? 'held' : 'released';
 }

@@ -1,9 +1,8 @@
 // A hold or a longer lifetime requires a payload beyond its expiry. Only all policies together
 // show that.
 import { KIND } from '../../core/protocol/entry-kinds.ts';
-import { type Header } from '../../core/protocol/header.ts';
 import { type LogView } from '../../core/protocol/system-events/index.ts';
-import { suspensionOf, outlivesExpiry, retentionEvent } from '../../core/protocol/system-events/retention.ts';
+import { retentionEvent } from '../../core/protocol/system-events/retention.ts';
 import { type ReplayedEvent } from '../replay/events.ts';
 
 /** Applies a retention policy, and ignores other events. */
@@ -12,13 +11,4 @@ export function withPolicy(view: LogView, { version, time, kind, header, payload
   if (!policy) return view;
   const after = retentionEvent.apply!(policy, { version, time, tenantId: header.tenantId }, view);
   return typeof after === 'string' ? view : after;
-}
-
-/** True if a hold or a longer lifetime in `view` requires the payload despite its expiry. */
-export function isHeldIn(
-  view: LogView,
-  { expiresAt, tenantId }: Pick<Header, 'expiresAt' | 'tenantId'>,
-  now: number,
-): boolean {
-  return outlivesExpiry(expiresAt, suspensionOf(view, tenantId), now);
 }

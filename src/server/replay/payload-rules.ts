@@ -2,13 +2,13 @@
 import { QedError } from '../../core/base/errors.ts';
 import { Lru } from '../../core/base/lru.ts';
 import { type Hash } from '../../core/crypto/hash.ts';
-import { type Header } from '../../core/protocol/header.ts';
 import { KIND } from '../../core/protocol/entry-kinds.ts';
 import { followsRules } from '../../core/protocol/label-rules/derive.ts';
 import { labelDigest } from '../../core/protocol/labels.ts';
 import { payloadProblems, type PayloadClaim } from '../../core/protocol/named-payload.ts';
 import { SKEW_MS } from '../../core/protocol/limits.ts';
 import { erasureCovers, erasureEvent } from '../../core/protocol/system-events/erasure.ts';
+import { type ExpiringEvent } from '../../core/protocol/system-events/retention.ts';
 import { type LogView } from '../../core/protocol/system-events/index.ts';
 import { effectiveRules } from '../../core/protocol/system-events/label-rules.ts';
 import { isTenantName } from '../../core/protocol/tenant.ts';
@@ -56,7 +56,7 @@ export interface AccountingOptions {
   /** Rejects an item at a version that stores no payload. A copy ignores it instead. */
   readonly rejectsExtraItems?: boolean | undefined;
   /** True if an expired payload is still required. Without it, the caller must apply the holds. */
-  readonly isHeld?: ((header: Header) => Promise<boolean>) | undefined;
+  readonly isHeld?: ((event: ExpiringEvent) => Promise<boolean>) | undefined;
 }
 
 export interface PayloadCheckOptions extends AccountingOptions {
@@ -199,7 +199,8 @@ function createAbsenceCheck(options: PayloadCheckOptions) {
     const clock = { now: now() };
     const proven = erasure && erasure.time <= clock.now + SKEW_MS ? erasure : undefined;
     const status = payloadStatus({ version, kind, erasedBy: proven?.version }, header, proven, clock);
-    if (status === 'erased' || (status === 'expired' && !(await isHeld?.(header)))) return status;
+    const event = { version, tenantId: header.tenantId, expiresAt: header.expiresAt };
+    if (status === 'erased' || (status === 'expired' && !(await isHeld?.(event)))) return status;
     if (!requiresPayloads) return 'withheld';
     return violation(
       'withheld',

@@ -6,6 +6,7 @@ import { readU64 } from '../../core/crypto/encoding.ts';
 import { DIGEST_BYTES } from '../../core/crypto/hash.ts';
 import { HEADER_EXPIRES_AT } from '../../core/protocol/header.ts';
 import { type LogView } from '../../core/protocol/system-events/index.ts';
+import { type ExpiringEvent } from '../../core/protocol/system-events/retention.ts';
 import { blindAll } from '../../core/protocol/tenant.ts';
 import { type Holds, type NewPayload, type StoredPayload } from '../storage/segments/types.ts';
 import { type BlockLimits, type RawBlocks } from '../storage/cold/payload-loader.ts';
@@ -187,8 +188,7 @@ function createHolds(
     }
     const initial = view();
     const isSuspended = hasSuspension(initial, cutoff);
-    const isDeletable = (tenantId: Uint8Array, deadline: number) =>
-      judge.isDeletable(tenantId, deadline, view(), cutoff);
+    const isDeletable = (event: ExpiringEvent) => judge.isDeletable(event, view(), cutoff);
     function isHeld(version: number, deadline: number): boolean {
       if (!isSuspended && view().policies === initial.policies) return false;
       if (version >= entries.size) {
@@ -196,7 +196,7 @@ function createHolds(
         return true;
       }
       if (payloads.erasedBy(version) !== undefined) return false;
-      return !isDeletable(tenantIdIn(entries.header(version)), deadline);
+      return !isDeletable({ tenantId: tenantIdIn(entries.header(version)), version, expiresAt: deadline });
     }
     return { before: cutoff, revision: judge.revision(initial, cutoff), isHeld, isDeletable };
   };

@@ -1,5 +1,6 @@
 import { append, openState, retentionRequest, START } from '../../../testutils/fixtures/test-state.ts';
 import { SKEW_MS } from '../../core/protocol/limits.ts';
+import { ImmutableMap } from '../../core/protocol/system-events/immutable-map.ts';
 import {
   EMPTY_VIEW,
   type LogView,
@@ -7,7 +8,7 @@ import {
 } from '../../core/protocol/system-events/log-view.ts';
 import { retentionEvent } from '../../core/protocol/system-events/retention.ts';
 import { DEFAULT_TENANT_ID } from '../../core/protocol/tenant.ts';
-import { hasSuspension, retentionOf } from './retention.ts';
+import { ExpiryJudge, hasSuspension, retentionOf } from './retention.ts';
 
 const EXPIRY = START + 1_000;
 
@@ -25,7 +26,9 @@ it.each([
   const { cutoff, holdAt, ...event } = { ...defaults, ...given };
   const state = await openState();
   if (holdAt > 0) await append(state, retentionRequest({ hold: true }), holdAt);
-  expect(retentionOf({ ...event, tenantId: DEFAULT_TENANT_ID }, state.view, cutoff)).toBe(expected);
+  expect(retentionOf({ ...event, version: 0, tenantId: DEFAULT_TENANT_ID }, state.view, cutoff)).toBe(
+    expected,
+  );
 });
 
 it('knows whether any expiry is suspended without visiting the policies', () => {
@@ -45,4 +48,63 @@ it('knows whether any expiry is suspended without visiting the policies', () => 
   log(1, { keepUntil: EXPIRY });
   log(2, {});
   expect([EXPIRY - 1, EXPIRY].map(isSuspendedAt)).toEqual([true, false]);
+});
+
+describe('expiry beside many plans', () => {
+  const DAY = 86_400_000;
+  const idOf = (tenant: number) =>
+    Uint8Array.from(DEFAULT_TENANT_ID)
+      .fill(1)
+      .with(0, tenant >> 8)
+      .with(1, tenant);
+
+  /** Each tenant has one expired event, whose extension ends within the day after `END`. */
+  const END = START + 365 * DAY;
+  function extendedTenants(count: number) {
+    const judge = new ExpiryJudge();
+    const tenants = Array.from({ length: count }, (_, tenant) => tenant);
+    const untilOf = (tenant: number) => END + Math.floor((tenant * DAY) / count);
+    let view = EMPTY_VIEW;
+    function setPlan(tenant: number, keepUntil = untilOf(tenant)): void {
+      const extensions = [{ before: 1, until: keepUntil }];
+      const policy = { hold: false, lifetimeMs: 1, minimumAgeMs: 0, keepUntil, extensions };
+      const context = { version: view.policySummary.changedAt + 2, time: START, tenantId: idOf(tenant) };
+      view = retentionEvent.apply!({ ...policy, salt: new Uint8Array(16) }, context, view) as LogView;
+    }
+    for (const tenant of tenants) setPlan(tenant);
+    const keptAt = (cutoff: number) =>
+      tenants.filter(
+        (tenant) =>
+          !judge.isDeletable({ tenantId: idOf(tenant), version: 0, expiresAt: EXPIRY }, view, cutoff),
+      ).length;
+    return { setPlan, keptAt, revision: (cutoff: number) => judge.revision(view, cutoff) };
+  }
+
+  it.each([10, 1_000])('reads no policy of %i while plans change, and wakes for a release', (count) => {
+    const { setPlan, keptAt, revision } = extendedTenants(count);
+    const initial = revision(EXPIRY);
+    expect(keptAt(EXPIRY)).toBe(count);
+    setPlan(1);
+    setPlan(count);
+    const reads = jest.spyOn(ImmutableMap.prototype, 'get');
+    const [unchanged, calls] = [revision(EXPIRY + DAY), reads.mock.calls.length];
+    reads.mockRestore();
+    expect([unchanged, calls]).toEqual([initial, 0]);
+    setPlan(count, 0);
+    expect(revision(EXPIRY + DAY)).toBe(initial);
+    setPlan(1, 0);
+    expect([revision(EXPIRY + DAY), keptAt(EXPIRY + DAY)]).toEqual([initial + 1, count - 1]);
+  });
+
+  it.each([10, 1_000])('needs three passes for %i extensions that end on one day', (count) => {
+    const { keptAt, revision } = extendedTenants(count);
+    let last = revision(EXPIRY);
+    const kept = [keptAt(EXPIRY)];
+    for (let cutoff = END; cutoff <= END + DAY; cutoff += 60_000) {
+      if (revision(cutoff) === last) continue;
+      last = revision(cutoff);
+      kept.push(keptAt(cutoff));
+    }
+    expect(kept).toEqual([count, count - 1, count / 2 - 1, 0]);
+  });
 });

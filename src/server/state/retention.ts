@@ -2,10 +2,17 @@
 // up looking for one, or reports one as lost asks here, so that no two of them can disagree.
 // docs/design/storage.md lists them.
 import { encodeHex, readU64 } from '../../core/crypto/encoding.ts';
-import { HEADER_EXPIRES_AT, HEADER_TENANT_AT, type Header } from '../../core/protocol/header.ts';
+import { HEADER_EXPIRES_AT, HEADER_TENANT_AT } from '../../core/protocol/header.ts';
+import { SKEW_MS } from '../../core/protocol/limits.ts';
 import { type LogView } from '../../core/protocol/system-events/index.ts';
-import { outlivesExpiry, suspensionOf } from '../../core/protocol/system-events/retention.ts';
-import { TENANT_ID_BYTES } from '../../core/protocol/tenant.ts';
+import {
+  effectivePolicy,
+  holdOn,
+  outlivesExpiry,
+  suspensionOf,
+  type ExpiringEvent,
+} from '../../core/protocol/system-events/retention.ts';
+import { DEFAULT_TENANT_ID, TENANT_ID_BYTES } from '../../core/protocol/tenant.ts';
 
 /**
  * - `required`: it must exist. If it is missing, that is a loss.
@@ -14,7 +21,7 @@ import { TENANT_ID_BYTES } from '../../core/protocol/tenant.ts';
  */
 export type Retention = 'required' | 'optional' | 'deletable';
 
-export interface RetainedEvent extends Pick<Header, 'expiresAt' | 'tenantId'> {
+export interface RetainedEvent extends ExpiringEvent {
   readonly isErased: boolean;
 }
 
@@ -35,17 +42,17 @@ export function retentionOf(event: RetainedEvent, view: LogView, cutoff: number)
   // A hold rejects erasures, so one that is logged is final.
   if (isErased) return 'deletable';
   if (expiresAt === 0 || expiresAt > cutoff) return 'required';
-  const suspension = suspensionOf(view, tenantId);
-  if (outlivesExpiry(expiresAt, suspension, cutoff)) return 'required';
+  if (outlivesExpiry(event, view, cutoff)) return 'required';
   // Only a legal hold keeps what had expired before it. A longer lifetime would otherwise preserve
   // for years, on a node that was down, what the others have deleted.
-  return suspension?.until === Infinity ? 'optional' : 'deletable';
+  return holdOn(view, tenantId) ? 'optional' : 'deletable';
 }
 
 /** `retentionOf` for a version of the log. */
 export function retentionAt(log: RetentionSource, version: number, cutoff: number): Retention {
   const header = log.entries.header(version);
   const event = {
+    version,
     isErased: log.payloads.erasedBy(version) !== undefined,
     expiresAt: readU64(header, HEADER_EXPIRES_AT)!,
     tenantId: tenantIdIn(header),
@@ -66,54 +73,71 @@ export function hasSuspension({ policySummary }: LogView, cutoff: number): boole
   return policySummary.holds > 0 || policySummary.keepUntil > cutoff;
 }
 
+/** How long the end of an extension may wait for the next pass: half a day, or a 16th of it. */
+const RELEASE_DELAY = { maxMs: 12 * 3_600_000, share: 1 / 16 };
+
 /**
- * Judges payloads for expiry, and tells when one that it has kept becomes deletable. Until then,
- * expiry need not read their files again, however many other policies change.
+ * Judges payloads for expiry, and tells when one that it has kept may have become deletable. Until
+ * then, expiry need not read their files again, however many plans change.
  *
  * Payloads are judged by the deadline of their file: the latest expiry in it. Columns and the
  * archive know no more than that, and must keep the same payloads as the segments.
  */
 export class ExpiryJudge {
-  /** The earliest kept deadline of each tenant, which is the first to become deletable. */
-  readonly #kept = new Map<string, RetainedEvent>();
-  /** Under these policies, nothing in `#kept` becomes deletable before this cutoff. */
-  #checked: { readonly policies: LogView['policies']; readonly until: number } | undefined;
+  /** The IDs of the tenants with kept payloads, by their hex form. */
+  readonly #kept = new Map<string, Uint8Array>();
+  /** The policies up to this version release no kept payload. */
+  #checkedUpTo = -1;
+  /** The cutoff at which the passing of time next raises the revision, and at which it last did. */
+  #nextPassAt = Infinity;
+  #lastPassAt = -Infinity;
   #revision = 0;
 
-  isDeletable(tenantId: Uint8Array, deadline: number, view: LogView, cutoff: number): boolean {
-    const event = { tenantId, expiresAt: deadline, isErased: false };
-    if (retentionOf(event, view, cutoff) === 'deletable') return true;
-    if (deadline === 0 || deadline > cutoff) return false;
+  /** `expiresAt` is the deadline of the payload's file. */
+  isDeletable(event: ExpiringEvent, view: LogView, cutoff: number): boolean {
+    const { tenantId, version, expiresAt } = event;
+    if (retentionOf({ tenantId, version, expiresAt, isErased: false }, view, cutoff) === 'deletable')
+      return true;
+    if (expiresAt === 0 || expiresAt > cutoff) return false;
     const tenant = encodeHex(tenantId);
-    if (deadline < (this.#kept.get(tenant)?.expiresAt ?? Infinity)) {
-      this.#kept.set(tenant, { ...event, tenantId: Uint8Array.from(tenantId) });
-      this.#checked = undefined;
-    }
+    if (!this.#kept.has(tenant)) this.#kept.set(tenant, Uint8Array.from(tenantId));
+    this.#checkedUpTo = Math.min(this.#checkedUpTo, view.policySummary.changedAt);
+    this.#nextPassAt = Math.min(this.#nextPassAt, this.#passFor(event, view));
     return false;
   }
 
-  /** A number that rises once a kept payload is deletable. All must then be judged again. */
+  /** A number that rises once a kept payload may be deletable. All must then be judged again. */
   revision(view: LogView, cutoff: number): number {
-    if (this.#checked?.policies === view.policies && cutoff < this.#checked.until) return this.#revision;
-    let until = Infinity;
-    for (const event of this.#kept.values()) {
-      if (retentionOf(event, view, cutoff) === 'deletable') {
-        this.reset();
-        return this.#revision;
-      }
-      const suspension = suspensionOf(view, event.tenantId);
-      // A suspension that is dated in the future covers less once its date has come.
-      const isSettled = suspension !== null && Math.max(suspension.since, event.expiresAt) <= cutoff;
-      until = Math.min(until, isSettled ? suspension.until : cutoff);
-    }
-    this.#checked = { policies: view.policies, until };
+    const isDue = cutoff >= this.#nextPassAt;
+    if (isDue) this.#lastPassAt = cutoff;
+    if (isDue || this.#mayRelease(view)) this.reset();
+    this.#checkedUpTo = view.policySummary.changedAt;
     return this.#revision;
   }
 
   /** Raises the revision. */
   reset(): void {
     this.#kept.clear();
-    this.#checked = undefined;
+    this.#nextPassAt = Infinity;
     this.#revision += 1;
+  }
+
+  /** The cutoff at which a kept payload must be judged again, unless a policy releases it first. */
+  #passFor(event: ExpiringEvent, view: LogView): number {
+    const { since, until } = suspensionOf(view, event)!;
+    if (until === Infinity) return until;
+    // A suspension that is dated in the future covers less once its date has come.
+    if (since >= event.expiresAt) return Math.min(until, since - SKEW_MS);
+    // A pass reads all kept files, so the extensions of many tenants must share one.
+    const delayMs = Math.min(RELEASE_DELAY.maxMs, (until - since) * RELEASE_DELAY.share);
+    return Math.max(until, this.#lastPassAt + delayMs);
+  }
+
+  /** Visits the tenants only after a release, which only an administrator can log. */
+  #mayRelease(view: LogView): boolean {
+    if (view.policySummary.releasedAt <= this.#checkedUpTo || this.#kept.size === 0) return false;
+    return [DEFAULT_TENANT_ID, ...this.#kept.values()].some(
+      (tenantId) => (effectivePolicy(view, tenantId)?.version ?? -1) > this.#checkedUpTo,
+    );
   }
 }

@@ -227,7 +227,7 @@ it('adds up the log-wide hold and that of a tenant, and dates them from the last
   for (const [time, [hold, tenant, since]] of steps.entries()) {
     log.time = time;
     log.setPolicy({ hold }, tenant);
-    expect(suspensionOf(log.view, idOf('acme'))?.since ?? null).toBe(since);
+    expect(suspensionOf(log.view, { tenantId: idOf('acme'), version: 0 })?.since ?? null).toBe(since);
     expect(log.add(erasureEvent, erasure([0, 0]), 'acme')).toContain(since === null ? 'ok' : 'legal hold');
   }
 });

@@ -62,7 +62,7 @@ export async function* runPages<Result, Page>(
       const { value } = step;
       let answer: object | undefined;
       if ('request' in value) answer = await receive(value.request);
-      else if ('holds' in value) answer = await session.holds?.suspensionsOf(value.holds, pinned!, signal);
+      else if ('holds' in value) answer = await session.holds?.viewsOf(value.holds, pinned!, signal);
       else if ('policies' in value) await session.holds?.crossCheck(value.policies, pinned!, signal);
       else if ('page' in value) yield { ...value.page, pinned: pinned!, inputs: inputs.splice(0) };
       else if ('further' in value)

@@ -6,7 +6,7 @@ import { type Primitives } from '../../protocol/proofs/verify.ts';
 import { type TrustRoot } from '../trust.ts';
 import { QedError } from '../../base/errors.ts';
 import { type Check } from '../checks.ts';
-import { type Suspensions, type TenantReference, type ScannedPolicy } from '../queries/query.ts';
+import { type PolicyViews, type TenantReference, type ScannedPolicy } from '../queries/query.ts';
 import { type VerifiedHead } from './verified-head.ts';
 import { type QuorumTracker } from './witness-quorum.ts';
 import { type Tenant, type TenantKey } from '../../protocol/tenant.ts';
@@ -62,14 +62,14 @@ export interface RecordedSession extends VerifierSession {
  * the holds are read.
  */
 export interface HoldReader {
-  /** The suspensions of expiry, by holds and longer lifetimes, in `pinned`. */
-  readonly suspensionsOf: (
+  /** The retention policies that apply to these tenants in `pinned`. */
+  readonly viewsOf: (
     tenants: readonly TenantReference[],
     pinned: AcceptedSnapshot,
     signal: AbortSignal | undefined,
-  ) => Promise<Suspensions>;
+  ) => Promise<PolicyViews>;
   /**
-   * Reports the policies that a scan has found. Once the call has used `suspensionsOf`, both
+   * Reports the policies that a scan has found. Once the call has used `viewsOf`, both
    * methods throw if the index lacks one of these policies.
    */
   readonly crossCheck: (

@@ -6,6 +6,7 @@ import { openTestApi, type TestApi } from '../../../../testutils/fixtures/test-n
 import { until } from '../../../../testutils/fixtures/wait-until.ts';
 import { NO_POLICY, retentionChange } from '../../../client/admin/setting-changes.ts';
 import { applyChange } from '../../../client/admin/submit.ts';
+import { type LoggedExtension } from '../../../core/protocol/system-events/log-view.ts';
 import { retentionEvent } from '../../../core/protocol/system-events/retention.ts';
 import { randomSeed } from '../../state/request.ts';
 import { retentionAt } from '../../state/retention.ts';
@@ -172,6 +173,34 @@ it.each([undefined, 'acme'])(
   },
 );
 
+it.each([
+  [-1, 'incomplete'],
+  [0, 'verified'],
+  [1, 'incomplete'],
+])('judges a response whose bound a proxy has moved by %i as %s', async (offset, status) => {
+  const wanted = { lifetimeMs: 9 * HOUR_MS };
+  async function send({ path }: { readonly path: string }): Promise<unknown> {
+    const response = retentionResponse.parse((await postAs(api, 'k', path, wanted)).json());
+    response.policy.extensions![0]!.before += offset;
+    return response;
+  }
+  const client = clientOf(api, { apiKey: 'k' });
+  const connection = { client, send, reconnect: () => client };
+  expect((await applyChange(connection, retentionChange(undefined, wanted))).verdict.status).toBe(status);
+});
+
+it('merges the latest extensions of a full list, and loses none', async () => {
+  const plan = (hours: number) =>
+    setRetention(api.node, { tenant: 'acme', lifetimeMs: hours * HOUR_MS, isPlanChange: true });
+  for (let hours = 30; hours > 10; hours--) {
+    const added = await add('acme')();
+    const { extensions } = (await plan(hours)).policy;
+    expect(extensions).toHaveLength(Math.min(31 - hours, 16));
+    await plan(2);
+    expect(retentionAt(api.state, added.version, time + hours * HOUR_MS - 1)).toBe('required');
+  }
+});
+
 it('still allows an erasure', async () => {
   await lifetime(FOREVER)();
   await eraseEvents(api.node, { ranges: [[version, version]], reason: 'request', tenant: 'acme' });
@@ -188,13 +217,13 @@ describe('qed retention', () => {
     return runCommand(retentionCommand, ['retention', ...line.split(' '), ...connection]);
   }
 
-  /** Makes the node log its next policy with this `keepUntil`. */
-  function logNextWith(keepUntil: number): void {
+  /** Makes the node log its next policy with this extension. */
+  function logNextWith(extension: LoggedExtension): void {
     const { writer } = api.node;
     const { addSystemEvent } = writer;
     const altered: typeof addSystemEvent = (type, value, ...rest) => {
       Object.assign(writer, { addSystemEvent });
-      return addSystemEvent(type, { ...value, keepUntil }, ...rest);
+      return addSystemEvent(type, { ...value, keepUntil: extension.until, extensions: [extension] }, ...rest);
     };
     Object.assign(writer, { addSystemEvent: altered });
   }
@@ -203,7 +232,7 @@ describe('qed retention', () => {
     for (const [line, expected] of [
       ['set --lifetime forever', 'Earlier events that have not expired are kept forever.'],
       ['show', 'Earlier events that have not expired are kept forever.'],
-      ['set --lifetime 9h --yes', 'Earlier events are no longer kept forever, but at least until 2'],
+      ['set --lifetime 9h --yes', 'has been shortened. Events before version 3 that have not expired'],
       ['set --lifetime 2h --yes', 'Those past their original expiry are deleted now'],
       ['set --lifetime 1h', 'Earlier events keep their expiry.'],
     ] as const) {
@@ -231,8 +260,37 @@ describe('qed retention', () => {
   });
 
   it('does not confirm a date that the node has not logged', async () => {
-    logNextWith(time + 10 * HOUR_MS);
+    logNextWith({ until: time + 10 * HOUR_MS });
     expect((await run('set --lifetime 9h')).exitCode).toBe(2);
+  });
+
+  it('shows what happens to old and to new events after a trial', async () => {
+    const plan = (hours: number) =>
+      setRetention(api.node, { tenant: 'acme', lifetimeMs: hours * HOUR_MS, isPlanChange: true });
+    const raise = await plan(9);
+    await plan(2);
+    expect((await run('show --tenant acme')).out.split('\n').slice(1, 3)).toEqual([
+      'New events expire 2h after they are logged.',
+      expect.stringMatching(
+        `^Events before version ${raise.version} that have not expired are kept at least until .* UTC. Later events keep the expiry`,
+      ),
+    ]);
+  });
+
+  it('keeps the meaning of a keepUntil without a bound, and bounds it at the next change', async () => {
+    const policy = {
+      ...NO_POLICY,
+      lifetimeMs: 2 * HOUR_MS,
+      keepUntil: time + 9 * HOUR_MS,
+      salt: randomSeed(),
+    };
+    await api.node.writer.addSystemEvent(retentionEvent, policy, undefined, 'acme');
+    expect((await run('show --tenant acme')).out).toContain('That includes new events');
+    const covered = await add('acme')();
+    await setRetention(api.node, { tenant: 'acme', lifetimeMs: 2 * HOUR_MS, isPlanChange: true });
+    const later = await add('acme')();
+    const judged = [covered, later].map((one) => retentionAt(api.state, one.version, time + 3 * HOUR_MS));
+    expect(judged).toEqual(['required', 'deletable']);
   });
 
   it('repairs a raise that has extended nothing when the lifetime is set again', async () => {

@@ -29,11 +29,11 @@ it('changes a plan in both directions, and verifies that the downgrade keeps ear
     await setRetention(api.node, { ...days(30), minimumAgeMs: DAY_MS, hold: true });
     const client = clientOf(api, { apiKey, allowIncomplete: false });
     await client.add('invoice', { tenant });
-    const { keepUntil } = (await client.setRetention({ tenant, ...days(365) })).policy;
+    const { keepUntil, extensions } = (await client.setRetention({ tenant, ...days(365) })).policy;
     expect(keepUntil).toBeGreaterThan(Date.now() + 364 * DAY_MS);
     const lowered = await client.setRetention({ tenant, ...days(90) });
     expect(lowered).toMatchObject({ verified: true, unaffectedTenants: [] });
-    expect(lowered.policy).toEqual({ ...days(90), minimumAgeMs: DAY_MS, hold: false, keepUntil });
+    expect(lowered.policy).toEqual({ ...days(90), minimumAgeMs: DAY_MS, hold: false, keepUntil, extensions });
     expect(await client.getRetention({ tenant })).toMatchObject({ policy: { tenant }, heldBy: 1 });
 
     const url = await api.app.listen({ host: '127.0.0.1', port: 0 });
@@ -56,12 +56,26 @@ it('refuses everything else with a hint, and logs nothing', () =>
     await setRetention(api.node, { tenant, ...days(7) });
     await expectRefusal({ tenant, ...days(29) }, 403, /default of 30d.*shortest plan/);
     await expectRefusal({ tenant, lifetimeMs: 365 }, 403, /lifetime of 365ms.*in milliseconds/);
+    await expectRefusal({ tenant, lifetimeMs: 0 }, 403, /lifetime of 0.*scope admin/);
+    // The second is 30 days in nanoseconds.
+    for (const count of [10_959, 30_000_000])
+      await expectRefusal({ tenant, ...days(count) }, 403, /30 years.*in milliseconds/);
     await expectRefusal(days(90), 403, /default policy.*Name a tenant/);
     for (const more of [{ hold: false }, { hold: true }, { minimumAgeMs: 0 }])
       await expectRefusal({ tenant, ...days(90), ...more }, 403, /hold or a minimum age.*admin/);
     await expectRefusal({ tenant, ...days(90), confirmDeletion: true }, 403, /Omit confirmDeletion/);
     await expectRefusal({ tenant }, 400, /lifetimeMs is missing/);
     await expectRefusal({ tenant, ...days(90), isPlanChange: false }, 400, /isPlanChange/);
+  }));
+
+it("allows 30 years, or the log's default if that is longer", () =>
+  withApplication(async (api, apiKey) => {
+    const statusOf = async (count: number) =>
+      (await postAs(api, apiKey, '/retention', { tenant, ...days(count) })).statusCode;
+    await setRetention(api.node, days(30));
+    expect(await statusOf(10_958)).toBe(201);
+    await setRetention(api.node, days(20_000));
+    expect([await statusOf(20_000), await statusOf(20_001)]).toEqual([201, 403]);
   }));
 
 it('limits the rate of applications, but not of administrators', () =>

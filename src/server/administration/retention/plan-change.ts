@@ -6,6 +6,8 @@ import { type RetentionChange } from './change.ts';
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
+/** 30 years with their leap days. A lifetime beyond that is probably in the wrong unit. */
+const PLAN_LIFETIME_MAX_MS = 10_958 * DAY_MS;
 export const PLAN_CHANGES_PER_HOUR = 1_000;
 
 const formatLifetime = (ms: number): string => (ms % DAY_MS === 0 ? `${ms / DAY_MS}d` : `${ms}ms`);
@@ -34,7 +36,18 @@ export function checkPlanChange(change: RetentionChange, defaults: RetentionPoli
       "set a lifetime while the log's default is forever",
       'Make your shortest plan the default, with an admin key: qed retention set --lifetime 90d',
     );
-  if (lifetimeMs !== 0 && lifetimeMs < shortestMs)
+  // The application could not take back a lifetime that is too long.
+  if (lifetimeMs === 0)
+    throw forbidden(
+      'set a lifetime of 0, which keeps events forever',
+      'Send the lifetime of the plan, in milliseconds. To keep events forever, use an API key with the scope admin.',
+    );
+  if (lifetimeMs > Math.max(PLAN_LIFETIME_MAX_MS, shortestMs))
+    throw forbidden(
+      `set a lifetime of ${formatLifetime(lifetimeMs)}, above both 30 years and the log's default`,
+      'lifetimeMs is in milliseconds. If the lifetime is right, use an API key with the scope admin.',
+    );
+  if (lifetimeMs < shortestMs)
     throw forbidden(
       `set a lifetime of ${formatLifetime(lifetimeMs)}, below the log's default of ${formatLifetime(shortestMs)}`,
       'lifetimeMs is in milliseconds. If the lifetime is right, make your shortest plan the default, with an admin key and qed retention set --lifetime.',

@@ -11,7 +11,7 @@ import { payloadRequest } from '../../../../testutils/fixtures/records.ts';
 import { erasureOf, readersOf, retention, secret } from '../../../../testutils/fixtures/replay-inputs.ts';
 import { keyOfSeed, signedLog, type SignedLog } from '../../../../testutils/fixtures/signed-log.ts';
 import { manifestIn, storeContains } from '../../../../testutils/fixtures/store-contents.ts';
-import { encodeUtf8 } from '../../../core/crypto/encoding.ts';
+import { decodeJson, encodeUtf8 } from '../../../core/crypto/encoding.ts';
 import { createLogSigner } from '../../../core/crypto/signer.ts';
 import { type PayloadItem } from '../../replay/log-source.ts';
 import { type AppendRequest } from '../../state/request.ts';
@@ -285,6 +285,60 @@ it('keeps a payload that the source has deleted despite a longer lifetime', asyn
   const from = await archiveOf(logOf(...batches, raised), { item: undefined });
   expect(await refusal(from, to, { now: () => START + 2 * DAY })).toBe('payload-withheld');
   expect((await copy(from, to, { now: () => START + 3 * DAY })).payloads.expired).toBe(1);
+});
+
+it.each([
+  [2, 'payload-withheld'],
+  [1, 'accepted'],
+])('judges version 1 by an extension before version %i: %s', async (before, code) => {
+  const until = START + 3 * DAY;
+  const raised = retention({ lifetimeMs: DAY, keepUntil: until, extensions: [{ before, until }] });
+  const log = logOf(retention({ lifetimeMs: DAY }), kept, raised);
+  const to = await backupOf(await archiveOf(log));
+  const from = await archiveOf(log, { item: undefined });
+  expect(await codeOf(copy(from, to, { now: () => START + 2 * DAY }))).toBe(code);
+});
+
+describe('a copy beside many plans', () => {
+  /** A backup of four segments, and the archive after one more event. Each has `count` plans. */
+  async function withPlans(count: number) {
+    const batches = [0, 1, 2, 3].flatMap((segment) => [
+      segment === 0 ? secret : kept,
+      ...Array.from({ length: count }, (_, at) => retention({ lifetimeMs: DAY, tenant: `${segment}-${at}` })),
+      payloadRequest(Array.from({ length: 255 - count }, (_, at) => `event ${segment} ${at}`)),
+    ]);
+    const log = logOf(...batches, payloadRequest(['new'], { tenants: ['1-0'] }));
+    return {
+      from: await archiveOf(log),
+      to: await backupOf(await archiveOf(log, undefined, batches.length)),
+    };
+  }
+
+  it('reads the same objects with and without plans, and saves each plan in under 200 bytes', async () => {
+    async function costOf(count: number) {
+      const { from, to } = await withPlans(count);
+      to.calls.length = 0;
+      await copy(from, to, { rereadBytes: 1 });
+      return { calls: to.calls.length, markBytes: to.content.get('copy')!.length };
+    }
+    const [few, many] = [await costOf(0), await costOf(25)];
+    expect(many.calls).toBe(few.calls);
+    expect((many.markBytes - few.markBytes) / 100).toBeLessThan(200);
+  });
+
+  it('reads them again if the mark has lost or damaged them', async () => {
+    const { from, to } = await withPlans(2);
+    const markIn = ({ content }: MemoryObjectStore) =>
+      decodeJson(content.get('copy')!) as { policies: string };
+    const mark = markIn(to);
+    const flipped = Buffer.from(mark.policies, 'base64').map((byte, at) => (at === 50 ? ~byte : byte));
+    for (const policies of [undefined, Buffer.from(flipped).toString('base64')]) {
+      const damaged = clone(to);
+      damaged.content.set('copy', encodeUtf8(JSON.stringify({ ...mark, policies })));
+      await copy(from, damaged);
+      expect(markIn(damaged).policies).toBe(mark.policies);
+    }
+  });
 });
 
 it('refuses an expiry time that no policy allows', async () => {

@@ -18,6 +18,8 @@ const markSchema = z.object({
   size: version,
   /** The versions of the tenant secret and of all retention policies below `size`. */
   config: z.array(version),
+  /** See saved-policies.ts. */
+  policies: z.string().optional(),
   /** The first versions of the parts with withheld payloads, which every run counts again. */
   incomplete: z.array(version),
   /** See `CheckTimes`. */

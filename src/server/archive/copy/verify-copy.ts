@@ -5,12 +5,12 @@ import { QedError } from '../../../core/base/errors.ts';
 import { KIND } from '../../../core/protocol/entry-kinds.ts';
 import { payloadStatus } from '../../../core/protocol/proofs/payloads.ts';
 import { EMPTY_VIEW, type LogView } from '../../../core/protocol/system-events/index.ts';
+import { outlivesExpiry } from '../../../core/protocol/system-events/retention.ts';
 import { type ReplayedEvent } from '../../replay/events.ts';
 import { checkHeaders, expiryViolation } from '../../replay/header-rules.ts';
 import { emptyCounts, type OnPage, type PayloadCounts } from '../../replay/payload-rules.ts';
 import { corruptFile } from '../../storage/archive-files.ts';
 import { bundleEnd } from '../chunks.ts';
-import { isHeldIn } from '../holds.ts';
 import { type Contents, type Part } from '../manifest.ts';
 import { COPY_MARK } from '../object-names.ts';
 import { createAccounting, eventsIn, type PrivateSource } from '../private-source.ts';
@@ -22,6 +22,7 @@ import { unlessDamaged } from '../../storage/sealed/damage.ts';
 import { aroundGaps, describeGaps, gapAt, gapsWithin, splitAtGaps } from '../../storage/sealed/gaps.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
 import { lostSystemEvents } from './lost-config.ts';
+import { loadPolicies, savePolicies } from './saved-policies.ts';
 
 export interface Verification {
   readonly destination: Destination;
@@ -40,13 +41,13 @@ export async function verifyCopy(
 ): Promise<{ mark: Omit<Mark, 'checkedAt'>; payloads: PayloadCounts }> {
   const { destination, archive, source, now, onProgress } = verification;
   // A separate pass, because a hold also covers earlier events.
-  const { view, config } = await checkRetention(verification);
+  const { view, config, policies } = await checkRetention(verification);
   const counts = emptyCounts();
   const account = createAccounting(source, {
     counts,
     now,
     rejectsExtraItems: true,
-    isHeld: (header) => Promise.resolve(isHeldIn(view, header, now())),
+    isHeld: (event) => Promise.resolve(outlivesExpiry(event, view, now())),
   });
   const incomplete: number[] = [];
   for (const part of unverifiedParts(destination, archive)) {
@@ -58,7 +59,10 @@ export async function verifyCopy(
     if (counts.withheld > withheld) incomplete.push(part.first);
     onProgress?.(part.end, archive.size);
   }
-  return { mark: { size: archive.size, config, incomplete }, payloads: counts };
+  return {
+    mark: { size: archive.size, config, policies: savePolicies(policies), incomplete },
+    payloads: counts,
+  };
 }
 
 /** Checks the new erasures and expiry times against the policies before them. */
@@ -71,6 +75,7 @@ async function checkRetention({ destination: { store, mark }, archive, source, n
     return intact < 0 ? 0 : (await eventAt(intact)).time;
   }
   const config: number[] = [];
+  const policies: SystemRow[] = [];
   let view = EMPTY_VIEW;
 
   async function apply(event: ReplayedEvent): Promise<void> {
@@ -82,20 +87,31 @@ async function checkRetention({ destination: { store, mark }, archive, source, n
     if (invalid) throw invalid.error;
     view = systemEvents[0]!.view;
     if (CONFIG_KINDS.includes(event.kind)) config.push(event.version);
+    if (event.kind === KIND.retention) policies.push(rowOf(systemEvents[0]!));
+  }
+
+  function applyRow(row: SystemRow): void {
+    const planned = planSystemEvent(source.hash, row, view);
+    if (typeof planned === 'string') throw invalidSnapshot(planned);
+    view = planned.view;
+    config.push(row.version);
   }
 
   let claimed: Promise<SystemRow[]> | undefined;
   async function applyLost({ first, end }: VersionRange): Promise<void> {
     for (const event of await (claimed ??= lostSystemEvents(store, archive))) {
-      if (event.version < first || event.version >= end || !CONFIG_KINDS.includes(event.kind)) continue;
-      const planned = planSystemEvent(source.hash, event, view);
-      if (typeof planned === 'string') throw invalidSnapshot(planned);
-      view = planned.view;
-      config.push(event.version);
+      if (event.version >= first && event.version < end && CONFIG_KINDS.includes(event.kind)) applyRow(event);
     }
   }
 
+  const saved = loadPolicies(mark.policies);
   for (const version of mark.config) {
+    const policy = saved.get(version);
+    if (policy) {
+      applyRow(policy);
+      policies.push(policy);
+      continue;
+    }
     if (version < mark.size && gapAt(lost, version)) {
       await applyLost({ first: version, end: version + 1 });
       continue;
@@ -116,7 +132,12 @@ async function checkRetention({ destination: { store, mark }, archive, source, n
           if (invalid) throw invalid.error;
         }
   }
-  return { view, config };
+  return { view, config, policies };
+}
+
+/** Drops the view, which would keep every earlier state of the policies in memory. */
+function rowOf({ kind, version, time, tenantId, payload }: SystemRow): SystemRow {
+  return { kind, version, time, tenantId: Uint8Array.from(tenantId), payload: Uint8Array.from(payload) };
 }
 
 function unverifiedParts({ archive: old, mark }: Destination, archive: Contents): Part[] {
@@ -161,7 +182,9 @@ function createLossCheck(
   function isRequired({ version, kind, header }: ReplayedEvent): boolean {
     if (kind !== KIND.client) return false;
     const status = payloadStatus({ version, kind }, header, undefined, { now: now() });
-    return status === 'withheld' || (status === 'expired' && isHeldIn(view, header, now()));
+    return (
+      status === 'withheld' || (status === 'expired' && outlivesExpiry({ ...header, version }, view, now()))
+    );
   }
 
   /** A copy that is damaged in the same place would otherwise never be updated again. */

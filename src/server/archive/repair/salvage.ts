@@ -164,7 +164,7 @@ export class Salvage {
       if (entry.kind !== KIND.client || !header.stored) continue;
       const { expiresAt, tenantId } = header;
       const isErased = state.payloads.erasedBy(first + i) !== undefined;
-      const status = await retention({ expiresAt, tenantId, isErased });
+      const status = await retention({ version: first + i, expiresAt, tenantId, isErased });
       if (status !== 'deletable')
         wanted.set(first + i, { ...entry, header, isRequired: status === 'required' });
     }

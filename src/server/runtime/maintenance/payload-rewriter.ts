@@ -177,7 +177,8 @@ export class PayloadRewriter {
       for await (const rows of rowsIn(object))
         for (const { version, tenant } of rows) {
           const tenantId = tenantIdOf(state.tenantOf(tenant));
-          if (!this.#judge.isDeletable(tenantId, object.descriptor.deadline, view, before)) held.add(version);
+          const event = { tenantId, version, expiresAt: object.descriptor.deadline };
+          if (!this.#judge.isDeletable(event, view, before)) held.add(version);
         }
     await this.#rewrite(part, {
       expiry: { before, isHeld: (version) => held.has(version) },

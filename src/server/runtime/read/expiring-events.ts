@@ -29,14 +29,7 @@ export async function mayHaveExpiringEvents(
   const { tenant } = range;
   const { policies, tenantSecret } = state.view;
   const to = Math.min(range.to, state.balloon.size - 1);
-  let { from } = range;
-  if (from > to) return false;
-  if (tenant !== undefined) {
-    if (!tenantSecret) return false;
-    const { bounds } = (await prover.chain({ tenant, from, to, limit: 0, payloads: false })).proof;
-    if (!bounds?.first) return false;
-    from = bounds.first.version;
-  }
+  if (tenant !== undefined && !tenantSecret) return false;
   const ownId = tenantIdOf(state.tenantOf(tenant));
   function isExpiring(version: number): boolean {
     const header = state.entries.header(version);
@@ -44,8 +37,14 @@ export async function mayHaveExpiringEvents(
     const id = tenantIdIn(header);
     return equalBytes(id, ownId) || (tenant === undefined && !policies.get(encodeHex(id)));
   }
-  for (let first = from; first <= to; first += HEADERS_PER_STEP) {
-    if (first - from >= headersMax) return true;
+  for (let first = range.from, read = 0; first <= to; first += HEADERS_PER_STEP, read += HEADERS_PER_STEP) {
+    if (tenant !== undefined) {
+      // Skip to the tenant's next event, so that the cost does not follow other tenants' events.
+      const { bounds } = (await prover.chain({ tenant, from: first, to, limit: 0, payloads: false })).proof;
+      if (!bounds?.first) return false;
+      first = bounds.first.version;
+    }
+    if (read >= headersMax) return true;
     const versions = Array.from({ length: Math.min(HEADERS_PER_STEP, to - first + 1) }, (_, i) => first + i);
     if (await state.entries.loadHeaders(versions, () => versions.some(isExpiring))) return true;
     await setImmediate();

@@ -344,6 +344,19 @@ it('keeps the rows of every kind of segment under a longer lifetime, until that 
   for (const [, n] of PLACES) expect(await log.revealed(n)).toEqual([]);
 });
 
+it.each([100, 300, 550])('keeps only the rows before version %i, where an extension ends', async (before) => {
+  const log = await built(HOUR);
+  const { maintenance, sealed } = log.state;
+  await sealed.evict(sealed.at(0)!);
+  const until = START + 3 * HOUR;
+  await append(log.state, retentionRequest({ keepUntil: until, extensions: [{ before, until }] }));
+  await maintenance.expire(START + HOUR);
+  expect([await log.search(), await log.unreadable()]).toEqual([
+    [before - 1, 'columns'],
+    { ...NONE, expired: 600 - before },
+  ]);
+});
+
 it('counts lost payloads as withheld, and finds them once they are restored', async () => {
   const log = await built();
   const { state } = log;

@@ -8,6 +8,7 @@
 import { Lru } from '../../../core/base/lru.ts';
 import { memoryBudget } from '../../../core/base/memory/budget.ts';
 import { Mutex } from '../../../core/base/mutex.ts';
+import { type ExpiringEvent } from '../../../core/protocol/system-events/retention.ts';
 import { type RuleHistories } from '../columns/question.ts';
 import { memoizeLast } from '../memoize.ts';
 import { unlessDamaged } from '../sealed/damage.ts';
@@ -41,7 +42,7 @@ export interface EvictedExpiry {
   readonly before: number;
   /** Changes whenever an expired row that `isDeletable` has kept may have become deletable. */
   readonly revision: number;
-  readonly isDeletable: (tenantId: Uint8Array, expiresAt: number) => boolean;
+  readonly isDeletable: (event: ExpiringEvent) => boolean;
 }
 
 /** Where to look for expired rows: among the local payloads, by their deadlines, or nowhere. */
@@ -296,7 +297,11 @@ export class ColumnFiles {
         expiry === 'local'
           ? !awaited.has(version) &&
             (await unlessDamaged(() => !sealed.isEvicted(version) && !payloads.has(version)))
-          : expiry.isDeletable(tenantIdAt(table, table.tenants[row]!), deadline);
+          : expiry.isDeletable({
+              tenantId: tenantIdAt(table, table.tenants[row]!),
+              version,
+              expiresAt: deadline,
+            });
       if (hasExpired) states[row] = STATE.expired;
     }
     return states.every((state, row) => state === table.states[row]) ? table : { ...table, states };
