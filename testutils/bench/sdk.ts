@@ -7,11 +7,14 @@ import { API_KEY, type Qed } from './servers.ts';
 import { labelsOf, nextEvent, nextEvents, textOf } from './workload.ts';
 
 /** Uses the client package of the same build as the server. */
-export async function clientOf({ build, url, vkey }: Qed): Promise<Sdk.Client> {
+export async function clientOf(
+  { build, url, vkey }: Qed,
+  options?: Pick<Sdk.ClientOptions, 'now'>,
+): Promise<Sdk.Client> {
   // Resolving by name applies the package's export conditions.
   const entry = createRequire(join(build, 'dist/qed-client/')).resolve('qed-client');
   const { createClient } = (await import(pathToFileURL(entry).href)) as typeof Sdk;
-  return createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
+  return createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY, ...options });
 }
 
 export function add(client: Sdk.Client): Promise<unknown> {

@@ -21,7 +21,7 @@ const RARE_ACTION = 'profile.viewed';
 
 const TYPES = ['account', 'contract', 'export', 'group', 'invoice', 'payment', 'policy', 'webhook'];
 const VERBS = ['viewed', 'changed', 'created', 'approved', 'removed'];
-const ACTIONS = TYPES.flatMap((type) => VERBS.map((verb) => `${type}.${verb}`));
+export const ACTIONS = TYPES.flatMap((type) => VERBS.map((verb) => `${type}.${verb}`));
 
 export interface TenantEvent {
   readonly tenant: string;
@@ -29,7 +29,7 @@ export interface TenantEvent {
 }
 
 /** A pseudorandom 32-bit number for each event and purpose. For one purpose, all are distinct. */
-function draw(number: number, purpose: number): number {
+export function draw(number: number, purpose: number): number {
   let bits = Math.imul(number, 0x9e3779b1) ^ Math.imul(purpose, 0x85ebca6b);
   bits = Math.imul(bits ^ (bits >>> 16), 0x7feb352d);
   bits = Math.imul(bits ^ (bits >>> 15), 0x846ca68b);
@@ -37,7 +37,7 @@ function draw(number: number, purpose: number): number {
 }
 
 /** From 1 to `count`, with a probability inversely proportional to the result. */
-const rankOf = (bits: number, count: number): number => Math.floor((count + 1) ** (bits / 2 ** 32));
+export const rankOf = (bits: number, count: number): number => Math.floor((count + 1) ** (bits / 2 ** 32));
 const hexOf = (bits: number): string => bits.toString(16).padStart(8, '0');
 
 function leaverOf(number: number): number | undefined {

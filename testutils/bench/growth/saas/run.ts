@@ -1,0 +1,61 @@
+// `npm run bench growth -- saas [--dir DIRECTORY] [--sizes N,N] [--only grow|measure] [--jobs A,B]
+// [--memory SIZE]`: grows a small and a large log with the shape of a SaaS, and compares what the
+// same small tenant costs in both. Exits with 1 if a target is missed. Needs Linux.
+//
+// With --dir, the same command resumes an interrupted run. Measuring appends nothing, so it can be
+// repeated, also with a later build. It takes about three minutes.
+//
+// The shape:
+// - 10,000 tenants have events by Zipf's law. Each has a plan of 30 days, or of 1, 2 or 3 years.
+// - The events span three years, and half of them have expired. They have about 250 bytes, and the
+//   audit preset indexes their actor, action, target and day.
+// - The measured tenant has one event a week at both sizes: 104 are live, and 52 have expired. They
+//   are spread over the whole log, so the larger log has them in more segments.
+//
+// The node, its segments, columns, index and expiry are real, and only its wall clock is set. These
+// choices make growing cheaper than three years of service:
+// - Events arrive in requests of up to 10,000, and in sessions of eight by one person on two
+//   objects. Single appends take more disk, and put more tenants into a segment.
+// - The clock advances a fortnight at a time, because each jump makes the node scrub a segment. A
+//   segment therefore has fewer files of payloads than if its events had been logged day by day.
+// - The node expires events once, at the end, when its clock is confirmed.
+// - The node gets its archive after that. It thus uploads one state snapshot instead of dozens, and
+//   the archive has one where it would normally have two.
+// - No plan changes, no tenant leaves, and receipts are not verified.
+import { resolve } from 'node:path';
+import { parseArgs } from 'node:util';
+import { z } from 'zod';
+import { withProcesses } from '../../../e2e/harness/processes.ts';
+import { describeMachine } from '../../machine.ts';
+import { grow } from './grow.ts';
+import { JOB_NAMES, measure } from './measure.ts';
+import { openSaasLog } from './saas-log.ts';
+
+const { values } = parseArgs({
+  args: process.argv.slice(3),
+  options: {
+    dir: { type: 'string' },
+    sizes: { type: 'string', default: '1e6,10e6' },
+    only: { type: 'string' },
+    jobs: { type: 'string', default: JOB_NAMES.join() },
+    memory: { type: 'string', default: '2G' },
+  },
+});
+const count = z.coerce.number().int().min(1_000);
+const { sizes, only, jobs } = z
+  .object({
+    sizes: z
+      .tuple([count, count])
+      .refine(([small, large]) => small < large, 'expected the smaller size first'),
+    only: z.enum(['grow', 'measure']).optional(),
+    jobs: z.array(z.enum(JOB_NAMES)),
+  })
+  .parse({ sizes: values.sizes.split(','), only: values.only, jobs: values.jobs.split(',') });
+
+console.log(`${describeMachine()}, --memory ${values.memory}`);
+await withProcesses(async (processes, temporary) => {
+  const directory = resolve(values.dir ?? temporary);
+  const logs = sizes.map((size) => openSaasLog(processes, directory, size, values.memory));
+  if (only !== 'measure') for (const log of logs) await grow(log);
+  if (only !== 'grow') await measure(logs, jobs);
+});

@@ -1,0 +1,51 @@
+import {
+  bulksOf,
+  countsAtEnd,
+  eventsOf,
+  logTimeOf,
+  NOW,
+  plans,
+  SMALL,
+  SMALL_EVENTS,
+  STEPS,
+  tenantRankAt,
+  TENANTS,
+} from './shape.ts';
+
+const bulksFor = (size: number) => Array.from({ length: STEPS }, (_, step) => bulksOf(step, size)).flat();
+
+describe('the shape of a SaaS', () => {
+  it.each([20_000, 1e6, 10e6])('sends each of %d events once, and the same small tenant', (size) => {
+    const bulks = bulksFor(size);
+    expect([...bulks.map(({ first }) => first), size]).toEqual([0, ...bulks.map(({ end }) => end)]);
+    expect(bulks.filter(({ first, end, small }) => end - first + small.length > 10_000)).toEqual([]);
+    expect(bulks.flatMap(({ small }) => small)).toEqual(SMALL_EVENTS);
+  });
+
+  it('lets half of the events expire by their plans, and a third of the small tenant', () => {
+    const size = 20_000;
+    const lifetimes = new Map(Array.from(plans(), ({ tenant, lifetimeMs }) => [tenant, lifetimeMs]));
+    const expired = bulksFor(size).flatMap((bulk) =>
+      eventsOf(bulk, size).filter(({ tenant }) => logTimeOf(bulk.step) + lifetimes.get(tenant)! <= NOW),
+    );
+    expect(countsAtEnd(size).expired).toBe(expired.length);
+    expect(expired.length / size).toBeCloseTo(0.5, 1);
+    expect(expired.filter(({ tenant }) => tenant === SMALL.tenant)).toHaveLength(SMALL_EVENTS.length / 3);
+  });
+
+  it('has distinct events of about 250 bytes, which occur before they are logged', () => {
+    const [bulk] = bulksOf(STEPS - 1, 100_000);
+    const texts = eventsOf(bulk!, 100_000).map(({ text }) => text);
+    const times = texts.map((text) => Date.parse((JSON.parse(text) as { occurredAt: string }).occurredAt));
+    expect(new Set(texts).size).toBe(texts.length);
+    expect(texts.join('').length / texts.length).toBeCloseTo(250, -2);
+    expect(Math.max(...times)).toBeLessThanOrEqual(logTimeOf(STEPS - 1));
+  });
+
+  it('spreads a million events over nearly all tenants, by the law of Zipf', () => {
+    const counts = new Uint32Array(TENANTS + 1);
+    for (let number = 0; number < 1e6; number += 8) counts[tenantRankAt(number)]!++;
+    expect(counts.filter(Boolean).length).toBeGreaterThan(0.99 * TENANTS);
+    expect(counts[10]! / counts[100]!).toBeCloseTo(10, 0);
+  });
+});
