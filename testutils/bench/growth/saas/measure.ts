@@ -83,7 +83,8 @@ const JOBS: Readonly<Record<string, readonly Job[]>> = {
       description: "an erasure's preview",
       async run(client) {
         const { erasable } = await client.previewErasure('*', { tenant });
-        assert.equal(erasable, LIVE.length);
+        // An erasure covers expired events too, because their payloads may still be on a disk.
+        assert.equal(erasable, SMALL_EVENTS.length);
       },
     },
   ],

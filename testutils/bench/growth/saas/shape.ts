@@ -2,7 +2,7 @@
 // log's size and its own position, so a run can resume, and can compute every right answer.
 import { ACTIONS, draw, rankOf, requestIdOf, type TenantEvent } from '../events.ts';
 
-export const DAY_MS = 86_400_000;
+const DAY_MS = 86_400_000;
 /** The years are in the future, because a node refuses a time before its release. */
 const START = Date.UTC(2030, 0);
 /** The time at which the logs are measured: four days after their last events. */
@@ -30,7 +30,7 @@ export const SMALL_OBJECTS = ['doc_1', 'doc_2', 'doc_3', 'doc_4', 'doc_5', 'doc_
 /** The words in the names of objects, which no rule indexes. Every tenant uses all of them. */
 export const WORDS = ['budget', 'roadmap', 'payroll', 'minutes', 'forecast'];
 
-export interface Plan {
+interface Plan {
   readonly tenant: string;
   readonly lifetimeMs: number;
 }
