@@ -140,6 +140,12 @@ export function describeTenantCost(manySegments: number, setUpMs: number): void 
     expect(sent).toBeLessThanOrEqual(1.5 * sentOfFew);
   });
 
+  it('reports the size of the segments without asking for their files', async () => {
+    const { metrics, state } = many.api;
+    const [, bytes] = /^qed_storage_bytes\{part="segments"\} (\d+)$/m.exec(await metrics.registry.metrics())!;
+    expect(Number(bytes)).toBe(state.sealed.localBytes + state.columns.files.bytes);
+  });
+
   it('purges only the column files that have content of the erased events', async () => {
     const { api, client, search, columnFiles } = many;
     const before = columnFiles();

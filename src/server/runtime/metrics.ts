@@ -3,6 +3,7 @@ import { gauge, gauges } from '../../core/base/metrics.ts';
 import { memoryBudget } from '../../core/base/memory/budget.ts';
 import { type NodeContext } from './node.ts';
 
+/** The sizes of the folders other than the segments'. */
 export type StorageBytes = () => Promise<Readonly<Record<string, number>>>;
 
 export function registerNodeMetrics(context: NodeContext, storageBytes: StorageBytes): void {
@@ -81,6 +82,16 @@ export function registerNodeMetrics(context: NodeContext, storageBytes: StorageB
     'qed_storage_bytes',
     'Disk usage of the database, the segments and the replicated log.',
     'part',
-    async () => Object.entries(await storageBytes()),
+    async () => Object.entries({ ...(await storageBytes()), segments: segmentBytes(state) }),
   );
+}
+
+/** Adds up what the node knows of its files, of which a large log has too many to ask the disk. */
+function segmentBytes({ sealed, columns }: NodeContext['state']): number {
+  try {
+    return sealed.localBytes + sealed.unsealedEntryBytes + sealed.unsealedPayloadBytes + columns.files.bytes;
+  } catch {
+    // A failed database must not fail the whole scrape.
+    return NaN;
+  }
 }

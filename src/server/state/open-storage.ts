@@ -65,7 +65,7 @@ export async function openStorage(options: StateMachineOptions) {
   try {
     content = await openContent(options, segments, flusher);
     // Only now, when the rows of the database have proved to be intact.
-    if (options.files) systemCopy = await openSystemCopy(options.files, store, segments.sealed.end);
+    if (options.files) systemCopy = await openSystemCopy(options.files, store, () => segments.sealed.end);
     return { ...flusher, ...content, atomically };
   } catch (error) {
     await segments.close();

@@ -112,30 +112,51 @@ export interface SystemCopy {
 
 const linesOf = (payloads: readonly Uint8Array[]) => concatAll(payloads.flatMap((one) => [one, NEWLINE]));
 
+async function linesFrom(store: Store, version: number): Promise<Uint8Array> {
+  const payloads: Uint8Array[] = [];
+  for await (const { payload } of readSystemEvents(store, version, Number.MAX_SAFE_INTEGER))
+    payloads.push(payload);
+  return linesOf(payloads);
+}
+
 /**
- * Writes the copy again if it differs from the database, which also drops what was sealed since.
- * Flushes run one at a time, and so do the calls of `append`.
+ * Writes the copy again if it differs from the database. The first `append` after a seal drops the
+ * sealed events. Flushes run one at a time, and so do the calls of `append`.
  */
 export async function openSystemCopy(
   files: SegmentFiles,
   store: Store,
-  sealedEnd: number,
+  sealedEnd: () => number,
 ): Promise<SystemCopy> {
-  const unsealed: Uint8Array[] = [];
-  for await (const { payload } of readSystemEvents(store, sealedEnd, Number.MAX_SAFE_INTEGER))
-    unsealed.push(payload);
-  const expected = linesOf(unsealed);
+  let checkedEnd = sealedEnd();
+  const expected = await linesFrom(store, checkedEnd);
   let { length } = expected;
-  const found = await files.read(SYSTEM_COPY, 0, length + 1);
-  if (found ? !equalBytes(found, expected) : length > 0) {
-    await files.write(SYSTEM_COPY, 0, expected);
-    await files.truncate(SYSTEM_COPY, length);
+
+  async function replaceWith(lines: Uint8Array): Promise<void> {
+    await files.write(SYSTEM_COPY, 0, lines);
+    await files.truncate(SYSTEM_COPY, lines.length);
+    ({ length } = lines);
   }
+
+  async function dropSealed(): Promise<void> {
+    checkedEnd = sealedEnd();
+    const unsealed = await linesFrom(store, checkedEnd);
+    // These lines end the file. If their new place is before that, a torn write loses none.
+    if (2 * unsealed.length < length) await replaceWith(unsealed);
+  }
+
+  async function append(lines: Uint8Array): Promise<void> {
+    if (sealedEnd() > checkedEnd) await dropSealed();
+    await files.write(SYSTEM_COPY, length, lines);
+    length += lines.length;
+  }
+
+  const found = await files.read(SYSTEM_COPY, 0, length + 1);
+  if (found ? !equalBytes(found, expected) : length > 0) await replaceWith(expected);
   return {
     append(writes) {
       const lines = linesOf(writes.flatMap((write) => systemPayloadIn(write) ?? []));
-      if (lines.length === 0) return undefined;
-      return files.write(SYSTEM_COPY, length, lines).then(() => void (length += lines.length));
+      return lines.length > 0 ? append(lines) : undefined;
     },
   };
 }

@@ -30,14 +30,22 @@ export function checkExpiry(expiresAt: number, clock: Node['clock']): void {
     });
 }
 
+/** By the credentials of a view. Each scrape and status asks, and each tenant may have a key. */
+const knownExpiries = new WeakMap<object, readonly KeyExpiry[]>();
+
 /** The unrevoked keys with an expiry, the earliest first. An expired key may still have clients. */
-function expiries({ reader }: KeyState): KeyExpiry[] {
-  return reader.view.credentials
-    .values()
-    .flatMap(({ name, keyHash, expiresAt }) =>
-      keyHash && expiresAt !== undefined ? { name, expiresAt } : [],
-    )
-    .sort((a, b) => a.expiresAt - b.expiresAt);
+function expiries({ reader }: KeyState): readonly KeyExpiry[] {
+  const { credentials } = reader.view;
+  const sorted =
+    knownExpiries.get(credentials) ??
+    credentials
+      .values()
+      .flatMap(({ name, keyHash, expiresAt }) =>
+        keyHash && expiresAt !== undefined ? { name, expiresAt } : [],
+      )
+      .sort((a, b) => a.expiresAt - b.expiresAt);
+  knownExpiries.set(credentials, sorted);
+  return sorted;
 }
 
 /** The keys that qed status warns about. */

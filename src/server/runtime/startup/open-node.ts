@@ -190,7 +190,6 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenedNode> {
     }
     const storageBytes = async () => ({
       database: await sizeOf(join(path, 'db')),
-      segments: await sizeOf(join(path, 'segments')),
       log: await sizeOf(opener.folder),
     });
     const handshakes = {

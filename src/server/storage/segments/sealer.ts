@@ -45,6 +45,7 @@ export type SealedReader = Pick<
   | 'end'
   | 'evictedEnd'
   | 'unsealedPayloadBytes'
+  | 'unsealedEntryBytes'
   | 'localBytes'
   | 'all'
   | 'local'
@@ -99,6 +100,10 @@ export class Sealer {
 
   get unsealedPayloadBytes(): number {
     return this.#parts.payloadFiles.all().reduce((sum, { length }) => sum + length, 0);
+  }
+
+  get unsealedEntryBytes(): number {
+    return this.#parts.entries.lengths().reduce((sum, [, length]) => sum + length, 0);
   }
 
   /** The size of the sealed files on this node's disk. */
