@@ -107,7 +107,10 @@ it('rewinds the feeds of a list to the cut, and continues', () =>
     await withReceiver(
       (batch) => (events.push(...batch.map(({ event }) => event)), 200),
       async (url) => {
-        writeFileSync(file('list'), JSON.stringify({ feeds: [{ name: 'a', tenant: 'acme', url }] }));
+        writeFileSync(
+          file('list'),
+          JSON.stringify({ feeds: [{ name: 'a', tenant: 'acme', url, start: 'beginning' }] }),
+        );
         const feed = `feed --list ${file('list')} --state-dir ${file('state')} --allow-network 127.0.0.1`;
         await qed('add kept --tenant acme');
         await log.cut();
@@ -139,6 +142,7 @@ it('keeps the lost events in a bucket, and sorts the new objects after them', ()
         name: 'a',
         tenant: 'acme',
         url: 's3://bucket',
+        start: 'beginning',
         endpoint,
         accessKeyId: 'a',
         secretAccessKey: 'b',

@@ -22,6 +22,7 @@ function feedOf(form: string, { url, vkey, directory }: MemoryServer, endpoint: 
     name: 'a',
     tenant: 'acme',
     url: `s3://bucket/${form}`,
+    start: 'beginning',
     endpoint,
     accessKeyId,
     secretAccessKey,

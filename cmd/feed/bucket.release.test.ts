@@ -86,7 +86,12 @@ describeUnless(
         { name: 'careless', roleArn: 'arn:aws:iam::123456789012:role/careless' },
         { name: 'own', roleArn: 'arn:aws:iam::123456789012:role/own-writer' },
         { name: 'outside', url: 's3://acme-audit/other' },
-      ].map((change) => ({ ...(JSON.parse(blocks('json')[3]!) as object), endpoint, ...change }));
+      ].map((change) => ({
+        ...(JSON.parse(blocks('json')[3]!) as object),
+        endpoint,
+        start: 'beginning',
+        ...change,
+      }));
       writeFileSync(`${directory}/list`, JSON.stringify({ feeds }));
       await withAwsEnv(
         { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret, AWS_ENDPOINT_URL_STS: endpoint },

@@ -70,6 +70,7 @@ async function openScene({ url, vkey, directory }: MemoryServer) {
         name,
         tenant: 'acme',
         url: `${base}/${name}`,
+        start: 'beginning',
         ...entry,
       }));
       writeFileSync(`${directory}/list`, JSON.stringify({ feeds }));

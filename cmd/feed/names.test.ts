@@ -66,8 +66,8 @@ it("adds each tenant's names to a single feed, beside the unchanged payload", ()
 it('holds back only the feed whose lookup fails, blames the provider, and keeps no name', () =>
   withScene(async ({ feed, base, directory, received, failing }) => {
     const feeds = [
-      { name: 'a', tenant: 'acme', url: `${base}/a` },
-      { name: 'g', tenant: 'globex', url: `${base}/g`, format: 'otlp' },
+      { name: 'a', tenant: 'acme', url: `${base}/a`, start: 'beginning' },
+      { name: 'g', tenant: 'globex', url: `${base}/g`, start: 'beginning', format: 'otlp' },
     ];
     writeFileSync(`${directory}/list`, JSON.stringify({ feeds }));
     failing.add('acme');

@@ -172,11 +172,19 @@ itWith('victoria-logs', 'go install github.com/VictoriaMetrics/VictoriaLogs/app/
             )
           ).versions;
         const feeds = [
-          { name: 'a', tenant: 'acme', url: otlpUrl, format: 'otlp', headers: { AccountID: '1' } },
+          {
+            name: 'a',
+            tenant: 'acme',
+            url: otlpUrl,
+            start: 'beginning',
+            format: 'otlp',
+            headers: { AccountID: '1' },
+          },
           {
             name: 'g',
             tenant: 'globex',
             url: new URL('/insert/jsonline', otlpUrl).href,
+            start: 'beginning',
             headers: { AccountID: '2' },
           },
         ];

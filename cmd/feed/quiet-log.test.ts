@@ -23,7 +23,10 @@ const withoutWaiting: Transport = (method, url, ...rest) =>
 function openScene({ url, vkey, directory }: MemoryServer, post: string) {
   const options = { endpoints: [url], apiKey: API_KEY, trust: vkey, tenant: 'acme' };
   const log = `-e ${url} -k ${API_KEY} --trust ${vkey} --max-age 60 -l error`;
-  writeFileSync(`${directory}/list`, JSON.stringify({ feeds: [{ name: 'a', tenant: 'acme', url: post }] }));
+  writeFileSync(
+    `${directory}/list`,
+    JSON.stringify({ feeds: [{ name: 'a', tenant: 'acme', url: post, start: 'beginning' }] }),
+  );
   return {
     add: (event: string) => createClient(options).add(event),
     reader: createClient({ ...options, maxAgeMs: 60_000 }),

@@ -300,7 +300,10 @@ export const COMMAND_SCENARIOS: readonly Scenario[] = [
   },
   feed('one', (path, url) => ['--tenant=acme', `--cursor=${path}.cursor`, `--post=${url}`]),
   feed('list', (path, url) => {
-    writeFileSync(`${path}.list`, JSON.stringify({ feeds: [{ name: 'a', tenant: 'acme', url }] }));
+    writeFileSync(
+      `${path}.list`,
+      JSON.stringify({ feeds: [{ name: 'a', tenant: 'acme', url, start: 'beginning' }] }),
+    );
     return [`--list=${path}.list`, `--state-dir=${path}.state`, '--allow-network=127.0.0.1'];
   }),
 ];

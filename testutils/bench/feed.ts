@@ -171,6 +171,7 @@ async function run(qed: Qed, directory: string): Promise<void> {
   const entries = Array.from({ length: feeds }, (_, n) => ({
     name: `feed_${n}`,
     tenant: `org_${n}`,
+    start: 'beginning',
     ...(roleOf(n) === 'bucket'
       ? { url: `s3://events/${n}`, endpoint: url, accessKeyId: 'bench', secretAccessKey: 'bench' }
       : { url: `${url}/events/${n}` }),

@@ -50,7 +50,12 @@ itUnless(!findPostgres() && 'there is no PostgreSQL')('runs the Compose deployme
     const expected = readCompose().filter(({ name }) => !/^node[12]$/.test(name));
     const list = `${directory}/feeds.json`;
     // The feed process must stay healthy although this customer's destination is refused.
-    writeFileSync(list, JSON.stringify({ feeds: [{ name: 'a', tenant: 'acme', url: 'https://10.0.0.1/' }] }));
+    writeFileSync(
+      list,
+      JSON.stringify({
+        feeds: [{ name: 'a', tenant: 'acme', url: 'https://10.0.0.1/', start: 'beginning' }],
+      }),
+    );
     const env = { QED_LIST: list, QED_API_KEY: '$QED_AUDITOR_KEY', QED_FEED_SECRET: `${KEY}feed` };
     const feed = { ...readCompose('feed')[0]!, env };
     const database = await startPostgres(findPostgres()!);

@@ -44,7 +44,7 @@ const setUp = (directory: string, receiverUrl: string) => `
   qed agent publisher $agent --state-dir publisher --endpoints $store > publisher.log 2>&1 &
   qed agent auditor $agent --state-dir auditor --pubUrls $store --metrics-addr 127.0.0.1:8101 > auditor.log 2>&1 &
   qed agent monitor $agent --state-dir monitor --pubUrls $store > monitor.log 2>&1 &
-  echo '{"feeds":[{"name":"f_81","tenant":"${TENANT}","url":"${receiverUrl}"}]}' > feeds.json
+  echo '{"feeds":[{"name":"f_81","tenant":"${TENANT}","url":"${receiverUrl}","start":"beginning"}]}' > feeds.json
   qed feed --list feeds.json --list-interval 1s --state-dir feed --allow-network 127.0.0.0/8 \\
     --metrics-addr 127.0.0.1:8500 -l debug > feed.log 2>&1 &
   until feed | grep '"current"' | grep -q '"lastDeliveryAt":"'; do pause; done

@@ -1,6 +1,6 @@
 import { FEEDS_MAX, parseList } from './list.ts';
 
-const ENTRY = { name: 'a', tenant: 'acme', url: 'https://siem.example' };
+const ENTRY = { name: 'a', tenant: 'acme', url: 'https://siem.example', start: 'now' };
 const parse = (...feeds: unknown[]) => parseList(Buffer.from(JSON.stringify({ feeds })));
 
 it.each([
@@ -12,6 +12,8 @@ it.each([
   [{ querry: 'secret' }, 'no members but'],
   [{ query: '(a' }, 'query'],
   [{ format: 'csv' }, '"format" must be'],
+  [{ start: undefined }, '"start" must be'],
+  [{ start: null }, '"start" must be'],
   [{ start: '1h' }, '"start" must be'],
   [{ headers: { a: 'secret\r\nb: c' } }, 'header 1'],
   [{ headers: { 'Bearer secret': '' } }, 'header 1'],

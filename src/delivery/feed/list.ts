@@ -47,7 +47,8 @@ const entrySchema = z.strictObject({
   query: z.string().nullish(),
   headers: z.record(z.string(), z.string()).nullish(),
   format: z.enum(FORMATS).nullish(),
-  start: z.union([z.enum(['beginning', 'now']), z.int().min(0), z.iso.datetime({ offset: true })]).nullish(),
+  /** Required, because the beginning costs a read of the whole log, and "now" can miss events. */
+  start: z.union([z.enum(['beginning', 'now']), z.int().min(0), z.iso.datetime({ offset: true })]),
   ...bucketSchema.shape,
 });
 
@@ -58,7 +59,7 @@ const EXPECTED: Readonly<Record<string, string>> = {
   query: 'text',
   headers: 'an object whose values are text',
   format: '"ndjson" or "otlp"',
-  start: '"beginning", "now", a version, or a time such as 2026-03-01T12:00:00Z',
+  start: 'a time such as 2026-03-01T12:00:00Z, a version, "now", or "beginning", which reads the whole log',
   ...BUCKET_EXPECTED,
 };
 
@@ -98,7 +99,7 @@ function readEntry(json: unknown): ListedFeed {
   }
   const { name, tenant, query } = data;
   const destination = destinationOf(data);
-  const start = readStart(data.start ?? 'beginning');
+  const start = readStart(data.start);
   return {
     id: digestOf(name),
     stream: digestOf([name, tenant, start]),

@@ -20,7 +20,7 @@ import { parseList } from './list.ts';
 import { TenantSource } from './tenant-source.ts';
 
 const { valid: feeds } = parseList(
-  Buffer.from('{"feeds":[{"name":"a","tenant":"acme","url":"http://a.test"}]}'),
+  Buffer.from('{"feeds":[{"name":"a","tenant":"acme","url":"http://a.test","start":0}]}'),
 );
 const honest = signedLog([
   secret,
@@ -49,7 +49,13 @@ it("yields only the tenant's events, and proves its rules once", async () => {
 });
 
 it('lets other feeds run between the terms of a query on one event', async () => {
-  const entry = { name: 'a', tenant: 'acme', url: 'http://a.test', query: 'ann NOT (b OR c OR d OR e OR f)' };
+  const entry = {
+    name: 'a',
+    tenant: 'acme',
+    url: 'http://a.test',
+    start: 0,
+    query: 'ann NOT (b OR c OR d OR e OR f)',
+  };
   const feed = parseList(Buffer.from(JSON.stringify({ feeds: [entry] }))).valid[0]!;
   const source = sourceOf(honest);
   const { items } = (await source.read(1, (await source.watch(undefined)).size, [feed])).sliceOf(feed);

@@ -57,7 +57,9 @@ export async function startApplication(site: Site): Promise<Application> {
   });
   write(
     'feeds.json',
-    JSON.stringify({ feeds: [{ name: 'siem', tenant, url: await site.expand('http://@siem/') }] }),
+    JSON.stringify({
+      feeds: [{ name: 'siem', tenant, start: 'beginning', url: await site.expand('http://@siem/') }],
+    }),
   );
   const actors: string[] = [];
 

@@ -4,6 +4,7 @@ import { parseList } from '../list.ts';
 const ENTRY = {
   name: 'a',
   tenant: 'acme',
+  start: 'now',
   url: 's3://audit/in/',
   region: 'eu-west-1',
   roleArn: 'arn:aws:iam::222222222222:role/writer',

@@ -13,6 +13,7 @@ const ID = 'acme-0123456789abcdef';
 const ENTRY = {
   name: 'a',
   tenant: 'acme',
+  start: 'now',
   url: 's3://audit/in',
   roleArn: 'arn:aws:iam::222222222222:role/writer',
   externalId: ID,

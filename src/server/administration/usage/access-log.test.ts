@@ -92,7 +92,10 @@ it('logs nothing while only a feed follows an idle log', () =>
       () => 204,
       (url) =>
         withAccessLog(async ({ connection, endMinute }) => {
-          writeFileSync(`${directory}/list`, JSON.stringify({ feeds: [{ name: 'a', tenant: 'acme', url }] }));
+          writeFileSync(
+            `${directory}/list`,
+            JSON.stringify({ feeds: [{ name: 'a', tenant: 'acme', url, start: 'beginning' }] }),
+          );
           const direct = fetchTransport();
           let polls = 0;
           const transport: Transport = (method, target, ...rest) => {
