@@ -137,7 +137,9 @@ it("lets one tenant's search spare the next one the times of the old files", asy
   async function workOfSecondTenant(oldSegments: number) {
     const { api, search } = await openLog(oldSegments, { isImported: true, member: 'time', hasRule: true });
     await search.stats({ since: '1h', tenant: 'medium' });
-    return workOf(api, async () => void (await search.stats({ since: '1h', tenant: 'large' })));
+    return workOf(api, async () => {
+      await search.stats({ since: '1h', tenant: 'large' });
+    });
   }
   expect(await workOfSecondTenant(6)).toEqual(await workOfSecondTenant(2));
 });

@@ -23,7 +23,7 @@ async function openCopy() {
     await store.write(writes, { durable: true });
   }
   for (let version = 0; version < 6; version++) await log(version);
-  const lines = async () => decodeUtf8(await files.read(SYSTEM_COPY, 0, 100))!.replaceAll('\n', '');
+  const lines = async () => decodeUtf8((await files.read(SYSTEM_COPY, 0, 100))!)!.replaceAll('\n', '');
   return { files, sealed, log, lines };
 }
 

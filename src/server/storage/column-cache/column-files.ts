@@ -280,8 +280,8 @@ export class ColumnFiles {
     const { first } = range;
     const { erased, missing } = payloads.mayLack(range) ? await payloads.absences(range) : NO_ABSENCES;
     const states = table.states.slice();
-    // An expired row has nothing left to purge, so it causes no rewrite. Searches count it as erased
-    // all the same, as they do any erased row before its purge.
+    // An expired row has nothing left to purge, so it causes no rewrite. Searches count it as
+    // erased all the same, as they do any erased row before its purge.
     for (const version of erased.keys())
       if (mayHavePayload(states[version - first])) states[version - first] = STATE.erased;
     // Nothing would remove the row of a lost payload when it expires.
