@@ -93,3 +93,9 @@ export async function findForgotten({ members, events }: World): Promise<string 
   }
   return undefined;
 }
+
+/** No node has taken decay, a crash, a purge or an expiry for an edit. */
+export function findFalseAlarm({ members }: World): string | undefined {
+  const accuser = members.find(({ allegedEdits }) => allegedEdits.length > 0);
+  return accuser && `${accuser.place.name} has alleged an edit: ${accuser.allegedEdits[0]}`;
+}

@@ -21,6 +21,7 @@ import { diskFiles } from '../../src/server/storage/segments/disk-files.ts';
 import { type SegmentFiles } from '../../src/server/storage/segments/types.ts';
 import { type Store } from '../../src/server/storage/store.ts';
 import { createFakeDisk, type FakeDisk } from '../fakes/fake-disk.ts';
+import { replaceMethod } from '../fakes/replace-method.ts';
 import { type Random } from '../fixtures/random.ts';
 import { SEGMENTS } from '../fixtures/segments.ts';
 import { loggerTo, silent } from '../fixtures/silent-logger.ts';
@@ -83,6 +84,8 @@ export class Member {
   freeBytes = Infinity;
   /** After a crash, the node takes later events from the replicated log again. */
   durableSize = 0;
+  /** The edits that the node has reported. Nobody edits its files, so each is a false alarm. */
+  readonly allegedEdits: string[] = [];
   /** Writes to this node's disk that have begun but not ended. */
   writes = 0;
   readonly #options: MemberOptions;
@@ -110,6 +113,15 @@ export class Member {
       remote: remoteSegments(store),
       openHyper: treesWithImage(this.#image),
     });
+    replaceMethod(state.verifier, 'watch', (watch, { expiredBy, onEdit }) =>
+      watch({
+        expiredBy,
+        onEdit: (error) => {
+          if (isCurrent()) this.allegedEdits.push(error.message);
+          onEdit(error);
+        },
+      }),
+    );
     const { node, context, start } = await composeNode(
       {
         identity: testDisks(nodeIdOf(id), LOG_KEY).identity,

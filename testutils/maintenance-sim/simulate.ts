@@ -18,7 +18,15 @@ import { countOf } from '../fixtures/column-files.ts';
 import { seededRandom, type Random } from '../fixtures/random.ts';
 import { flipBit } from './bit-flips.ts';
 import { Bucket, LATE_MS_MAX, type BucketFault } from './bucket.ts';
-import { findForgotten, findLoss, findReturn, isRequired, type Event, type World } from './invariants.ts';
+import {
+  findFalseAlarm,
+  findForgotten,
+  findLoss,
+  findReturn,
+  isRequired,
+  type Event,
+  type World,
+} from './invariants.ts';
 import { Member, type Running } from './member.ts';
 import { payloadOf } from './place.ts';
 import { ReplicatedLog } from './replicated-log.ts';
@@ -479,7 +487,7 @@ class Simulation implements World {
       if (!problem) break;
       this.#trace(`not settled: ${problem}`);
     }
-    return problem;
+    return problem ?? findFalseAlarm(this);
   }
 
   async #findUnserved(): Promise<string | undefined> {

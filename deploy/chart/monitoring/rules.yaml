@@ -215,6 +215,12 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} cannot repair {{ $value }} files or archive objects'
           runbook: docs/reference/alerts.md#qeddatadamaged
+      - alert: QedDataEdited
+        expr: time() - (qed_last_edit_found_timestamp_seconds > 0) < 3600
+        labels: { severity: critical }
+        annotations:
+          summary: 'Someone has edited the stored events of {{ $labels.instance }}'
+          runbook: docs/reference/alerts.md#qeddataedited
       - alert: QedPayloadsWithheld
         expr: qed_withheld_payloads > 0
         for: 15m

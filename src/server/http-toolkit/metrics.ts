@@ -26,6 +26,7 @@ export interface Metrics {
   readonly appendErrors: Counter<'code' | 'key'>;
   readonly columnWaitSeconds: Counter;
   readonly malformed: Counter;
+  readonly lastEdit: Gauge;
   readonly withheldPayloads: Gauge;
   readonly purgeFailing: Gauge;
   readonly batchEvents: Histogram;
@@ -81,6 +82,11 @@ export function createMetrics(): Metrics {
       'Time that bulk appends through this node have waited for the columns of any member.',
     ),
     malformed: counter(registry, 'qed_malformed_records_total', 'Malformed records that were skipped.'),
+    lastEdit: new Gauge({
+      name: 'qed_last_edit_found_timestamp_seconds',
+      help: 'When this node last found stored events that were edited and have valid checksums; 0 if not since its start.',
+      registers,
+    }),
     withheldPayloads: new Gauge({
       name: 'qed_withheld_payloads',
       help: 'Payloads that this node must store, but could not fetch from any peer. Excludes accepted losses.',

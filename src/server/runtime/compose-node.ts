@@ -26,6 +26,7 @@ import { createForkGuard, type ForkGuard } from './safety/fork-guard.ts';
 import { createNotifier } from '../../core/base/notifier.ts';
 import { createDuties } from './duties.ts';
 import { watchHealth, type HealthWatch } from './health.ts';
+import { reportEdit } from './maintenance/repair/report-edit.ts';
 import { type Identity } from './startup/identity.ts';
 import { readOnlyError } from './startup/directory-state.ts';
 import {
@@ -142,6 +143,14 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     // Not called before the clock's task starts.
     peers: () => engine.peers(),
     isCaughtUp: () => !!runtime.pipeline && !runtime.pipeline.applier.lagError(),
+  });
+  state.verifier.watch({
+    // A clock in doubt may have been set back since payloads expired, and must accuse nobody.
+    expiredBy: () => (clock.error() ? Number.MAX_SAFE_INTEGER : Math.max(clock.now(), state.expiryCutoff)),
+    onEdit(error) {
+      reportEdit(options, error);
+      health.reportDamage(error.damage);
+    },
   });
   const tokenKeys = await openTokenKeys({
     path: parts.tokenKeysPath,

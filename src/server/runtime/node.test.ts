@@ -273,7 +273,7 @@ it('rejects appends after a database write fails, and recovers acknowledged even
   await again.close();
 });
 
-it('stops serving when a payload read for the archive does not match its digest', async () => {
+it('refuses a payload that does not match its digest, and keeps serving everything else', async () => {
   const disks = testDisks();
   const { node, state } = await openTestNode({ disks });
   await add(node, 'a');
@@ -281,9 +281,9 @@ it('stops serving when a payload read for the archive does not match its digest'
   Object.assign(state.payloads, {
     read: () => Promise.resolve([{ version: 0, payload: encodeUtf8('another'), labels: [] }]),
   });
-  await expect(node.reader.payloads([0])).rejects.toMatchObject({ code: 'store-corrupt' });
-  expect(codeOf(() => node.reader.latest())).toBe('store-corrupt');
-  expect(node.health.status()).toMatchObject({ isReady: false, error: { code: 'store-corrupt' } });
+  await expect(node.reader.payloads([0])).rejects.toMatchObject({ code: 'block-damaged' });
+  expect(node.health.status()).toMatchObject({ isReady: true, damage: [{ kind: 'payloads', first: 0 }] });
+  expect(state.payloads.edited({ first: 0, end: 1 })).toEqual([0]);
   await node.close();
 });
 

@@ -44,6 +44,7 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
     maintenance: payloads,
     tenantOf,
     sealed: storage.sealed,
+    verifier: storage.verifier,
     columns: storage.columns,
     search: storage.columns.search,
     systemPayload: storage.systemPayload,

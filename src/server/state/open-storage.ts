@@ -12,6 +12,7 @@ import { joinHeaders } from '../../core/protocol/blocks/entry-block.ts';
 import { openSegments, type Segments } from '../storage/segments/open.ts';
 import { type KeyRange, type Store, corrupt } from '../storage/store.ts';
 import { type WriteBuffer } from '../storage/write-buffer.ts';
+import { ContentVerifier } from './authenticity/verifier.ts';
 import { openView, readState } from './balloon-rows.ts';
 import { Balloon } from './balloon.ts';
 import { hyperInMemory } from './hyper-disk/in-memory.ts';
@@ -48,6 +49,7 @@ export async function openStorage(options: StateMachineOptions) {
     store: guarded,
     systemPayload,
     tenantOf: (name) => content?.tenantOf(name),
+    rule: () => content?.verifier,
   });
   const flusher = createFlusher(segments.writeBuffer);
 
@@ -100,7 +102,16 @@ async function openContent(
   });
   const balloon = new Balloon(history, hyperStore.hyper, hyperStore.index);
   const tenantOf = createTenantCache(hash, () => view.tenantSecret);
-  const payloads = openPayloadStore({ segments, balloon, tenantOf, view: () => view });
+  const verifier = new ContentVerifier(segments, {
+    history: () => balloon.view,
+    view: () => view,
+    tenantOf,
+    systemEvent(version) {
+      entries.readLocal(version, () => systemPayload(version));
+      return readSystemEvent(writeBuffer, version);
+    },
+  });
+  const payloads = openPayloadStore({ segments, balloon, tenantOf, verifier, view: () => view });
 
   /** Ranges are read from the store itself, so the buffered writes are flushed first. */
   async function* range(keys: KeyRange): ReturnType<Store['range']> {
@@ -135,7 +146,7 @@ async function openContent(
 
   const parts = { writeBuffer, entries, sealed: segments.sealed, balloon, hyperStore, tables, payloads };
   const { columns } = segments;
-  return { ...parts, columns, tenantOf, range, systemPayload, close, setView, view: () => view };
+  return { ...parts, columns, verifier, tenantOf, range, systemPayload, close, setView, view: () => view };
 }
 
 function createFlusher(writeBuffer: WriteBuffer) {

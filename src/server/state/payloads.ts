@@ -11,6 +11,8 @@ import { blindAll } from '../../core/protocol/tenant.ts';
 import { type Holds, type NewPayload, type StoredPayload } from '../storage/segments/types.ts';
 import { type BlockLimits, type RawBlocks } from '../storage/cold/payload-loader.ts';
 import { type Effect } from './applied-records.ts';
+import { type ContentVerifier } from './authenticity/verifier.ts';
+import { type VersionRange } from '../storage/sealed/object.ts';
 import { type Balloon } from './balloon.ts';
 import { type AppendRequest } from './request.ts';
 import { ExpiryJudge, hasSuspension, tenantIdIn } from './retention.ts';
@@ -19,7 +21,7 @@ import { type Segments } from '../storage/segments/open.ts';
 import { type EvictedExpiry } from '../storage/column-cache/column-files.ts';
 import { del, putNumber, readNumber } from '../storage/store.ts';
 
-/** The payloads of client events. They are not verified against their entries. */
+/** The payloads of client events. Reads verify none, but reject those that were found edited. */
 export interface PayloadReader {
   readonly has: (version: number) => boolean;
   /** Returns one item per version, undefined if it is absent. Stops after reaching `bytesMax`. */
@@ -34,6 +36,8 @@ export interface PayloadReader {
   ) => Promise<{ rows: StoredPayload[]; next: number }>;
   /** The version of the erasure. From the moment it is applied, no read returns the payload. */
   readonly erasedBy: (version: number) => number | undefined;
+  /** The versions of a range that are quarantined until their repair, ascending. */
+  readonly edited: (range: VersionRange) => number[];
   /** Up to `limit` missing versions from `from` on that are not evicted, ascending. */
   readonly missing: (from: number, limit: number) => Promise<number[]>;
 }
@@ -51,6 +55,8 @@ export interface PayloadMaintenance {
   readonly clearMissing: (versions: readonly number[]) => void;
   /** Rewrites the file that has this version. Payloads in its corrupt blocks become missing. */
   readonly discardDamaged: (version: number) => Promise<void>;
+  /** Removes edited payloads from the unsealed files. They become missing. */
+  readonly discardEdited: (versions: readonly number[]) => Promise<void>;
   /** Removes the payloads that have no entry yet. Only between imports. */
   readonly discardWithoutEntries: () => Promise<void>;
   readonly isExpiryDue: (before: number) => boolean;
@@ -86,12 +92,14 @@ interface PayloadStoreOptions {
   readonly balloon: Pick<Balloon, 'firstVersion' | 'view'>;
   readonly view: () => LogView;
   readonly tenantOf: TenantOf;
+  readonly verifier: Pick<ContentVerifier, 'forgetWritten'>;
 }
 
 const PURGE_GENERATION_KEY = Uint8Array.of(0x62, 0x6c);
 const PAGE_VERSIONS_MAX = 8_192;
 
-export function openPayloadStore({ segments, balloon, view, tenantOf }: PayloadStoreOptions): PayloadStore {
+export function openPayloadStore(options: PayloadStoreOptions): PayloadStore {
+  const { segments, balloon, view, tenantOf, verifier } = options;
   const { writeBuffer, entries, payloads, columns } = segments;
   let purgeGeneration = readNumber(writeBuffer, PURGE_GENERATION_KEY);
   const holdsAt = createHolds(segments, view);
@@ -126,7 +134,9 @@ export function openPayloadStore({ segments, balloon, view, tenantOf }: PayloadS
     missing: payloads.missing.bind(payloads),
     markMissing: payloads.markMissing.bind(payloads),
     discardDamaged: payloads.discardDamaged.bind(payloads),
-    discardWithoutEntries: () => payloads.discardFrom(entries.size),
+    edited: (range) => payloads.quarantine.within(range),
+    discardEdited: payloads.discardEdited.bind(payloads),
+    discardWithoutEntries: () => payloads.discardFrom(entries.size).finally(() => verifier.forgetWritten()),
     clearMissing: payloads.clearMissing.bind(payloads),
     erase(versions: readonly number[], by: number) {
       if (versions.length === 0) return;

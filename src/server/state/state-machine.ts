@@ -6,6 +6,7 @@
 // of the history tree are replaced a few records later. A crash may lose the latest writes, but
 // never a part in the middle: each flush is atomic and includes the position. After a failed flush,
 // later writes are rejected until the log is reopened.
+import { type Verifier } from './authenticity/verifier.ts';
 import { type Plan, type TreeReader } from './balloon.ts';
 import { type AppliedRecords } from './applied-records.ts';
 import { type Comparison, type AppendRequest, type LogRecord } from './record.ts';
@@ -90,6 +91,8 @@ export interface StateReader {
   readonly entries: EntryReader;
   readonly sealed: SealedReader;
   readonly payloads: PayloadReader;
+  /** Checks the stored entries and payloads against the history tree. */
+  readonly verifier: Verifier;
   readonly search: Searcher;
   /** The payload of a system event, checked against its entry. Undefined for other versions. */
   readonly systemPayload: (version: number) => Uint8Array | undefined;

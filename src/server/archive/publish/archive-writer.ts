@@ -25,8 +25,6 @@ export interface PublishedLog extends LocalSegments, LogEffects {
   readonly signer: LogSigner;
   /** The checkpoint to publish. Undefined while there is none. */
   readonly checkpoint: () => string | undefined;
-  /** Whether the object has a payload that one of the archive's sealed segments is missing. */
-  readonly isNeeded: (name: string, segments: readonly Part[]) => Promise<boolean>;
   /** Reads the local files of the object's segment, and tells if their payloads are damaged. */
   readonly isDamagedLocally: (name: string) => Promise<boolean>;
 }

@@ -2,6 +2,7 @@
 // tail. A sealed segment is uploaded once. Erasure and expiry later rewrite the archive's own
 // objects, because payload files differ between nodes.
 import { createConcurrencyLimiter } from '../../../core/base/concurrency-limit.ts';
+import { QedError } from '../../../core/base/errors.ts';
 import { Lru } from '../../../core/base/lru.ts';
 import { memoryBudget } from '../../../core/base/memory/budget.ts';
 import { parseCheckpoint, type Checkpoint } from '../../../core/crypto/checkpoint.ts';
@@ -13,7 +14,7 @@ import { type ArchivedObject, type Contents, type Part } from '../manifest.ts';
 import { nodeCodec } from '../../storage/sealed/codec-node.ts';
 import { gapsOf, mergeGaps } from '../../storage/sealed/gaps.ts';
 
-/** Objects contain no payload that was erased before they were requested. */
+/** Objects are verified, and contain no payload that was erased before they were requested. */
 export interface LocalSegments {
   readonly segmentLength: number;
   readonly sealed: (segment: VersionRange) => AsyncIterable<EncodedObject>;
@@ -22,6 +23,8 @@ export interface LocalSegments {
   readonly revision: (part: VersionRange) => number;
   /** Durably copies from an object the payloads that the node lacks. Rejects in an outage. */
   readonly refillFrom: (name: string) => Promise<void>;
+  /** Whether the object has a payload that one of these ascending parts lists as missing. */
+  readonly isNeeded: (name: string, parts: readonly Part[]) => Promise<boolean>;
   readonly hasErasure: (range: VersionRange) => Promise<boolean>;
   /** The checkpoint of the last batch that ends within the range, if one does. */
   readonly lastCheckpoint: (range: VersionRange) => Promise<string | undefined>;
@@ -55,9 +58,9 @@ export async function extend(
     ),
   );
   if (checkpoint === base.checkpoint && kept.every(Boolean)) return undefined;
-  const replaced = base.tail.filter((part) => !kept.includes(part));
+  const replaced = base.tail.filter((part) => !kept.includes(part)).flatMap(({ objects }) => objects);
   // Refill from the old parts first, so that the new parts lack nothing that the old ones have.
-  for (const { name } of replaced.flatMap(({ objects }) => objects)) await log.refillFrom(name);
+  for (const { name } of replaced) await log.refillFrom(name);
 
   const segments: Part[] = [];
   const tail: Part[] = [];
@@ -68,6 +71,10 @@ export async function extend(
   for (const [i, range] of ranges.tail.entries())
     await limiter.run(async () => (tail[i] = kept[i] ?? (await uploadTailPart(range, extension))));
   await limiter.end();
+  // A repair may have dropped a damaged payload since the refill. The next attempt refills it.
+  for (const { name } of replaced)
+    if (await log.isNeeded(name, [...segments, ...tail]))
+      throw new QedError('busy', `${name} has a payload that this node has just lost`);
 
   // An erasure is purged only after a sweep, even if all its payloads were in the tail.
   const isPurged = !(await log.hasErasure({ first: base.purged, end: size }));

@@ -15,26 +15,25 @@ import {
   encodeBundle,
   encodeEntriesObject,
   lostBundle,
+  rootOfHashes,
   type Bundle,
   type EncodedBundle,
   type EntriesIndex,
 } from '../../storage/sealed/entries-object.ts';
 import { type EncodedObject, type VersionRange } from '../../storage/sealed/object.ts';
 import { encodePayloadsObjects, OBJECT_BYTES } from '../../storage/sealed/payloads-object.ts';
-import { groupBy, bundleOf, split } from '../../storage/segments/layout.ts';
+import { groupBy, split } from '../../storage/segments/layout.ts';
 import { compressRows, deadlineOf, type CompressedRows } from '../../storage/segments/payload-block.ts';
 import { type NewPayload, type StoredPayload } from '../../storage/segments/types.ts';
 import { decodeEntry, ENTRY_BYTES, ENTRY_TIME_AT, type Entry } from '../../../core/trees/history/entry.ts';
-import { leafHashesTo, perfectRoot } from '../../../core/trees/history/merkle.ts';
+import { leafHashesTo } from '../../../core/trees/history/merkle.ts';
 import { TILE_WIDTH } from '../../../core/trees/history/position.ts';
-import { type HistoryView } from '../../../core/trees/history/reader.ts';
-import { tileBytes } from '../../../core/trees/history/tlog-tiles.ts';
 import { type Copy } from './copies.ts';
 import { LossError, lossAmong, lossOf, type Loss } from './loss.ts';
 import { gapAt, type Gaps } from '../../storage/sealed/gaps.ts';
 
 export interface SalvageOptions {
-  readonly state: Pick<StateReader, 'balloon' | 'sealed' | 'payloads' | 'tenantOf'>;
+  readonly state: Pick<StateReader, 'balloon' | 'sealed' | 'payloads' | 'tenantOf' | 'verifier'>;
   readonly retention: (event: RetainedEvent) => Promise<Retention>;
   readonly signal: AbortSignal;
   /** Accepts the loss of one segment. Without it, a loss throws `LossError`. */
@@ -65,11 +64,12 @@ export class Salvage {
 
   /** The range is a bundle, or the start of an unsealed one. */
   async bundle(range: VersionRange): Promise<Bundle | undefined> {
-    const { view } = this.#options.state.balloon;
+    const { balloon, verifier } = this.#options.state;
+    const { hash } = balloon.view;
     for (const copy of this.#copies) {
       const found = await this.#ask(copy, () => copy.bundle(range));
-      const bundle = found && hashBundle(view.hash, found, range);
-      if (bundle && isLogged(view, range, bundle.leaves)) return bundle;
+      const bundle = found && hashBundle(hash, found, range);
+      if (bundle && equalBytes(rootOfHashes(hash, bundle.leaves), verifier.logged.root(range))) return bundle;
     }
     return undefined;
   }
@@ -106,7 +106,8 @@ export class Salvage {
    * payloads, and the bundles in `knownGaps`.
    */
   async *segment(range: VersionRange, knownMissing: number, knownGaps: Gaps): AsyncGenerator<EncodedObject> {
-    const { sealed, balloon } = this.#options.state;
+    const { sealed, verifier } = this.#options.state;
+    await verifier.checkErasures(range);
     const { erased } = await sealed.absences(range);
     const bundles: EncodedBundle[] = [];
     const groups = new Map<number, Group>();
@@ -120,7 +121,7 @@ export class Salvage {
       if (!bundle) {
         if (!gapAt(knownGaps, first)) newGaps.push({ first, end });
         const index = await this.#originalIndex(first);
-        bundles.push(lostBundle({ first, end, time, root: bundleRoot(balloon.view, first) }, index));
+        bundles.push(lostBundle({ first, end, time, root: verifier.logged.root({ first, end }) }, index));
         continue;
       }
       bundles.push(encodeBundle(sealed.codec, bundle));
@@ -220,20 +221,6 @@ function noEntriesError({ first, end }: VersionRange): QedError {
 
 function entryIn(entries: Uint8Array, index: number): Entry | undefined {
   return decodeEntry(entries.subarray(index * ENTRY_BYTES, (index + 1) * ENTRY_BYTES));
-}
-
-/** From the level-1 tile, which is in the database even if the segment is damaged or evicted. */
-function bundleRoot(view: HistoryView, first: number): Uint8Array {
-  const bundle = bundleOf(first);
-  return tileBytes(view, { level: 1, index: bundleOf(bundle), width: (bundle % TILE_WIDTH) + 1 }).subarray(
-    -DIGEST_BYTES,
-  );
-}
-
-function isLogged(view: HistoryView, { first, end }: VersionRange, leaves: Uint8Array): boolean {
-  return end - first === TILE_WIDTH
-    ? equalBytes(perfectRoot(view.hash, leaves), bundleRoot(view, first))
-    : equalBytes(leaves, tileBytes(view, { level: 0, index: bundleOf(first), width: end - first }));
 }
 
 /** Cuts a bundle to the range. Undefined unless the returned leaf hashes commit to all of it. */

@@ -5,19 +5,15 @@ import { type PublishedLog } from '../../archive/publish/archive-writer.ts';
 import { REPAIR_HINT } from '../../archive/publish/ownership.ts';
 import { objectCopies, type Candidate } from '../../archive/repair/copies.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
+import { bisect } from '../../../core/base/bisect.ts';
 import { QedError } from '../../../core/base/errors.ts';
 import { equalBytes } from '../../../core/crypto/encoding.ts';
 import { KIND } from '../../../core/protocol/entry-kinds.ts';
-import {
-  readObject,
-  type EncodedObject,
-  type ObjectSource,
-  type VersionRange,
-} from '../../storage/sealed/object.ts';
+import { type EncodedObject, type VersionRange } from '../../storage/sealed/object.ts';
 import { refill } from '../maintenance/refill.ts';
 import { hasMissing, salvageFor } from '../maintenance/unreferenced-objects.ts';
 import { type Node } from '../node.ts';
-import { checkFiles, segmentOf } from '../maintenance/repair/local-repair.ts';
+import { hasDamagedPayloads, segmentOf } from '../maintenance/repair/local-repair.ts';
 import { type MaintainedState } from '../../state/state-machine.ts';
 import { unlessLost } from '../../storage/sealed/gaps.ts';
 
@@ -45,11 +41,11 @@ export function publishedLog(
     render: (range) => sealed.render(range),
     revision: (range) => sealed.revision(range),
     refillFrom: (name) => refillFrom(state, store, name),
-    isNeeded: (name, segments) => isNeeded(state, store, name, segments),
+    isNeeded: (name, parts) => isNeeded(state, store, name, parts),
     async isDamagedLocally(name) {
       const object = parseObjectName(name);
       if (object?.kind !== 'payloads' || object.first < sealed.evictedEnd) return false;
-      return (await checkFiles(state, segmentOf(state, object.first)))?.kind === 'payloads';
+      return hasDamagedPayloads(state, segmentOf(state, object.first));
     },
     async hasErasure({ first, end }) {
       for await (const { kind } of state.systemEvents(first, end)) if (kind === KIND.erasure) return true;
@@ -68,7 +64,7 @@ export function publishedLog(
  * refilled meanwhile nor list it as missing, and then nothing would ever add it to the archive.
  */
 export async function* sealedObjects(
-  { sealed }: MaintainedState,
+  { sealed, verifier }: MaintainedState,
   { first, end }: VersionRange,
 ): AsyncGenerator<EncodedObject> {
   const isSettled = (): boolean => sealed.end >= end && sealed.isSettled(first);
@@ -80,11 +76,11 @@ export async function* sealedObjects(
     throw new QedError('archive-damaged', `the archive lacks the evicted versions ${first} to ${end - 1}`, {
       hint: REPAIR_HINT,
     });
-  const files: ObjectSource[] = [segment.entries, ...segment.payloads];
-  for (const file of files)
-    yield await readObject(sealed.codec, file).catch((error: unknown) => {
-      throw sealed.at(first) === segment ? error : changing;
-    });
+  try {
+    yield* verifier.readSegment(segment);
+  } catch (error) {
+    throw sealed.at(first) === segment ? error : changing;
+  }
 }
 
 /** Rejects in an outage, because the caller is about to delete the object with its old versions. */
@@ -102,13 +98,13 @@ async function isNeeded(
   state: MaintainedState,
   store: ObjectStore,
   name: string,
-  segments: readonly Part[],
+  parts: readonly Part[],
 ): Promise<boolean> {
   const object = parseObjectName(name);
   if (object?.kind !== 'payloads') return false;
-  const segment = segments[Math.floor(object.first / state.sealed.segmentLength)];
-  if (!segment || !hasMissing(segment)) return false;
-  return (await salvageFor(state, store, segment, await versionsOf(store, name, object.first))).length > 0;
+  const part = parts[bisect(0, parts.length, (at) => object.first < parts[at]!.end)];
+  if (!part || !hasMissing(part)) return false;
+  return (await salvageFor(state, store, part, await versionsOf(store, name, object.first))).length > 0;
 }
 
 /** A payloads object and its old versions. */

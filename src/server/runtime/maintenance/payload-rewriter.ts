@@ -195,6 +195,7 @@ export class PayloadRewriter {
       const { size } = this.#contents();
       const objects = payloadsOf(store, part).map(authenticated);
       const before = await absencesIn(objects);
+      await state.verifier.checkErasures(part);
       const published = [...(await state.sealed.absences(part)).erased].filter(([, by]) => by < size);
       const erased = new Map([...before.erased, ...published]);
       const filled = new Set(found.map(({ version }) => version));

@@ -1,3 +1,4 @@
+import { replaceMethod } from '../../../../testutils/fakes/replace-method.ts';
 import { payloadRequest } from '../../../../testutils/fixtures/records.ts';
 import { append, exportBatches, openState } from '../../../../testutils/fixtures/test-state.ts';
 import { versionsFrom } from '../../state/payloads.ts';
@@ -38,4 +39,11 @@ it('continues past an outage and a forged copy, and reports the outage', async (
   expect(await refill(state, ALL, () => [down, forging])).toEqual({ refilled: 299, missing: 1, outage });
   expect(requests).toHaveLength(1);
   expect(await refill(state, ALL, () => [forging, intact])).toEqual({ refilled: 1, missing: 0 });
+});
+
+it('refills nothing on the word of entries that contradict the history tree', async () => {
+  const { state, intact } = await withoutPayloads();
+  replaceMethod(state.entries, 'entries', (entries, from, to) => entries(from, to).map((byte) => byte ^ 1));
+  await expect(refill(state, ALL, () => [intact])).rejects.toMatchObject({ damage: { kind: 'entries' } });
+  expect(await state.payloads.missing(0, 1)).toEqual([0]);
 });

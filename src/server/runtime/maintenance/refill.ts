@@ -6,8 +6,8 @@
 // payloads from an object before it deletes the object. So an entry goes only when the payload is
 // stored again, is erased, or is no longer required (missing-payloads.ts).
 //
-// Sources are not trusted. A copy counts only if it matches the local entry and header, and
-// storage ignores one whose erasure was applied meanwhile.
+// Sources are not trusted. A copy counts only if it matches the local entry and header, and they
+// match the history tree. Storage ignores a copy whose erasure was applied meanwhile.
 //
 // Calls may overlap each other and any rewrite, and need no lock: adding is synchronous, and adds
 // only what is absent.
@@ -89,7 +89,9 @@ export async function findCopies(
     const rows = offered.filter(({ version }) => wanted.includes(version));
     // Without a copy no entry is read, so a damaged one cannot stop the deletion of an object.
     if (rows.length === 0) continue;
-    for (const row of await state.entries.loadHeaders(wanted, () => verifiedPayloads(state, rows)))
+    for (const row of await state.verifier.withVerifiedEntries(wanted[0]!, () =>
+      verifiedPayloads(state, rows),
+    ))
       found.set(row.version, row);
   }
   return [...found.values()].sort((a, b) => a.version - b.version);

@@ -4,7 +4,6 @@ import {
   type IncrementalProof,
   type MembershipProof,
 } from '../../../core/protocol/proofs/proof.ts';
-import { QedError } from '../../../core/base/errors.ts';
 import { type ProofMemo } from '../../../core/trees/history/reader.ts';
 import { type TileName, tileBytes } from '../../../core/trees/history/tlog-tiles.ts';
 import { proveReceipt, type AppendedRange, createProver } from '../../state/prover.ts';
@@ -219,10 +218,7 @@ export function createReader(
     const payload = state.entries.kind(version) === KIND.client ? undefined : state.systemPayload(version);
     const row = payload ? { version, payload, labels: [] } : stored;
     if (!row || payloadMatches(state, row)) return row;
-    throw new QedError(
-      'store-corrupt',
-      `the payload stored for version ${version} does not match its digest`,
-    );
+    throw state.verifier.rejectPayload(version);
   }
 
   return {

@@ -5,7 +5,7 @@ import { type Peer } from '../../consensus/peers/peer.ts';
 import { equalBytes } from '../../../core/crypto/encoding.ts';
 import { exportSnapshot } from '../../state/snapshot/export.ts';
 import { type SegmentSource } from '../../state/snapshot/install.ts';
-import { readObject, type ObjectSource, type VersionRange } from '../../storage/sealed/object.ts';
+import { type ObjectSource, type VersionRange } from '../../storage/sealed/object.ts';
 import { filesOf } from '../../storage/segments/sealed-files.ts';
 import { type NodeContext, type Service } from '../node.ts';
 import { SNAPSHOT_PART_BYTES, PEER_API } from '../peer-api.ts';
@@ -85,7 +85,7 @@ export function snapshotService({ state, health }: Pick<NodeContext, 'state' | '
 
   async function serveObject({ first, sha256 }: { readonly first: number; readonly sha256: Uint8Array }) {
     const file = filesAt(first).find(({ descriptor }) => equalBytes(descriptor.sha256, sha256));
-    return file && (await readObject(sealed.codec, file)).bytes;
+    return file && (await state.verifier.readFile(sealed.at(first)!, file)).bytes;
   }
 
   const routes = [

@@ -74,6 +74,7 @@ import { checkLocation, checkOwnLocation, STARTUP_CHECK_MS } from '../archive/st
 import { waitAtMost } from '../../../core/base/clock.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { type Store } from '../../storage/store.ts';
+import { reportEdit } from '../maintenance/repair/report-edit.ts';
 import { openRepairing } from '../maintenance/repair/startup-repair.ts';
 import { openTracing } from '../tracing.ts';
 import { storedPosition } from '../../state/state-rows.ts';
@@ -257,7 +258,7 @@ function openState(
   const evicts = archive !== undefined && options.cacheBytes !== undefined;
   const source = evicts ? archive.store : (options.bootstrapFrom ?? archive?.store);
   const sources = { members, peers, archive: source, evicts, log: signer.verifier, signal, logger };
-  return openRepairing(target, sources);
+  return openRepairing(target, { ...sources, onEdit: (error) => reportEdit(options, error) });
 }
 
 function logTreeEvent(logger: Logger, event: BalloonEvent): void {

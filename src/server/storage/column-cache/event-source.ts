@@ -33,7 +33,7 @@ export interface StoredLog {
   readonly entries: EntryReader;
   readonly payloads: Pick<
     Payloads,
-    'read' | 'has' | 'lacking' | 'erasedBy' | 'absences' | 'absencesRevision' | 'mayLack'
+    'read' | 'has' | 'lacking' | 'erasedBy' | 'absences' | 'absencesRevision' | 'mayLack' | 'quarantine'
   >;
 }
 
@@ -72,11 +72,12 @@ export function versionsIn({ first, end }: VersionRange): number[] {
 
 /** Undefined unless the sealed files have exactly the readable payloads of the segment. */
 export function sealedSourceOf(
-  { sealed, changes }: StoredLog,
+  { sealed, changes, payloads }: StoredLog,
   range: VersionRange,
 ): SealedSource | undefined {
   const segment = sealed.at(range.first);
   if (!segment?.isLocal || segment.lost.length > 0 || !changes.isSettled(segment.first)) return undefined;
+  if (payloads.quarantine.within(range).length > 0) return undefined;
   return {
     entries: { name: segment.entries.name, descriptor: segment.entries.descriptor },
     payloads: segment.payloads

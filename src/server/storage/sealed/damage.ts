@@ -39,14 +39,9 @@ export async function despiteDamage<Item>(
   items: Iterable<Item> | AsyncIterable<Item>,
   task: (item: Item) => Promise<void>,
 ): Promise<void> {
-  let damage: DamageError | undefined;
-  for await (const item of items) {
-    await task(item).catch((error: unknown) => {
-      if (!(error instanceof DamageError)) throw error;
-      damage ??= error;
-    });
-  }
-  if (damage) throw damage;
+  const found = new Findings();
+  for await (const item of items) await task(item).catch(found.add);
+  found.throwFirst();
 }
 
 /** The result of a read, or undefined if it meets damage. */
@@ -56,5 +51,37 @@ export async function unlessDamaged<Value>(read: () => Value | Promise<Value>): 
   } catch (error) {
     if (error instanceof DamageError) return undefined;
     throw error;
+  }
+}
+
+/** Like `unlessDamaged`, for a synchronous read. */
+export function unlessDamagedSync<Value>(read: () => Value): Value | undefined {
+  try {
+    return read();
+  } catch (error) {
+    if (error instanceof DamageError) return undefined;
+    throw error;
+  }
+}
+
+/** Keeps the first damage of a check that must continue, and so find all edited payloads. */
+export class Findings {
+  #first: DamageError | undefined;
+
+  readonly add = (error: unknown): void => {
+    if (!(error instanceof DamageError)) throw error;
+    this.#first ??= error;
+  };
+
+  attempt(check: () => void): void {
+    try {
+      check();
+    } catch (error) {
+      this.add(error);
+    }
+  }
+
+  throwFirst(): void {
+    if (this.#first) throw this.#first;
   }
 }

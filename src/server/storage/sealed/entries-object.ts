@@ -95,15 +95,16 @@ function partialRoot(hash: Hash, tile: Tile): Uint8Array {
   return tilePeaks(tile).reduce((right, left) => nodeHash(hash, left, right));
 }
 
-function hashEntries(hash: Hash, entries: Uint8Array): BundleHashes {
+export function hashEntries(hash: Hash, entries: Uint8Array): BundleHashes {
   const tile = emptyTile();
   const root = pushLeaves(hash, tile, entries);
   return root ? { root, tile: storedTile(tile) } : { root: partialRoot(hash, tile), tile: tileHashes(tile) };
 }
 
-function rootOfBundles(hash: Hash, roots: Uint8Array): Uint8Array {
+/** The Merkle tree hash of up to 256 leaf hashes, or roots of bundles. */
+export function rootOfHashes(hash: Hash, hashes: Uint8Array): Uint8Array {
   const tile = emptyTile();
-  return new Uint8Array(pushHashes(hash, tile, roots) ?? partialRoot(hash, tile));
+  return new Uint8Array(pushHashes(hash, tile, hashes) ?? partialRoot(hash, tile));
 }
 
 export function encodeBundle(
@@ -168,7 +169,7 @@ export function encodeEntriesObject(
     for (const { length } of frames) index.varint(length);
   }
   const { first, time } = bundles[0]!;
-  const root = rootOfBundles(codec.hash, concatAll(bundles.map((bundle) => bundle.root)));
+  const root = rootOfHashes(codec.hash, concatAll(bundles.map((bundle) => bundle.root)));
   const summary = { kind: 'entries', first, end: bundles.at(-1)!.end, time, root } as const;
   const blocks = bundles.flatMap(({ frames }) => frames);
   return assembleObject(codec, summary, blocks, index.finish());
@@ -193,7 +194,7 @@ function readTable({ hash }: Codec, { descriptor }: Named, reader: ByteReader) {
   }
   const roots = concatAll(hashes);
   const isComplete = offsets.at(-1) === descriptor.footerOffset && times[0] === descriptor.time;
-  if (!isComplete || !equalBytes(rootOfBundles(hash, roots), descriptor.root))
+  if (!isComplete || !equalBytes(rootOfHashes(hash, roots), descriptor.root))
     reader.fail('the index contradicts its summary');
   return { times, roots, offsets };
 }

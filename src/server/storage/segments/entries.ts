@@ -36,7 +36,7 @@ import {
 import { type IndexChange } from './rewrites.ts';
 import { type SealedFiles } from './sealed-files.ts';
 import { type SegmentFiles } from './types.ts';
-import { DamageError } from '../sealed/damage.ts';
+import { unlessDamagedSync } from '../sealed/damage.ts';
 import { bisect } from '../../../core/base/bisect.ts';
 
 const CACHE_BUNDLES = 4096;
@@ -177,12 +177,7 @@ export class Entries {
    * neither wait for the archive nor fail on damage.
    */
   readLocal<Value>(version: number, read: () => Value): Value | undefined {
-    try {
-      return this.isEvicted(version) ? undefined : read();
-    } catch (error) {
-      if (error instanceof DamageError) return undefined;
-      throw error;
-    }
+    return this.isEvicted(version) ? undefined : unlessDamagedSync(read);
   }
 
   /** A packed block. Packing is deterministic, so only one that a flush has split is repacked. */
@@ -228,7 +223,7 @@ export class Entries {
 
   /** Packing is deterministic, so a block gets its original bytes, and a torn write is harmless. */
   async repair(first: number, entries: Uint8Array, headers: readonly Uint8Array[]): Promise<void> {
-    const run = plainRunOf(first, entries, headers);
+    const run = this.#toEndOfBlock(first, entries, headers);
     for (let version = Math.max(first, this.#sealed.end); version < Math.min(run.end, this.#flushed);) {
       const block = this.#locate(version);
       version = block.end;
@@ -273,6 +268,18 @@ export class Entries {
         rows.push(...(await this.#writeFile(from, to)));
       return { rows, commit };
     };
+  }
+
+  /** A copy may end within an edited block. The rest of that block is then still intact here. */
+  #toEndOfBlock(first: number, entries: Uint8Array, headers: readonly Uint8Array[]): PlainRun {
+    const from = first + headers.length;
+    const to = from > this.#sealed.end && from < this.#flushed ? this.#locate(from - 1).end : from;
+    const extended = () =>
+      plainRunOf(first, concatAll([entries, this.entries(from, to)]), [
+        ...headers,
+        ...this.headers(from, to),
+      ]);
+    return unlessDamagedSync(extended) ?? plainRunOf(first, entries, headers);
   }
 
   async #writeFile(first: number, end: number): Promise<Write[]> {

@@ -35,6 +35,8 @@ export const ROW = {
   lost: 12,
   /** first version → the missing versions of a segment whose loss the operator has accepted. */
   accepted: 13,
+  /** bundle → the versions whose payloads are quarantined, because they were edited. */
+  edited: 14,
 } as const;
 
 export const EMPTY: Uint8Array = new Uint8Array(0);

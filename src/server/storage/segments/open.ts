@@ -18,6 +18,7 @@ import type { ColumnJobs } from '../column-cache/jobs.ts';
 import { type Store, corrupt, putNumber } from '../store.ts';
 import { createWriteBuffer, type WriteBuffer } from '../write-buffer.ts';
 import { Changes } from './changes.ts';
+import { CHECKSUMS_ONLY, type ContentRule } from './content-rule.ts';
 import { Entries } from './entries.ts';
 import { keyOf, ROW } from './layout.ts';
 import { PayloadFiles } from './payload-files.ts';
@@ -43,6 +44,8 @@ export interface SegmentsOptions {
   readonly tenantOf?: TenantOf;
   /** Reads the payload of a system event from the caller's rows, so that sealing can copy it. */
   readonly systemPayload?: (version: number) => Uint8Array | undefined;
+  /** Returns what verifies the content of the files, once the log is open. */
+  readonly rule?: () => ContentRule | undefined;
 }
 
 /** Files and rows that describe the same state after any crash: that of the last flush. */
@@ -80,6 +83,7 @@ export async function openSegments({
   remote = NO_REMOTE,
   tenantOf = () => undefined,
   columnJobs,
+  rule: ruleIfOpen,
 }: SegmentsOptions): Promise<Segments> {
   const codec = { ...files, hash };
   const pendingBytes = (): number => entries.pendingBytes + payloads.pendingBytes;
@@ -87,7 +91,8 @@ export async function openSegments({
   const sealed = new SealedFiles(files);
   const rewrites = new Rewrites(store, buffer, files);
   const changes = new Changes(buffer, sealed, (): number => entries.size);
-  const parts = { store, codec, files, buffer, sealed, rewrites, changes, remote };
+  const rule = (): ContentRule => ruleIfOpen?.() ?? CHECKSUMS_ONLY;
+  const parts = { store, codec, files, buffer, sealed, rewrites, changes, remote, rule };
   const entries = new Entries(parts);
   const payloadFiles = new PayloadFiles(parts);
   const loader = new PayloadLoader({ ...parts, entries, tenantOf });

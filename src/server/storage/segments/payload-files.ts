@@ -9,6 +9,7 @@ import { type VersionRange } from '../sealed/object.ts';
 import { OBJECT_BYTES } from '../sealed/payloads-object.ts';
 import { type Write, del, put } from '../store.ts';
 import { type Changes } from './changes.ts';
+import { type ContentRule } from './content-rule.ts';
 import {
   EMPTY,
   fileName,
@@ -73,6 +74,7 @@ export interface Removal {
 export interface PayloadFilesParts extends LoaderParts {
   readonly rewrites: Rewrites;
   readonly changes: Changes;
+  readonly rule: () => ContentRule;
 }
 
 const nameOf = (id: number): string => fileName(id, '.payloads');
@@ -175,6 +177,7 @@ export class PayloadFiles {
     const active = this.#active.get(this.#groupOf({ first, deadline }));
     const file = active ?? { id: this.#nextId++, first, end, length: 0, deadline, expiresAt: 0 };
     const encoded = await this.#compress(splitIntoBlocks(rows));
+    this.#parts.rule().noteWritten(encoded);
     await this.#files.write(nameOf(file.id), file.length, concatAll(encoded.map(({ bytes }) => bytes)));
     const expiresAt = rows.reduce((latest, row) => Math.max(latest, row.expiresAt), file.expiresAt);
     return extend(

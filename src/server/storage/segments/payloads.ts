@@ -9,7 +9,7 @@ import { Lru } from '../../../core/base/lru.ts';
 import { memoryBudget } from '../../../core/base/memory/budget.ts';
 import { Mutex } from '../../../core/base/mutex.ts';
 import { memoizeLast } from '../memoize.ts';
-import { despiteDamage } from '../sealed/damage.ts';
+import { DamageError, despiteDamage } from '../sealed/damage.ts';
 import {
   copyOf,
   type BlockLimits,
@@ -31,6 +31,7 @@ import {
   type Removal,
   type PayloadFilesParts,
 } from './payload-files.ts';
+import { Quarantine } from './quarantine.ts';
 import {
   type DerivedData,
   type Holds,
@@ -70,6 +71,8 @@ interface PurgePass {
 
 /** Payloads and names of client events. Reads see all changes immediately. */
 export class Payloads {
+  /** Reads of these versions reject, like those of a corrupt block. */
+  readonly quarantine: Quarantine;
   readonly #store: Store;
   readonly #buffer: WriteBuffer;
   readonly #files: PayloadFiles;
@@ -116,9 +119,11 @@ export class Payloads {
     this.#buffer = parts.buffer;
     this.#files = parts.payloadFiles;
     this.#parts = parts;
+    this.quarantine = new Quarantine(parts.buffer, (version) => this.#dropDerived(version));
   }
 
   async load(): Promise<void> {
+    await this.quarantine.load(this.#store);
     this.#lastStoredBundle = await this.#lastOf(ROW.payloadBundle);
     this.#lastErased = await this.#lastOf(ROW.erased);
     this.#lastMissingBundle = await this.#lastOf(ROW.missing);
@@ -172,6 +177,7 @@ export class Payloads {
         if (bytes >= bytesMax) break;
       }
     } while (rows.length < versions.length && bytes < bytesMax);
+    if (!this.quarantine.isEmpty) this.#rejectEdited(rows.flatMap((row) => row?.version ?? []));
     return rows.map((row) => {
       if (!row || (this.#erasures > erasuresBefore && this.#isErased(row.version))) return undefined;
       return isSparse && !this.#parts.sealed.isEvicted(row.version)
@@ -186,8 +192,10 @@ export class Payloads {
   }
 
   /** For ascending versions. Until the purge, a block can have erased payloads beside them. */
-  blocks(versions: readonly number[], limits: BlockLimits): Promise<RawBlocks> {
-    return this.#parts.loader.blocks(versions, limits, (version) => this.#locate(version, false));
+  async blocks(versions: readonly number[], limits: BlockLimits): Promise<RawBlocks> {
+    const raw = await this.#parts.loader.blocks(versions, limits, (version) => this.#locate(version, false));
+    if (!this.quarantine.isEmpty) this.#rejectEdited(raw.blocks.flatMap((block) => block.versions));
+    return raw;
   }
 
   /** Hides the payloads until `purge` removes them. The first erasure of a version counts. */
@@ -207,6 +215,22 @@ export class Payloads {
     this.#erasures += 1;
     this.absencesRevision += 1;
     this.clearMissing(fresh);
+  }
+
+  /** Removes erasure marks that no logged erasure covers. A purge may have taken the payloads. */
+  revokeErasures(versions: readonly number[]): void {
+    this.#buffer.add(versions.map((version) => del(keyOf(ROW.erased, version))));
+    this.absencesRevision += 1;
+    for (const [version] of groupBy(versions, bundleOf).values()) {
+      if (!this.#parts.sealed.isEvicted(version!)) this.#parts.changes.record(version!);
+      this.#dropDerived(version!);
+    }
+  }
+
+  /** True for a local version that has no payload, and is marked as neither erased nor missing. */
+  isUnaccounted(version: number): boolean {
+    const row = this.#buffer.get(keyOf(ROW.missing, bundleOf(version)));
+    return this.#isMissing(version) && !(row && readVersions(readerOf(row)).includes(version));
   }
 
   erasedBy(version: number): number | undefined {
@@ -244,6 +268,19 @@ export class Payloads {
           this.#follow(version, 'absence'),
         );
       else await this.#revise(this.#parts.sealed.firstOf(version), { damaged: version });
+    });
+  }
+
+  /** Removes edited payloads from the unsealed files, and lists them as missing. */
+  discardEdited(versions: readonly number[]): Promise<void> {
+    return this.#parts.rewrites.run(async () => {
+      for (const [id, edited] of groupBy(versions, (version) => this.#files.find(version)?.file)) {
+        if (id === undefined) continue;
+        const dropped = new Set(edited);
+        this.markLost(edited);
+        await this.#remove(id, { drops: (version) => dropped.has(version) });
+        this.quarantine.release(edited);
+      }
     });
   }
 
@@ -432,10 +469,23 @@ export class Payloads {
   }
 
   /** Also for a segment that is open or evicted. */
-  #follow(version: number, cause: 'absence' | 'expiry'): Promise<void> {
+  #follow(version: number, cause: Parameters<DerivedData['follow']>[1]): Promise<void> {
     const { sealed, derived } = this.#parts;
     const first = sealed.firstOf(version);
     return derived.follow({ first, end: first + sealed.segmentLength }, cause);
+  }
+
+  /** Drops what may have come from an edited payload. The next change retries a failed deletion. */
+  #dropDerived(version: number): void {
+    this.#cache = createCache();
+    this.#follow(version, 'repair').catch(() => undefined);
+  }
+
+  #rejectEdited(versions: readonly number[]): void {
+    for (const version of versions) {
+      const block = this.quarantine.has(version) && this.blockOf(version);
+      if (block) throw new DamageError(block, `version ${version} was edited, and awaits its repair`);
+    }
   }
 
   #isKnownHeld(file: object, holdsRevision: number | undefined): boolean {

@@ -1,12 +1,12 @@
 // Encodes what a node has stored as objects, for sealing and for the tail of an archive. Reading
-// happens in short synchronous steps, so appends and rewrites continue meanwhile.
+// happens in short synchronous steps, so appends and rewrites continue meanwhile. Every block is
+// verified as it is read (content-rule.ts), so no edit of a file reaches an object.
+import { QedError } from '../../../core/base/errors.ts';
 import { Lru } from '../../../core/base/lru.ts';
 import { equalBytes } from '../../../core/crypto/encoding.ts';
 import { KIND } from '../../../core/protocol/entry-kinds.ts';
 import { TILE_WIDTH } from '../../../core/trees/history/position.ts';
-import { tileKey } from '../../../core/trees/history/store-layout.ts';
-import { hashAt } from '../../../core/trees/history/tile.ts';
-import { DamageError } from '../sealed/damage.ts';
+import { Findings } from '../sealed/damage.ts';
 import {
   encodeEntriesObject,
   frameBundle,
@@ -16,9 +16,10 @@ import {
 } from '../sealed/entries-object.ts';
 import { type Absences, type EncodedObject, type VersionRange } from '../sealed/object.ts';
 import { encodePayloadsObjects } from '../sealed/payloads-object.ts';
+import { type ContentRule, type PayloadCheck } from './content-rule.ts';
 import { type Entries } from './entries.ts';
 import { BLOCK_EVENTS } from '../../../core/protocol/blocks/entry-block.ts';
-import { bundleOf, split } from './layout.ts';
+import { split } from './layout.ts';
 import { retainRows, type CompressedRows, type PayloadBlock } from './payload-block.ts';
 import { type Payloads } from './payloads.ts';
 import { checkLocal, type LoaderParts } from '../cold/entry-loader.ts';
@@ -27,6 +28,7 @@ import { corrupt } from '../store.ts';
 export interface RendererParts extends LoaderParts {
   readonly entries: Entries;
   readonly payloads: Payloads;
+  readonly rule: () => ContentRule;
   readonly systemPayload: (version: number) => Uint8Array | undefined;
 }
 
@@ -37,7 +39,7 @@ const bytesOf = (blocks: readonly Uint8Array[]): number =>
   blocks.reduce((sum, { length }) => sum + length, 0);
 
 export function createRenderer(parts: RendererParts) {
-  const { codec, files, sealed, payloads } = parts;
+  const { codec, files, sealed, payloads, rule } = parts;
   const bundles = new Lru<number, EncodedBundle>(CACHE_BYTES, { weigh: ({ frames }) => bytesOf(frames) });
 
   /** Starts hashing a full bundle in another thread. Returns the function that completes it. */
@@ -68,16 +70,25 @@ export function createRenderer(parts: RendererParts) {
     return encodeEntriesObject(codec, encoded);
   }
 
-  function* withoutErased(blocks: Iterable<PayloadBlock>, { erased }: Absences): Generator<CompressedRows> {
+  function readVerified(check: PayloadCheck, block: PayloadBlock, versions: readonly number[]) {
+    const bytes = files.readSync(block.name, block.offset, block.length);
+    check.block(block, bytes);
+    return retainRows(codec, block, bytes, versions);
+  }
+
+  function* withoutErased(
+    check: PayloadCheck,
+    blocks: Iterable<PayloadBlock>,
+    { erased }: Absences,
+  ): Generator<CompressedRows> {
     for (const block of blocks) {
       const versions = block.versions.filter((version) => !erased.has(version));
-      if (versions.length > 0)
-        yield* retainRows(codec, block, files.readSync(block.name, block.offset, block.length), versions);
+      if (versions.length > 0) yield* readVerified(check, block, versions);
     }
   }
 
   /** Locates each block just before it is read, because rewrites move payloads between blocks. */
-  function* currentBlocks({ first, end }: VersionRange, { erased }: Absences): Generator<CompressedRows> {
+  function* currentBlocks({ first, end }: VersionRange, { erased }: Absences) {
     const isCopied = new Uint8Array(end - first);
     const isWanted = (version: number): boolean => isCopied[version - first] === 0 && !erased.has(version);
     for (let version = first; version < end; version++) {
@@ -86,24 +97,39 @@ export function createRenderer(parts: RendererParts) {
       if (!block) continue;
       const versions = block.versions.filter(isWanted);
       for (const copied of versions) isCopied[copied - first] = 1;
-      yield* retainRows(codec, block, files.readSync(block.name, block.offset, block.length), versions);
+      yield { block, versions };
     }
   }
 
   async function* render(range: VersionRange): AsyncGenerator<EncodedObject> {
-    yield await entriesObject(range);
+    const entries = await entriesObject(range);
+    const check = rule().payloadsOf(entries);
+    yield entries;
     const absences = await payloads.absences(range);
-    yield* encodePayloadsObjects(codec, currentBlocks(range, absences), 0, absences);
+    function* blocks(): Generator<CompressedRows> {
+      for (const { block, versions } of currentBlocks(range, absences))
+        yield* readVerified(check, block, versions);
+    }
+    yield* encodePayloadsObjects(codec, blocks(), 0, absences);
+    if (!(await check.absent(absences)))
+      throw new QedError('busy', `the payloads from version ${range.first} changed while they were read`);
   }
 
-  async function check(bundle: VersionRange): Promise<void> {
+  async function checkBundle(bundle: VersionRange): Promise<void> {
     const absences = await payloads.absences(bundle);
     parts.entries.forget('unsealed');
-    verifiedBundle(parts, packedBundle(parts, bundle.first, bundle.end));
-    for (const _ of currentBlocks(bundle, absences)) await codec.pause();
+    const entries = verifiedBundle(parts, packedBundle(parts, bundle.first, bundle.end));
+    const check = rule().payloadsOf(encodeEntriesObject(codec, [entries]));
+    const found = new Findings();
+    for (const { block, versions } of currentBlocks(bundle, absences)) {
+      found.attempt(() => readVerified(check, block, versions));
+      await codec.pause();
+    }
+    await check.absent(absences).catch(found.add);
+    found.throwFirst();
   }
 
-  return { entriesObject, withoutErased, render, check, clear: () => bundles.clear() };
+  return { entriesObject, withoutErased, render, check: checkBundle, clear: () => bundles.clear() };
 }
 
 function packedBundle(
@@ -123,20 +149,12 @@ function packedBundle(
   return { first, end, time: entries.time(first), blocks, systemPayloads };
 }
 
-/** Only a full bundle has a stored hash. The blocks of a partial one have just their checksums. */
 function verifiedBundle(
-  parts: RendererParts,
+  { codec, entries, rule }: RendererParts,
   packed: PackedBundle,
-  computed = hashBundle(parts.codec.hash, packed),
+  computed = hashBundle(codec.hash, packed),
 ): EncodedBundle {
   const { first, end } = packed;
-  const bundle = frameBundle(parts.codec, packed, computed);
-  if (end - first < TILE_WIDTH) return bundle;
-  const hashes = parts.buffer.get(tileKey(1, bundleOf(bundleOf(first))));
-  if (!hashes) throw corrupt(`the level-1 tile of version ${first} is missing`);
-  if (equalBytes(bundle.root, hashAt(hashes, bundleOf(first) % TILE_WIDTH))) return bundle;
-  throw new DamageError(
-    { name: parts.entries.fileOf(first), kind: 'entries', first, end },
-    'the entries do not match the history tree',
-  );
+  rule().checkEntries(entries.fileOf(first), { first, end }, computed);
+  return frameBundle(codec, packed, computed);
 }

@@ -19,6 +19,7 @@ import {
 } from '../sealed/object.ts';
 import { encodePayloadsObjects, payloadsFooter } from '../sealed/payloads-object.ts';
 import { revisePayloads, type Revision } from '../sealed/revise.ts';
+import { UNCHECKED, type PayloadCheck } from './content-rule.ts';
 import { groupBy, keyOf, readerOf, ROW } from './layout.ts';
 import { readVersions, writeVersions } from '../../../core/protocol/blocks/version-list.ts';
 import { type PayloadFile, type PayloadFiles, type PayloadFilesParts } from './payload-files.ts';
@@ -36,6 +37,17 @@ interface SealerParts extends RendererParts, PayloadFilesParts {
 
 type Objects = Iterable<EncodedObject> | AsyncIterable<EncodedObject>;
 type SealedPayloads = SealedSegment['payloads'];
+
+interface Settling {
+  readonly segment: SealedSegment;
+  readonly check: PayloadCheck;
+}
+
+/**
+ * Late payloads were verified when they arrived, and are verified again before they leave the node.
+ * Checking them here would read all entries of the segment, for each refill.
+ */
+const late = (segment: SealedSegment): Settling => ({ segment, check: UNCHECKED });
 
 /** Describes and reads segments, and changes none of their files. */
 export type SealedReader = Pick<
@@ -120,10 +132,11 @@ export class Sealer {
   readonly isSettled = (first: number) => this.#parts.changes.isSettled(first);
   /**
    * Encodes local versions of one segment, sealed or not, from a multiple of 256: an entries
-   * object, then payloads objects without deadlines. Erased payloads are already tombstones.
+   * object, then payloads objects without deadlines. Erased payloads are already tombstones. Use
+   * none of the objects unless all arrive, because the check for absent payloads comes last.
    */
   readonly render = (range: VersionRange) => this.#renderer.render(range);
-  /** Reads the entries and payloads of a bundle from disk. Throws the first `DamageError`. */
+  /** Reads a bundle from disk, and verifies all of it. Throws the first `DamageError`. */
   readonly checkUnsealed = (bundle: VersionRange) => this.#renderer.check(bundle);
   /**
    * Increases when payloads in or near the range are erased, expire, arrive late or become
@@ -296,14 +309,15 @@ export class Sealer {
       await this.#parts.buffer.flush({ durable: false });
       const before = sealed.at(first);
       const unsealed = await payloadFiles.freeze(range);
-      const segment = before ?? (await this.#sealEntries(range));
+      const { segment, check } = before ? late(before) : await this.#sealEntries(range);
       const absences = await this.absences(range);
       const payloads = segment.isLocal
         ? [
             ...(await this.#revised(segment.payloads, { absences })),
-            ...(await this.#sealPayloads(unsealed, absences)),
+            ...(await this.#sealPayloads(check, unsealed, absences)),
           ]
         : [];
+      await check.absent(absences);
       await rewrites.commit(() => [
         sealed.plan([{ ...segment, payloads }]),
         payloadFiles.planRemoval(unsealed),
@@ -313,16 +327,22 @@ export class Sealer {
     });
   }
 
-  async #sealEntries(range: VersionRange): Promise<SealedSegment> {
-    const entries = await this.#create(await this.#renderer.entriesObject(range));
+  async #sealEntries(range: VersionRange): Promise<Settling> {
+    const object = await this.#renderer.entriesObject(range);
+    const entries = await this.#create(object);
     this.#renderer.clear();
-    return { ...range, isLocal: true, entries, payloads: [], lost: [] };
+    const segment = { ...range, isLocal: true, entries, payloads: [], lost: [] };
+    return { segment, check: this.#parts.rule().payloadsOf(object) };
   }
 
-  async #sealPayloads(unsealed: readonly PayloadFile[], absences: Absences): Promise<SealedPayloads> {
+  async #sealPayloads(
+    check: PayloadCheck,
+    unsealed: readonly PayloadFile[],
+    absences: Absences,
+  ): Promise<SealedPayloads> {
     const created = [];
     for (const group of groupBy(unsealed, ({ deadline }) => deadline).values()) {
-      const blocks = this.#renderer.withoutErased(this.#parts.payloadFiles.blocksOf(group), absences);
+      const blocks = this.#renderer.withoutErased(check, this.#parts.payloadFiles.blocksOf(group), absences);
       const deadline = group.reduce((latest, { expiresAt }) => Math.max(latest, expiresAt), 0);
       for await (const object of encodePayloadsObjects(this.codec, blocks, deadline))
         created.push(await this.#create(object));

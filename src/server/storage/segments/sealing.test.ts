@@ -8,10 +8,9 @@ import {
   storedAt,
   versionsOnDisk,
 } from '../../../../testutils/fixtures/segments.ts';
-import { concat } from '../../../core/crypto/encoding.ts';
 import { tileKey } from '../../../core/trees/history/store-layout.ts';
 import { readObject, type EncodedObject } from '../sealed/object.ts';
-import { type Store, put } from '../store.ts';
+import { type Store } from '../store.ts';
 import { crashedCopy, type Log } from './crash.suite.ts';
 import { keyOf, ROW } from './layout.ts';
 import { filesOf } from './sealed-files.ts';
@@ -25,7 +24,6 @@ import {
   HOLDS,
   SIZE,
   STORED,
-  TILES,
   totalsOf,
 } from './sealing.suite.ts';
 import { seedList } from '../../../../testutils/fixtures/seeds.ts';
@@ -73,13 +71,6 @@ it('serves reads between a write to the store and its commit', async () => {
   const log = await openOnFakeDisk({ disk, db: crashedCopy(db, 0), wrapStore });
   await log.sealed.seal();
   expect(log.sealed.end).toBe(512);
-});
-
-it('does not seal entries that contradict the tree', async () => {
-  const { sealed, writeBuffer } = await fullLog();
-  writeBuffer.add([put(tileKey(1, 0), concat(TILES[0]!.root, TILES[0]!.root))]);
-  await expect(sealed.seal()).rejects.toMatchObject({ damage: { kind: 'entries', first: 256, end: 512 } });
-  expect(sealed.end).toBe(256);
 });
 
 it('seals corrupt blocks only after their repair', async () => {

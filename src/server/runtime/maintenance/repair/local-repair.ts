@@ -1,14 +1,14 @@
 // Checks and repairs the files of one segment. A damaged file stays until its content is found.
 //
 // A sealed segment is reassembled from all copies and replaces the old files in one commit. In an
-// unsealed one, entries are overwritten in place, while corrupt payload blocks are dropped and then
-// refilled. Each payload of such a block is first shown to exist elsewhere, or its loss accepted.
+// unsealed one, entries are overwritten in place, while corrupt blocks and edited payloads are
+// dropped and then refilled. Each of them is first shown to exist elsewhere, or its loss accepted.
 import { type Copy } from '../../../archive/repair/copies.ts';
 import { lossAmong } from '../../../archive/repair/loss.ts';
 import { type Salvage } from '../../../archive/repair/salvage.ts';
 import { QedError } from '../../../../core/base/errors.ts';
 import { type MaintainedState, type StateReader } from '../../../state/state-machine.ts';
-import { DamageError, type Damage } from '../../../storage/sealed/damage.ts';
+import { DamageError, despiteDamage, type Damage } from '../../../storage/sealed/damage.ts';
 import { readObject, type EncodedObject, type VersionRange } from '../../../storage/sealed/object.ts';
 import { split } from '../../../storage/segments/layout.ts';
 import { filesOf } from '../../../storage/segments/sealed-files.ts';
@@ -17,7 +17,6 @@ import { TILE_WIDTH } from '../../../../core/trees/history/position.ts';
 import { type Refilled } from '../refill.ts';
 import { refillRequired } from '../missing-payloads.ts';
 import { copiesOf, salvageOf, type RepairContext } from './sources.ts';
-import { checkGaps } from '../../../storage/sealed/gaps.ts';
 
 /** The segment of a version, as far as it exists. */
 export function segmentOf({ sealed, entries }: StateReader, version: number): VersionRange {
@@ -30,18 +29,32 @@ export function splitRange(range: VersionRange, step: number): VersionRange[] {
   return Array.from(split(range.first, range.end, step), ([first, end]) => ({ first, end }));
 }
 
-/** Reads the segment from disk, and returns the first damage. */
+/** Reads the segment from disk, verifies all of it, and returns the first damage. */
 export async function checkFiles(state: StateReader, range: VersionRange): Promise<Damage | undefined> {
-  const { sealed } = state;
+  const { sealed, verifier } = state;
   const segment = sealed.at(range.first);
   const damage = await damageOf(async () => {
-    if (segment)
-      for (const file of filesOf(segment))
-        checkGaps(sealed.codec, file.name, await readObject(sealed.codec, file), segment.lost);
-    else for (const bundle of splitRange(range, TILE_WIDTH)) await sealed.checkUnsealed(bundle);
+    if (!segment) await despiteDamage(splitRange(range, TILE_WIDTH), sealed.checkUnsealed);
+    else if (segment.isLocal) await verifier.checkSegment(segment);
   });
   // A rewrite deletes the files that it replaces.
   return sealed.at(range.first) === segment ? damage : checkFiles(state, range);
+}
+
+/**
+ * Whether a segment's payloads may be damaged. A sweep asks for many segments, so sealed files are
+ * only compared with their hashes. The archive has a verified copy of whatever else could be wrong.
+ */
+export async function hasDamagedPayloads(state: StateReader, range: VersionRange): Promise<boolean> {
+  const { sealed, payloads } = state;
+  const segment = sealed.at(range.first);
+  const damage = segment
+    ? await damageOf(async () => {
+        for (const file of segment.payloads) await readObject(sealed.codec, file);
+      })
+    : await checkFiles(state, range);
+  if (sealed.at(range.first) !== segment) return hasDamagedPayloads(state, range);
+  return damage?.kind === 'payloads' || payloads.edited(range).length > 0;
 }
 
 /** Repairs all damage in the segment. Returns false if a rewrite has already removed it. */
@@ -58,6 +71,8 @@ export async function repairFiles(context: RepairContext, damage: Damage): Promi
   )
     return repairUnsealed(context, range, copies);
   await replaceSealed(state, segment, salvageOf(context, copies));
+  // Only a check releases the quarantined versions.
+  if (state.payloads.edited(range).length > 0) await checkFiles(state, range);
   return true;
 }
 
@@ -105,7 +120,12 @@ async function repairUnsealed(
   salvage.lose(lossAmong(lost));
   // Only now, because discarding a block also discards the other corrupt blocks of its file.
   for (const bundle of damaged) {
-    const damage = await check(bundle);
+    let damage = await check(bundle);
+    const edited = state.payloads.edited(bundle);
+    if (damage?.kind === 'payloads' && edited.length > 0) {
+      await maintenance.discardEdited(edited);
+      damage = await check(bundle);
+    }
     if (damage?.kind === 'payloads') await maintenance.discardDamaged(damage.first);
   }
   await refillRequired(context, range, () => copies, signal);

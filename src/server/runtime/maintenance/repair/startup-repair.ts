@@ -34,20 +34,29 @@ import { fileCopies, openArchiveCopies, peerCopy } from './sources.ts';
 import { type JoinSources, openJoinedState } from '../../snapshot/join.ts';
 import { type StateMachine } from '../../../state/state-machine.ts';
 
-type StartupSources = JoinSources & { readonly members: () => Promise<readonly Peer[]> };
+interface StartupSources extends JoinSources {
+  readonly members: () => Promise<readonly Peer[]>;
+  readonly onEdit: (error: DamageError) => void;
+}
 
+const EDITS = 'edits';
 const NO_COPY_HINT =
   'Start again when a peer or the archive is reachable. If neither has these events, run qed recover on this data directory.';
 
 export async function openRepairing(target: SnapshotTarget, sources: StartupSources): Promise<StateMachine> {
-  for (const tried = new Set<number>(); ;) {
+  for (const tried = new Set<number | typeof EDITS>(); ;) {
     try {
       return await openJoinedState(target, sources);
     } catch (error) {
+      // Edited entries have valid checksums, so opening finds only that they contradict the trees.
+      if (hasCode(error, 'store-corrupt') && !tried.has(EDITS)) {
+        tried.add(EDITS);
+        if (await withSegments(target, (segments) => repairEdits(segments, sources)).catch(() => false))
+          continue;
+      }
       if (!(error instanceof DamageError)) throw error;
       const { damage, message } = error;
-      const segments = await openSegments({ ...target, files: target.openFiles() });
-      const isRepaired = await repairEntries(segments, sources, damage).finally(() => segments.close());
+      const isRepaired = await withSegments(target, (segments) => repairEntries(segments, sources, damage));
       if (!isRepaired || tried.has(damage.first))
         throw new QedError('block-damaged', `cannot start: ${message}`, { hint: NO_COPY_HINT });
       tried.add(damage.first);
@@ -56,20 +65,60 @@ export async function openRepairing(target: SnapshotTarget, sources: StartupSour
   }
 }
 
-/** True if the damage is gone. */
-async function repairEntries(
-  segments: Segments,
-  { members, archive, log, signal }: StartupSources,
-  damage: Damage,
+async function withSegments(
+  target: SnapshotTarget,
+  repair: (segments: Segments) => Promise<boolean>,
 ): Promise<boolean> {
-  const { sealed, entries } = segments;
-  const segment = sealed.at(damage.first);
-  if (damage.kind !== 'entries' || segment?.isLocal === false) return false;
-  const copies = new Set([
+  const segments = await openSegments({ ...target, files: target.openFiles() });
+  return repair(segments).finally(() => segments.close());
+}
+
+/** The copies of a sealed segment, or else of the unsealed ones. */
+async function copiesOf(
+  { sealed, entries }: Segments,
+  { members, archive, log, signal }: StartupSources,
+  segment?: SealedSegment,
+): Promise<Set<Copy>> {
+  return new Set([
     ...fileCopies(segment),
     ...(await openArchiveCopies(archive, log))(segment ?? { first: sealed.end, end: entries.size }),
     ...(await members()).map((peer) => peerCopy(peer, signal)),
   ]);
+}
+
+/** True if unsealed entries were edited. Only a copy that matches the tree can prove that. */
+async function repairEdits(segments: Segments, sources: StartupSources): Promise<boolean> {
+  const { sealed, entries } = segments;
+  let copies: Set<Copy> | undefined;
+  let isRepaired = false;
+  for (const [first, end] of split(sealed.end, entries.size, TILE_WIDTH)) {
+    const local = entries.readLocal(first, () => entries.entries(first, end));
+    if (!local || isLogged(segments, first, local)) continue;
+    copies ??= await copiesOf(segments, sources);
+    let bundle: Bundle | undefined;
+    // A copy may lag behind this node, so the newest entries may have to come from this one.
+    for (let to = end; !bundle && to > first; to--)
+      bundle = await findBundle(
+        segments,
+        copies,
+        { first, end: to },
+        local.subarray((to - first) * ENTRY_BYTES),
+      );
+    if (!bundle) return false;
+    const damage = { name: entries.fileOf(first), kind: 'entries', first, end } as const;
+    sources.onEdit(new DamageError(damage, 'the entries do not match the history tree'));
+    await sealed.repairUnsealed(first, bundle.entries, bundle.headers);
+    isRepaired = true;
+  }
+  return isRepaired;
+}
+
+/** True if the damage is gone. */
+async function repairEntries(segments: Segments, sources: StartupSources, damage: Damage): Promise<boolean> {
+  const { sealed, entries } = segments;
+  const segment = sealed.at(damage.first);
+  if (damage.kind !== 'entries' || segment?.isLocal === false) return false;
+  const copies = await copiesOf(segments, sources, segment);
   if (segment) return repairSealed(segments, copies, segment);
   // Repair all unsealed bundles, because each attempt to open the state may replay many entries.
   for (const [first, end] of split(sealed.end, entries.size, TILE_WIDTH))

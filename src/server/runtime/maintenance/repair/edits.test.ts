@@ -1,0 +1,187 @@
+// Someone edits the files of a real node, and corrects their checksums.
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { memoryObjectStore } from '../../../../../testutils/fakes/memory-object-store.ts';
+import { replaceMethod } from '../../../../../testutils/fakes/replace-method.ts';
+import { archivedPayloads } from '../../../../../testutils/fixtures/archived-payloads.ts';
+import { editedCopy, read, segmentFiles } from '../../../../../testutils/fixtures/damaged-log.ts';
+import { seededRandom } from '../../../../../testutils/fixtures/random.ts';
+import { payloadRequest } from '../../../../../testutils/fixtures/records.ts';
+import {
+  add,
+  isReady,
+  joining,
+  OPERATOR_KEY,
+  withTestCluster,
+} from '../../../../../testutils/fixtures/servers.ts';
+import { loggerTo } from '../../../../../testutils/fixtures/silent-logger.ts';
+import { manifestIn } from '../../../../../testutils/fixtures/store-contents.ts';
+import { found, until } from '../../../../../testutils/fixtures/wait-until.ts';
+import { equalBytes } from '../../../../core/crypto/encoding.ts';
+import { nativeHash as hash } from '../../../../core/crypto/hash-node.ts';
+import { type Server } from '../../../api/server.ts';
+import { archiveFiles } from '../../../archive/open-archive.ts';
+import { versionsFrom } from '../../../state/payloads.ts';
+import { Payloads } from '../../../storage/segments/payloads.ts';
+
+/** Version 1. It cannot be compressed, so a test can find it in the files. */
+const VICTIM = seededRandom(1).bytes(40_000);
+const START = VICTIM.subarray(1000, 1020);
+
+async function fill(server: Server, size: number): Promise<void> {
+  await until('the node is ready', () => isReady(server));
+  const { eventDigests, events } = payloadRequest(
+    versionsFrom(0, size).map((version) => (version === 1 ? VICTIM : `event ${version}`)),
+  );
+  await server.node.writer.add({ key: undefined, eventDigests, events });
+}
+
+/** Waits for a file of the node that has the content, and edits it. */
+const edit = (path: string, content: Uint8Array, names = /\.(payloads|entries)$/) =>
+  until('the content is on the disk', () =>
+    segmentFiles(path, names).some((file) => {
+      const edited = editedCopy(readFileSync(file), content);
+      if (edited) writeFileSync(file, edited);
+      return edited;
+    }),
+  );
+
+/** A sealed file exists before the node uses it. */
+const untilSealed = (path: string) =>
+  until(
+    'the first segment is sealed',
+    () => segmentFiles(path, /^0+-\d+\.entries$/).length > segmentFiles(path, /^0+\.entries$/).length,
+  );
+
+const get = ({ addresses }: Server, path: string) => fetch(`http://${addresses.metricsAddr}${path}`);
+
+async function hasReportedEdit(server: Server): Promise<boolean> {
+  return /^qed_last_edit_found_timestamp_seconds [1-9]/m.test(await (await get(server, '/metrics')).text());
+}
+
+async function hasVictim({ node }: Server): Promise<boolean> {
+  const [row] = await node.reader.payloads([1]).catch(() => []);
+  return row !== undefined && equalBytes(row.payload, VICTIM);
+}
+
+/** Runs `qed archive repair`, and returns its job. */
+async function repair({ addresses }: Server, request = {}): Promise<unknown> {
+  const url = `http://${addresses.mgmtAddr}/repair`;
+  const headers = { 'api-key': OPERATOR_KEY, 'content-type': 'application/json' };
+  expect((await fetch(url, { method: 'POST', headers, body: JSON.stringify(request) })).ok).toBe(true);
+  return found('the repair is done', async () => {
+    const job = (await (await fetch(url, { headers })).json()) as { isDone: boolean };
+    return job.isDone ? job : undefined;
+  });
+}
+
+async function archivedVictim(store: ReturnType<typeof memoryObjectStore>) {
+  const [, item] = await archivedPayloads(archiveFiles(store), 2);
+  return item && 'payload' in item && equalBytes(item.payload, VICTIM);
+}
+
+it.each([
+  ['payload', START],
+  ['entry', hash.digest(VICTIM)],
+])('repairs an edited %s of the tail from the archive, instead of uploading it', (_, content) =>
+  withTestCluster(async ({ path, start }) => {
+    const store = memoryObjectStore();
+    const lines: string[] = [];
+    const a = await start('a', {
+      archive: { store, everyMs: 20 },
+      logger: loggerTo((line) => lines.push(line)),
+    });
+    await fill(a, 3);
+    await until('the log is archived', () => manifestIn(store)?.size === 3);
+    expect(await hasReportedEdit(a)).toBe(false);
+    await edit(join(path, 'a'), content);
+    // An entry may still be cached, and then only a check of the files finds its edit.
+    if (content !== START) expect(await repair(a)).toMatchObject({ repaired: 1, lost: 0 });
+    await add(a, 'later');
+    await until('the later event is archived', () => manifestIn(store)?.size === 4);
+    await until('the node has repaired itself', () => hasVictim(a));
+    expect([await archivedVictim(store), await hasReportedEdit(a)]).toEqual([true, true]);
+    expect(lines.filter((line) => line.includes('was edited: the checksums are right'))).not.toEqual([]);
+    await until('the node is healthy', () => a.node.health.status().damage.length === 0);
+  }),
+);
+
+it('repairs an edited entry at startup, from an archive that lacks the newest event', () =>
+  withTestCluster(async ({ path, start, stop }) => {
+    const archive = { store: memoryObjectStore(), everyMs: 20 };
+    let a = await start('a', { archive });
+    await fill(a, 3);
+    await stop(a);
+    a = await start('a');
+    await until('the node is ready', () => isReady(a));
+    await add(a, 'not archived');
+    await stop(a);
+    await edit(join(path, 'a'), hash.digest(VICTIM), /entries/);
+    await expect(start('a')).rejects.toMatchObject({ code: 'store-corrupt' });
+    a = await start('a', { archive });
+    expect([await hasVictim(a), await hasReportedEdit(a)]).toEqual([true, true]);
+    expect(await read(a, [3])).toEqual(['not archived']);
+  }));
+
+it("repairs a follower's sealed file from its peer", () =>
+  withTestCluster(async ({ path, start }) => {
+    const a = await start('a', { segmentLength: 256 });
+    await fill(a, 300);
+    const b = await start('b', { segmentLength: 256, ...joining(a) });
+    await until('b has the payload', () => isReady(b) && hasVictim(b));
+    await untilSealed(join(path, 'b'));
+    await edit(join(path, 'b'), START, /-\d+\.payloads$/);
+    expect(await repair(b)).toMatchObject({ repaired: 1, lost: 0 });
+    expect([await hasVictim(b), await hasReportedEdit(b), await hasReportedEdit(a)]).toEqual([
+      true,
+      true,
+      false,
+    ]);
+  }));
+
+it.each([
+  ['an open', 3, /payloads/],
+  ['a sealed', 300, /-\d+\.payloads$/],
+])('fails its health without a good copy of %s segment, and loses only the edit', (_, size, names) =>
+  withTestCluster(async ({ path, start }) => {
+    const a = await start('a', { segmentLength: 256 });
+    await fill(a, size);
+    if (size > 256) await untilSealed(join(path, 'a'));
+    await edit(join(path, 'a'), START, names);
+    const message: unknown = expect.stringContaining('no intact copy of 1 event among versions 1 to 1');
+    expect(await repair(a)).toMatchObject({ error: { message } });
+    await expect(a.node.reader.select([1], size - 1)).rejects.toMatchObject({ code: 'block-damaged' });
+    const remedy: unknown = expect.stringContaining('qed archive repair');
+    expect(await (await get(a, '/health')).json()).toMatchObject({
+      problems: [{ code: 'block-damaged', remedy }],
+    });
+    expect(await repair(a, { acceptDataLoss: true })).toMatchObject({ lost: 1 });
+    expect(await read(a, [0, 1, 2])).toEqual(['event 0', undefined, 'event 2']);
+    expect(await repair(a)).toMatchObject({ repaired: 0, lost: 0 });
+    await until('the node is healthy', async () => (await get(a, '/health')).ok);
+  }),
+);
+
+it('keeps an archived payload that the node loses in the middle of an upload', () =>
+  withTestCluster(async ({ start }) => {
+    const store = memoryObjectStore();
+    const a = await start('a', { archive: { store, everyMs: 20 } });
+    await fill(a, 3);
+    await until('the log is archived', () => manifestIn(store)?.size === 3);
+    const withheld: number[] = [];
+    const undo = replaceMethod(Payloads.prototype, 'absences', async function (absences, range) {
+      if (range.end !== 4) return absences(range);
+      undo();
+      await this.discardEdited([1]);
+      return absences(range);
+    });
+    replaceMethod(store.content, 'set', (set, name, bytes) => {
+      set(name, bytes);
+      for (const object of manifestIn(store)!.tail.flatMap(({ objects }) => objects))
+        if (object.kind === 'payloads') withheld.push(object.withheld);
+      return store.content;
+    });
+    await add(a, 'later');
+    await until('the later event is archived', () => manifestIn(store)?.size === 4);
+    expect([Math.max(...withheld), await archivedVictim(store), await hasVictim(a)]).toEqual([0, true, true]);
+  }));
