@@ -943,6 +943,17 @@ describe('a node that is configured by name and listed by address', () => {
     expect(alertsOf(at)).toEqual(['lag node http://b', 'outage node http://b forbidden']);
   });
 
+  it('is reported apart from a proxy that leads to several nodes', async () => {
+    const { at, monitor, name } = await cluster();
+    name.forgeries = (path, truth) =>
+      path === '/info/shards' ? { ...(truth as object), nodeId: 'node1' } : truth;
+    await rounds(at);
+    name.forgeries = undefined;
+    await pass(at, 30);
+    expect(alertsOf(at)).toEqual(['lag node http://b', 'lag node http://hidden:80']);
+    expect(monitor.status()['nodes']).toHaveLength(3);
+  });
+
   it('cannot hide another node by claiming its address', async () => {
     const { at, name } = await cluster();
     name.size = 20;

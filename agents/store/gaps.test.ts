@@ -15,6 +15,7 @@ import { trackReadiness } from '../runtime/readiness.ts';
 import { openJournal, type Journal } from '../runtime/snapshots/journal.ts';
 import { createStoreCheck } from './cross-check.ts';
 import { openSnapshotDatabase, type SnapshotDatabase } from './database.ts';
+import { Gaps } from './gaps.ts';
 import { openInventory } from './inventory.ts';
 
 const RECENT = 12;
@@ -228,7 +229,7 @@ describe('an honest store', () => {
     }
     // Otherwise the histories would prove nothing.
     expect([withGap > 0, thinned > 0]).toEqual([true, true]);
-  }, 60_000);
+  });
 
   it('is excused while the crashed leader is down, and has a gap until the publisher fills it', async () => {
     const world = await historyOf(1, 0);
@@ -283,4 +284,23 @@ describe.each(seedList(4))('a dishonest store, after history %i,', (seed) => {
       }
     },
   );
+});
+
+it('tracks a bounded number of snapshots, and forgets only excused ones to make room', async () => {
+  const at = (version: number): SignedSnapshot => ({
+    ...snapshots[0]!,
+    snapshot: { ...snapshots[0]!.snapshot, version },
+  });
+  const later = at(10_000);
+  const gaps = new Gaps({
+    nodeLists: () => Promise.resolve([{ url: 'http://a', published: () => Promise.resolve([later]) }]),
+    lookUp: () => Promise.resolve(later),
+    standingOf: ({ snapshot }) => Promise.resolve(snapshot.version < 7 ? 'unproven' : 'proven'),
+    now: () => 1,
+  });
+  for (let version = 0; version < 4_096; version++) gaps.add(at(version));
+  expect(gaps.add(at(5_000))).toBe(false);
+  // Eight are examined, of which version 7 is excused.
+  await gaps.examine(signal);
+  expect([gaps.add(at(5_000)), gaps.add(at(5_001)), gaps.open().length]).toEqual([true, false, 4_096]);
 });
