@@ -17,7 +17,7 @@ const options = {
   'console-url': {
     type: 'string',
     describe: "The node's URL in the link",
-    defaultDescription: 'the first endpoint',
+    defaultDescription: 'the endpoint that answered',
   },
   ...connectionOptions,
 } as const;

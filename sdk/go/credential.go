@@ -89,7 +89,7 @@ type ViewerTokenOptions struct {
 	Label *string
 	// TTL is between a second and an hour. The default is 15 minutes.
 	TTL time.Duration
-	// ConsoleURL is the node's URL as browsers reach it. The default is the first endpoint.
+	// ConsoleURL is the node's URL as browsers reach it. The default is the endpoint that answered.
 	ConsoleURL string
 }
 
@@ -133,8 +133,11 @@ func (c *Client) CreateViewerToken(ctx context.Context, options ViewerTokenOptio
 	if options.TTL != 0 {
 		body["ttlSeconds"] = int64(options.TTL / time.Second)
 	}
+	var endpoint string
+	req := post("/tokens", body)
+	req.answeredBy = &endpoint
 	// The link needs the current public key, which may have become the standby key.
-	response, err := c.sendWithOrigin(ctx, post("/tokens", body))
+	response, err := c.sendWithOrigin(ctx, req)
 	if err != nil {
 		return nil, err
 	}
@@ -165,7 +168,7 @@ func (c *Client) CreateViewerToken(ctx context.Context, options ViewerTokenOptio
 	if tenant.name != "" && tokenClaims(jwt).TenantID != fmt.Sprintf("%x", tenant.id[:]) {
 		return nil, fail("server-failed", "the tenant key does not match the log that issued the token")
 	}
-	console := strings.TrimRight(cmp.Or(options.ConsoleURL, c.caller.nodes[0]), "/")
+	console := strings.TrimRight(cmp.Or(options.ConsoleURL, endpoint), "/")
 	link := console + "/#token=" + jwt + suffix + "&" + fields.Encode()
 	return &ViewerToken{jwt + suffix, link, time.UnixMilli(expiresAt)}, nil
 }

@@ -115,6 +115,12 @@ func TestViewerToken(t *testing.T) {
 	if fields.Get("token") != created.Token || fields.Get("vkey") != log[1] || fields.Get("label") != label {
 		t.Errorf("link %s", created.Link)
 	}
+	afterFailover := Config{Endpoints: []string{"http://127.0.0.1:1", log[0]}, Trust: log[1], APIKey: log[2]}
+	other, err := connect(t, afterFailover).CreateViewerToken(ctx, ViewerTokenOptions{})
+	must(t, err)
+	if !strings.HasPrefix(other.Link, log[0]+"/#") {
+		t.Errorf("the link does not name the endpoint that answered: %s", other.Link)
+	}
 	viewer := connect(t, Config{Endpoints: log[:1], Trust: log[1], APIKey: created.Token})
 	found, err := viewer.FindByLabel(ctx, label, FindOptions{})
 	must(t, err)

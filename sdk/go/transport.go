@@ -75,6 +75,8 @@ type request struct {
 	forGateway bool
 	// first is a failed attempt in a shared request, which counts as the first of this one.
 	first *attempt
+	// answeredBy receives the endpoint that responded, for a viewer link.
+	answeredBy *string
 }
 
 func (r request) isWrite() bool { return r.key != "" || r.path == multiPath }
@@ -142,6 +144,9 @@ func (c *caller) call(ctx context.Context, req request) (any, error) {
 			if req.first != nil {
 				at, failed, req.first = req.first.at, req.first.failed, nil
 			} else if response, failed = c.try(ctx, c.node(at), req, round); failed == nil {
+				if req.answeredBy != nil {
+					*req.answeredBy = c.node(at)
+				}
 				return response, nil
 			}
 			last = failed
@@ -203,8 +208,9 @@ func outcomeOf(req request, err *Error, maybeDone bool) error {
 
 func (c *caller) try(ctx context.Context, node string, req request, round int) (any, *failure) {
 	timeout := attemptTimeout
-	// One endpoint may be a load balancer, so an append keeps time for a retry.
-	if len(c.nodes) > 1 || req.isWrite() && timeLeft(ctx) <= timeout {
+	// One endpoint may be a load balancer, so an append or a link keeps time for a retry.
+	isUrgent := req.isWrite() || req.answeredBy != nil
+	if len(c.nodes) > 1 || isUrgent && timeLeft(ctx) <= timeout {
 		timeout = min(firstAttemptTimeout<<min(round, 2), attemptTimeout)
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout+req.wait)

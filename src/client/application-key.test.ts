@@ -1,6 +1,7 @@
 // The SDK with an application's key, against an in-memory node that sees every request as coming
 // from the public address.
 import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
+import { jsonResponse } from '../../testutils/fakes/log-transport.ts';
 import { postAs } from '../../testutils/fixtures/api-client.ts';
 import { createKey } from '../../testutils/fixtures/logged-keys.ts';
 import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
@@ -175,4 +176,48 @@ it('keeps the prefix in a rotation, and refuses to combine the scope', async () 
       expect.stringContaining('another scope or a tenant'),
     ]);
   }
+});
+
+describe('a viewer link', () => {
+  /** Each host reaches the same node, which advertises itself as c.example. */
+  async function clusterOf(down: ReadonlySet<string>) {
+    const send = injectTransport(api.app);
+    const shards = { c: { httpAddr: 'c.example:8800' } };
+    const asked: string[] = [];
+    const transport: Transport = (method, url, ...rest) => {
+      const { hostname, pathname } = new URL(url);
+      if (pathname === '/tokens') asked.push(hostname[0]!);
+      if (down.has(hostname[0]!)) return Promise.reject(new Error('connection refused'));
+      if (pathname !== '/info/shards') return send(method, url, ...rest);
+      const nodeId = hostname[0];
+      return Promise.resolve(jsonResponse(200, { nodeId, leaderId: 'c', uriScheme: 'http', shards }));
+    };
+    const client = createClient({
+      endpoints: ['http://a.example', 'http://b.example'],
+      trust: api.node.identity.signer.vkey,
+      primitives: NATIVE,
+      apiKey: UNPREFIXED,
+      tenant: 'acme',
+      transport,
+    });
+    await client.record(LOGIN);
+    await client.record(LOGIN);
+    return { asked, host: async () => new URL((await client.createViewerToken()).link).hostname };
+  }
+
+  it('names the configured endpoint that answered', async () => {
+    const down = new Set(['a']);
+    const { host } = await clusterOf(down);
+    expect(await host()).toBe('b.example');
+    down.delete('a');
+    down.add('b');
+    expect(await host()).toBe('a.example');
+  });
+
+  it('never names an address that a server has chosen', async () => {
+    const down = new Set<string>();
+    const { asked, host } = await clusterOf(down);
+    down.add('a').add('b');
+    expect([await host(), asked.at(-1)]).toEqual(['a.example', 'c']);
+  });
 });

@@ -18,7 +18,7 @@ export interface ViewerTokenOptions {
   readonly label?: string;
   /** The token's lifetime in seconds, at most 3,600. Default: 900. */
   readonly ttlSeconds?: number | undefined;
-  /** The node's URL as browsers reach it. Default: the first endpoint. */
+  /** The node's URL as browsers reach it. Default: the configured endpoint that answered. */
   readonly consoleUrl?: string | undefined;
 }
 
@@ -46,13 +46,19 @@ const TOKEN = new RegExp(`^${TOKEN_PREFIX}[\\w-]*\\.[\\w-]+\\.[\\w-]+$`);
 
 export async function createViewerToken(
   session: Session,
-  endpoint: string,
+  firstEndpoint: string,
   options: ViewerTokenOptions = {},
 ): Promise<ViewerToken> {
-  const { label, ttlSeconds, consoleUrl = endpoint } = options;
+  const { label, ttlSeconds, consoleUrl } = options;
   if (!session.head) throw new QedError('vkey-unknown', 'cannot create a viewer token without verification');
   const name = tenantName(options.tenant ?? session.tenant);
-  const request = postJson('/tokens', { tenant: name, label, ttlSeconds });
+  // If only a discovered node answers, the token still works, but no better address is known.
+  let endpoint = firstEndpoint;
+  const request = {
+    ...postJson('/tokens', { tenant: name, label, ttlSeconds }),
+    isSmall: true,
+    onEndpoint: consoleUrl === undefined ? (url: string) => void (endpoint = url) : undefined,
+  };
   const until = deadline(session);
   // The link needs the current public key, which may have become the standby key.
   const response = await withOrigin(session, until, (origin) =>
@@ -75,7 +81,7 @@ export async function createViewerToken(
     });
   const token = formatBoundCredential(jwt, tenant);
   const vkey = formatVkey(await session.head.key());
-  return { token, link: formatViewerLink(consoleUrl, token, vkey, label), expiresAt };
+  return { token, link: formatViewerLink(consoleUrl ?? endpoint, token, vkey, label), expiresAt };
 }
 
 /**

@@ -123,7 +123,6 @@ class Client:
         if not endpoints:
             raise QedError("bad-request", "no endpoints configured")
         api_key, tenant = read_credential(api_key, tenant)
-        self._console_url = endpoints[0]
         unbound = expects_unbound(api_key, tenant)
         self._pool = NodePool(endpoints, api_key, ssl_context, unbound, stale)
         self._head = Tracker(read_trust(trust), head_file, head)
@@ -164,7 +163,8 @@ class Client:
     ) -> ViewerToken:
         """Creates a token that reads one tenant, or one label in it, for at most an hour.
 
-        `console_url` is the node's URL as browsers reach it; the default is the first endpoint.
+        `console_url` is the node's URL as browsers reach it. The default is the endpoint that
+        answered.
 
         >>> link = log.create_viewer_token(tenant="acme").link
         """
@@ -177,11 +177,13 @@ class Client:
         tenant_name = wanted.name if isinstance(wanted, Tenant) else wanted
         fields = {"tenant": tenant_name, "label": only, "ttlSeconds": ttl_seconds}
         body = {name: value for name, value in fields.items() if value is not None}
+        answered: list[str] = []
+        request = replace(post("/tokens", body), on_endpoint=answered.append)
         # The link needs the current public key, which may have become the standby key.
-        response = self._session.write(post("/tokens", body), deadline)
+        response = self._session.write(request, deadline)
         # After the request, which logs the tenant secret of a new log.
         resolved = self._resolve(wanted, deadline, refetch=True)
-        url = console_url or self._console_url
+        url = console_url or answered[-1]
         return read_viewer_token(response, resolved, only, self._head.live_key.vkey, url)
 
     def _resolve(

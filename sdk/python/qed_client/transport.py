@@ -4,7 +4,7 @@ import json
 import os
 import random
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from http.client import HTTPConnection, HTTPException, HTTPResponse, HTTPSConnection
@@ -47,6 +47,8 @@ class Request:
     """Seconds that the node may work on it, which extend the timeout of each attempt."""
     is_for_gateway: bool = False
     """Makes status 202, which has no receipt, a success."""
+    on_endpoint: Callable[[str], None] | None = None
+    """Receives the endpoint that responded, for a viewer link."""
 
 
 def get(path: str) -> Request:
@@ -253,10 +255,15 @@ class NodePool:
             failures = []
             for _ in self.nodes:
                 at = self._current
+                node = self.nodes[at % len(self.nodes)]
                 try:
-                    return self._try(self.nodes[at % len(self.nodes)], request, until, round_number)
+                    response = self._try(node, request, until, round_number)
                 except _Failure as caught:
                     failure = caught
+                else:
+                    if request.on_endpoint is not None:
+                        request.on_endpoint(node.endpoint)
+                    return response
                 maybe_done = maybe_done or request.key is not None and failure.maybe_done
                 is_behind = failure.error.code in ("version-unknown", "log-empty")
                 if is_behind and self._is_stale(request):
@@ -280,8 +287,9 @@ class NodePool:
 
     def _try(self, node: Node, request: Request, until: float, round_number: int) -> object:
         timeout = ATTEMPT_SECONDS
-        # One endpoint may be a load balancer, so an append keeps time for a retry.
-        is_urgent = request.key is not None and until - time.monotonic() <= timeout
+        # One endpoint may be a load balancer, so an append or a link keeps time for a retry.
+        is_quick = request.key is not None or request.on_endpoint is not None
+        is_urgent = is_quick and until - time.monotonic() <= timeout
         if len(self.nodes) > 1 or is_urgent:
             timeout = min(FIRST_ATTEMPT_SECONDS * 2 ** min(round_number, 2), timeout)
         headers = {}

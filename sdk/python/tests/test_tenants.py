@@ -48,6 +48,8 @@ class TenantsTest(unittest.TestCase):
         base, fragment = created.link.split("#")
         expected = {"token": created.token, "vkey": vkey, "label": label}
         self.assertEqual((base, dict(parse_qsl(fragment))), (f"{url}/", expected))
+        after_failover = Client(["http://127.0.0.1:1", url], trust=vkey, api_key=key)
+        self.assertEqual(after_failover.create_viewer_token().link.split("#")[0], f"{url}/")
         viewer = Client(url, trust=vkey, api_key=created.token)
         self.assertEqual([event.tenant for event in viewer.find_by_label(label).events], ["acme"])
         self.assertRaisesRegex(QedError, "another label", viewer.find_by_label, "python")

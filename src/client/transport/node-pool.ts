@@ -35,6 +35,8 @@ export interface NodePool {
    * by its expiry.
    */
   readonly round: (kind: 'write' | 'read') => readonly KnownNode[];
+  /** Every configured node, with those in backoff last, and then the discovered ones of a round. */
+  readonly configuredFirst: () => readonly KnownNode[];
   readonly succeeded: (node: KnownNode) => void;
   /** Excludes the node for `retryAfterMs` if given, otherwise with exponential backoff. */
   readonly failed: (node: KnownNode, retryAfterMs?: number) => void;
@@ -66,14 +68,21 @@ export function createNodePool(
     return [...rotated.filter(leads), ...rotated.filter((node) => !leads(node))];
   }
 
+  function round(kind: 'write' | 'read'): readonly KnownNode[] {
+    const all = preferred(kind);
+    const healthy = all.filter(({ backoffUntil }) => backoffUntil <= now());
+    return healthy.length > 0 ? healthy : [...all].sort((a, b) => a.backoffUntil - b.backoffUntil);
+  }
+
   return {
     get count() {
       return nodes.length;
     },
-    round(kind) {
-      const all = preferred(kind);
-      const healthy = all.filter(({ backoffUntil }) => backoffUntil <= now());
-      return healthy.length > 0 ? healthy : [...all].sort((a, b) => a.backoffUntil - b.backoffUntil);
+    round,
+    configuredFirst() {
+      const usable = round('read');
+      const configured = [...usable, ...nodes].filter(({ isConfigured }) => isConfigured);
+      return [...new Set([...configured, ...usable])];
     },
     succeeded(node) {
       node.failures = 0;

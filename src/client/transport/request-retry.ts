@@ -31,8 +31,13 @@ export interface ApiRequest extends LogRequest {
   readonly isForGateway?: boolean;
   /** Disables retries and returns the response regardless of its status. */
   readonly once?: boolean;
-  /** True for an append of small events, which a healthy node completes quickly. */
+  /** True for a request that a healthy node completes quickly, such as a small append. */
   readonly isSmall?: boolean;
+  /**
+   * Makes the request try the configured endpoints first, and receives the one that answers. It is
+   * not called for a discovered node, whose address a server has chosen.
+   */
+  readonly onEndpoint?: ((url: string) => void) | undefined;
   /** A first attempt that the request shared with others. Retries continue from its result. */
   readonly first?: FirstAttempt | undefined;
 }
@@ -98,14 +103,17 @@ export function createCaller(options: CallerOptions): Caller {
     const backoff = backoffWithin(until - now());
     discover('when old');
     for (let round = 0; ;) {
-      if (queue.length === 0) queue = nodes.round(isForLeader(request) ? 'write' : 'read');
+      if (queue.length === 0) queue = roundFor(request);
       const [node, ...others] = queue;
       const timeoutMs = timeoutOf(request, round);
       const remainingMs = until - now();
       const result = shared ?? (await attempt(node!, request, Math.min(timeoutMs, remainingMs), isJson));
       shared = undefined;
       updateHealth(node!, request, result);
-      if (result.kind === 'success') return result;
+      if (result.kind === 'success') {
+        if (node!.isConfigured) request.onEndpoint?.(node!.url);
+        return result;
+      }
       // An attempt that the deadline cut short must not hide why the earlier ones failed.
       const isCutShort = result.isTimeout === true && remainingMs < timeoutMs;
       if (!error || !(isCutShort || hidesOutage(result, error, request))) error = result.error;
@@ -141,8 +149,13 @@ export function createCaller(options: CallerOptions): Caller {
     return { nodes: round, result };
   }
 
+  function roundFor(request: ApiRequest): readonly KnownNode[] {
+    if (request.onEndpoint) return nodes.configuredFirst();
+    return nodes.round(isForLeader(request) ? 'write' : 'read');
+  }
+
   function timeoutOf({ atMostOnce, isSmall }: ApiRequest, round: number): number {
-    // One endpoint may be a load balancer, so a small append keeps time for a retry.
+    // One endpoint may be a load balancer, so a small request keeps time for a retry.
     if ((nodes.count === 1 && !isSmall) || atMostOnce === true) return attemptMs;
     return Math.min(attemptMs * FIRST_TIMEOUT_FRACTION * 2 ** round, attemptMs);
   }
