@@ -109,7 +109,7 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   busy: 'The server is overloaded or not ready, a source lags, or the request was cancelled. Nothing was proposed; retry later.',
   'outcome-unknown': 'The request may or may not have taken effect. Check the log before retrying.',
   'key-unconfirmed':
-    'The key is suspended after a restore, or the node cannot check it without a leader or its OIDC issuer. Retry later.',
+    'The key is suspended after a restore, or the node cannot check it without a leader, a peer or its OIDC issuer. Retry later.',
   'no-leader':
     'The cluster has no leader, or the leader just changed. Nothing was proposed; retry in a second.',
   'clock-wrong':

@@ -143,10 +143,13 @@ export interface TokenKeys {
    */
   readonly sign: (digest: Uint8Array, expiresAt: number) => Promise<TokenSignature>;
   /**
-   * True if a current member has signed the digest with a live key. May ask the peers, and never
-   * rejects.
+   * Returns `valid` if a current member has signed the digest with a live key, and `unconfirmed` if
+   * the key is unknown while a peer that may know it cannot be asked. Never rejects.
    */
-  readonly accepts: (digest: Uint8Array, signature: TokenSignature) => Promise<boolean>;
+  readonly check: (
+    digest: Uint8Array,
+    signature: TokenSignature,
+  ) => Promise<'valid' | 'invalid' | 'unconfirmed'>;
 }
 
 /** The wall clock, protected against jumps (clock-guard.ts). */

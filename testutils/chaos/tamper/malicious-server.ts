@@ -225,7 +225,7 @@ function nodeOf(served: ServedState): Node {
     expiryCutoff: () => Promise.resolve(0),
     duties: { isOverdue: () => false, report: () => ({ overdue: [], retrying: [] }) },
     archiveFloor: { read: none, raise: none },
-    tokenKeys: { sign: () => Promise.resolve({ key: '', value: '' }), accepts: () => Promise.resolve(true) },
+    tokenKeys: { sign: () => Promise.resolve({ key: '', value: '' }), check: () => Promise.resolve('valid') },
     identity: {
       origin: 'example.org/log',
       nodeId: 'liar',

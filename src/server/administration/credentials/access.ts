@@ -46,6 +46,16 @@ const NO_LEADER = rejected(
       hint: 'Retry, use another node, or use a local key.',
     }),
 );
+const UNKNOWN_TOKEN_KEY = rejected(
+  () =>
+    new QedError(
+      'key-unconfirmed',
+      'cannot check the token: a node that may have issued it does not respond',
+      {
+        hint: 'Retry, or create a new token.',
+      },
+    ),
+);
 
 /** The logs name a key that has ended, so that operators can find who still uses it. */
 const ended = (reason: Credential, name: string): Credential => ({ ...reason, rejectedName: name });
@@ -129,6 +139,7 @@ function createResolver(
 
   async function findToken(token: string): Promise<Credential> {
     const claims = await verifyToken(node, token, keyNamed);
+    if (claims === 'unconfirmed') return UNKNOWN_TOKEN_KEY;
     const parent = claims && keyNamed(claims.name);
     if (!parent || !hasScopeFor(parent, 'read-tenant')) return INVALID_TOKEN;
     const { name, tenant, label } = claims;

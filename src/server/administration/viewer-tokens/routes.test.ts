@@ -223,7 +223,7 @@ it("rejects a tenant's token in a copy of the log that has another tenant secret
       const unnamed = await createViewerToken();
       // A copy does not know the token key either.
       expect(await statusOf(restored, unnamed.token, {})).toBe(401);
-      jest.spyOn(restored.node.tokenKeys, 'accepts').mockResolvedValue(true);
+      jest.spyOn(restored.node.tokenKeys, 'check').mockResolvedValue('valid');
       expect(await statusOf(restored, unnamed.token, {})).toBe(200);
       expect(await statusOf(restored, named.token, {})).toBe(401);
     }),

@@ -67,9 +67,21 @@ it('works on nodes that join later and after its issuer has stopped, until the i
     const other = await issue(b);
     await cluster.stop(a);
     for (const server of [b, c]) expect(await statusOf(server, early)).toBe(200);
+    const claims = decodeJwt<{ sig: object }>(other);
+    const unknown = await new SignJWT({ ...claims, sig: { ...claims.sig, key: '0'.repeat(64) } })
+      .setProtectedHeader({ alg: 'HS256', typ: 'qed-viewer+jwt' })
+      .sign(macKey(b.node, PARENT));
+    const response = await fetch(`http://${c.addresses.httpAddr}/whoami`, {
+      headers: { 'api-key': unknown },
+    });
+    expect([response.status, await response.text()]).toEqual([
+      503,
+      expect.stringContaining('may have issued'),
+    ]);
 
     await b.node.cluster.admin.remove('a');
     await until('c knows of the removal', () => c.node.cluster.members().length === 2);
     expect(await statusOf(c, early)).toBe(401);
     expect(await statusOf(c, other)).toBe(200);
+    expect(await statusOf(c, unknown)).toBe(401);
   }));

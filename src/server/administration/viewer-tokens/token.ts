@@ -80,7 +80,8 @@ function hasValidMac(token: string, key: Uint8Array): boolean {
 
 /**
  * Returns the claims of an authentic, unexpired token; `name` is its parent key. The caller checks
- * the status, scopes and tenant of that key.
+ * the status, scopes and tenant of that key. Returns `unconfirmed` if only a peer that does not
+ * respond could know the token key.
  */
 export async function verifyToken(node: Node, token: string, keyNamed: (name: string) => ApiKey | undefined) {
   try {
@@ -92,7 +93,9 @@ export async function verifyToken(node: Node, token: string, keyNamed: (name: st
     const parentHash = parent?.digest ?? NO_PARENT;
     const key = macKey(node, parentHash, claims.tenant);
     if (!hasValidMac(token, key)) return undefined;
-    if (!(await node.tokenKeys.accepts(digestOf(key, claims), claims.sig))) return undefined;
+    const signature = await node.tokenKeys.check(digestOf(key, claims), claims.sig);
+    if (signature === 'unconfirmed') return signature;
+    if (signature !== 'valid') return undefined;
     // The parent key may have been rotated while this node asked its peers.
     if (!equalBytes(keyNamed(claims.sub)?.digest ?? NO_PARENT, parentHash)) return undefined;
     return parent && { name: parent.name, tenant: claims.tenant, label: claims.label };

@@ -52,8 +52,8 @@ it('accepts each signature until its token expires, and no key for more than two
   for (let step = 0; step < 20; step++, now += HOUR / 4) {
     issued.push({ at: now, signature: await a.sign(DIGEST, now + HOUR) });
     for (const { at, signature } of issued) {
-      if (now < at + HOUR) expect(await a.accepts(DIGEST, signature)).toBe(true);
-      if (now >= at + 2 * HOUR) expect(await a.accepts(DIGEST, signature)).toBe(false);
+      if (now < at + HOUR) expect(await a.check(DIGEST, signature)).toBe('valid');
+      if (now >= at + 2 * HOUR) expect(await a.check(DIGEST, signature)).toBe('invalid');
     }
   }
   expect(new Set(issued.map(({ signature }) => signature.key)).size).toBe(4);
@@ -63,8 +63,8 @@ it('drops a key that was drawn while the clock was ahead', async () => {
   const a = await clusterOf('a').open('a');
   const early = await a.sign(DIGEST, now + HOUR);
   now -= 24 * HOUR;
-  expect(await a.accepts(DIGEST, early)).toBe(false);
-  expect(await a.accepts(DIGEST, await a.sign(DIGEST, now + HOUR))).toBe(true);
+  expect(await a.check(DIGEST, early)).toBe('invalid');
+  expect(await a.check(DIGEST, await a.sign(DIGEST, now + HOUR))).toBe('valid');
 });
 
 it('learns a key from any peer while its issuer hangs, with one call for all requests', async () => {
@@ -74,10 +74,27 @@ it('learns a key from any peer while its issuer hangs, with one call for all req
   cluster.routers.set('a', () => new Promise(() => undefined));
   const c = await cluster.open('c');
   cluster.calls = 0;
-  expect(await Promise.all([1, 2, 3].map(() => c.accepts(DIGEST, signature)))).toEqual([true, true, true]);
-  expect(await c.accepts(nativeDigest('other claims'), signature)).toBe(false);
-  expect(await c.accepts(DIGEST, { ...signature, value: '!'.repeat(86) })).toBe(false);
+  expect(await Promise.all([1, 2, 3].map(() => c.check(DIGEST, signature)))).toEqual([
+    'valid',
+    'valid',
+    'valid',
+  ]);
+  expect(await c.check(nativeDigest('other claims'), signature)).toBe('invalid');
+  expect(await c.check(DIGEST, { ...signature, value: '!'.repeat(86) })).toBe('invalid');
   expect(cluster.calls).toBe(2);
+});
+
+it('calls an unknown key invalid only once every peer has answered', async () => {
+  const cluster = clusterOf('a', 'b', 'c');
+  const signature = await (await cluster.open('a')).sign(DIGEST, now + HOUR);
+  const madeUp = { ...signature, key: '0'.repeat(64) };
+  const issuer = cluster.routers.get('a')!;
+  cluster.routers.delete('a');
+  await cluster.open('b');
+  const c = await cluster.open('c');
+  for (const one of [signature, madeUp]) expect(await c.check(DIGEST, one)).toBe('unconfirmed');
+  cluster.routers.set('a', issuer);
+  expect([await c.check(DIGEST, signature), await c.check(DIGEST, madeUp)]).toEqual(['valid', 'invalid']);
 });
 
 it('issues tokens although its file is corrupt or cannot be written', () =>
@@ -86,7 +103,7 @@ it('issues tokens although its file is corrupt or cannot be written', () =>
     const warn = jest.spyOn(silent, 'warn');
     for (const name of ['corrupt', 'missing/file']) {
       const a = await clusterOf('a').open('a', { path: join(directory, name) });
-      expect(await a.accepts(DIGEST, await a.sign(DIGEST, now + HOUR))).toBe(true);
+      expect(await a.check(DIGEST, await a.sign(DIGEST, now + HOUR))).toBe('valid');
     }
     expect(warn.mock.calls.map((logged) => logged.at(-1))).toEqual([expect.stringContaining('cannot write')]);
   }));

@@ -56,7 +56,7 @@ export async function openTokenKeys(options: TokenKeysOptions): Promise<TokenKey
   const saving = new Mutex();
   /** A viewer sends one token with many requests. */
   const checked = new Lru<string, { readonly isValid: boolean }>(CHECKED_SIGNATURES_MAX);
-  const runningFetches = new Map<string, Promise<void>>();
+  const runningFetches = new Map<string, Promise<boolean>>();
   /** The peers whose list this node has fetched since it started. */
   const fetched = new Set<string>();
   let list = path === undefined ? NO_KEYS : await readKeyList(path);
@@ -78,12 +78,15 @@ export async function openTokenKeys(options: TokenKeysOptions): Promise<TokenKey
     fetched.add(peer.nodeId);
   }
 
-  /** Concurrent requests share one call to each peer. Never rejects. */
-  function sharedFetch(peer: Peer): Promise<void> {
+  /** Concurrent requests share one call to each peer. Resolves with whether the peer answered. */
+  function sharedFetch(peer: Peer): Promise<boolean> {
     const running =
       runningFetches.get(peer.nodeId) ??
       fetchFrom(peer)
-        .catch(() => undefined)
+        .then(
+          () => true,
+          () => false,
+        )
         .finally(() => runningFetches.delete(peer.nodeId));
     runningFetches.set(peer.nodeId, running);
     return running;
@@ -94,13 +97,17 @@ export async function openTokenKeys(options: TokenKeysOptions): Promise<TokenKey
     for (const peer of peers()) if (!fetched.has(peer.nodeId)) void sharedFetch(peer);
   }
 
-  /** Tests the list, asking the peers if necessary. A silent peer delays only a negative answer. */
-  async function confirm(condition: () => boolean): Promise<boolean> {
-    if (condition()) return true;
+  /** Looks for a live key, asking the peers if necessary. A silent peer delays only a miss. */
+  async function lookUp(publicKey: string): Promise<TokenKey | 'invalid' | 'unconfirmed'> {
+    const known = findLive(publicKey);
+    if (known) return known;
     const fetches = peers().map(sharedFetch);
     const all = Promise.all(fetches);
-    await Promise.race([all, ...fetches.map((one) => one.then(() => (condition() ? undefined : all)))]);
-    return condition();
+    await Promise.race([
+      all,
+      ...fetches.map((one) => one.then(() => (findLive(publicKey) ? undefined : all))),
+    ]);
+    return findLive(publicKey) ?? ((await all).every(Boolean) ? 'invalid' : 'unconfirmed');
   }
 
   function drawKey(): OwnKey {
@@ -126,13 +133,14 @@ export async function openTokenKeys(options: TokenKeysOptions): Promise<TokenKey
       await published;
       return { key: publicKey, value: Buffer.from(sign(privateKey, digest)).toString('base64url') };
     },
-    async accepts(digest, { key, value }) {
-      await confirm(() => findLive(key) !== undefined);
-      const issuer = findLive(key)?.nodeKey;
-      if (!members().some(({ nodeKey }) => encodeHex(nodeKey) === issuer)) return false;
-      return checked.get(`${key} ${value} ${encodeHex(digest)}`, () => ({
+    async check(digest, { key, value }) {
+      const found = await lookUp(key);
+      if (typeof found === 'string') return found;
+      if (!members().some(({ nodeKey }) => encodeHex(nodeKey) === found.nodeKey)) return 'invalid';
+      const { isValid } = checked.get(`${key} ${value} ${encodeHex(digest)}`, () => ({
         isValid: nativeVerify(Buffer.from(key, 'hex'), digest, Buffer.from(value, 'base64url')),
-      })).isValid;
+      }));
+      return isValid ? 'valid' : 'invalid';
     },
     routes: [
       route(PEER_API.tokenKeys, () => list),
