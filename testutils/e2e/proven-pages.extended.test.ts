@@ -102,6 +102,26 @@ describeInBrowser((browserPath) => {
     await waitForText(page, /^Verified: the newest [2-9]\d\d of 5,000$/);
   });
 
+  it('loads one page for one scroll, although the page arrives before the next frame', async () => {
+    await open();
+    // Preact runs a deferred effect after a frame or a short timeout. A busy browser delays both.
+    await page.evaluate(`{
+      const after = setTimeout;
+      globalThis.requestAnimationFrame = () => 0;
+      globalThis.setTimeout = (run, ms, ...rest) => after(run, ms > 0 && ms <= 100 ? 8000 : ms, ...rest);
+    }`);
+    await scrollToEnd();
+    await waitForText(page, /^Verified: the newest (?!100 )/);
+    // The viewer polls once a second, which leaves time for a surplus page.
+    for (let i = 0; i < 4; i++) await page.waitForResponse('**/snapshots/latest*');
+    expect(
+      await page
+        .getByText(/^Verified: the newest/)
+        .first()
+        .textContent(),
+    ).toContain('newest 600 of');
+  });
+
   it('loads more of very large events only on request', async () => {
     await page.goto(links.wide);
     await waitForVerdict(page, 'partial', /^12 events: the newest 7 /);
