@@ -84,6 +84,7 @@ it('prints each node, and the next step for each problem', () => {
     'Origin:  example.org/log',
     'Cluster: degraded',
     'Events:  100 (10 not archived yet)',
+    'Quorum:  tolerates no failure (voters ready: 1 of 2)',
     'Agents:  auditor0 (ready, heard 4 s ago)',
     'Upgrade: the cluster stays at version 1 until all members are upgraded',
     '',
@@ -106,6 +107,26 @@ it.each<[Partial<NodeStatus>, string]>([
     health: 'degraded',
     problems: [{ nodeId: 'b', next: expect.stringContaining(next) as string }],
   });
+});
+
+it.each([
+  [1, 0, 0, 'no failure (voters ready: 1 of 1)'],
+  [2, 0, 0, 'no failure (voters ready: 2 of 2)'],
+  [3, 0, 1, '1 failure (voters ready: 3 of 3)'],
+  [3, 1, 0, 'no failure (voters ready: 2 of 3)'],
+  [3, 2, 0, 'no failure (voters ready: 1 of 3)'],
+  [4, 0, 1, '1 failure (voters ready: 4 of 4)'],
+  [5, 0, 2, '2 failures (voters ready: 5 of 5)'],
+])('says what %i voters tolerate with %i down, and counts no learner', (count, down, tolerated, text) => {
+  const names = ['a', 'b', 'c', 'd', 'e'].slice(0, count);
+  const members = [...names.map((name) => member(name)), member('learner', false)];
+  const responses = members.map(({ nodeId, isVoter }, at) => {
+    const isDown = isVoter && at >= count - down;
+    return [nodeId, isDown ? fault('unreachable') : report(nodeId, {}, { members })] as const;
+  });
+  const diagnosis = diagnosisOf(Object.fromEntries(responses));
+  expect(diagnosis.failuresTolerated).toBe(tolerated);
+  expect(formatDiagnosis(diagnosis)).toContain(`\nQuorum:  tolerates ${text}\n`);
 });
 
 it('suggests waiting for an unreachable learner, which may still be copying the log', () => {
@@ -183,7 +204,7 @@ it('manages only the log that the environment names', () =>
     const env = { ...process.env, QED_ENDPOINT: addresses.httpAddr!, QED_TRUST: node.identity.signer.vkey };
     process.env = env;
     expect((await run('status')).out).toContain(`Origin:  ${node.identity.origin}`);
-    const others = ['member remove', 'member policy', 'member transfer-leadership', 'archive repair'];
+    const others = ['member remove a', 'member policy', 'member transfer-leadership', 'archive repair'];
     for (const line of others) expect((await run(line)).err).toContain('--mgmt-endpoint must be given');
     env.QED_TRUST = logTransport({ origin: 'example.org/other' }).vkey;
     for (const line of ['status', ...others])

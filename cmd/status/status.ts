@@ -11,7 +11,13 @@ import {
   type Diagnosis,
   type NodeSummary,
 } from '../../src/server/api/status/diagnose.ts';
-import { formatDisk, formatHealth, formatKind, formatState } from '../../src/server/api/status/format.ts';
+import {
+  formatDisk,
+  formatHealth,
+  formatKind,
+  formatQuorum,
+  formatState,
+} from '../../src/server/api/status/format.ts';
 import { mgmtOptions, parseResponse } from '../cli/admin.ts';
 import { print, type Command } from '../cli/command.ts';
 import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
@@ -124,6 +130,7 @@ export function formatDiagnosis(diagnosis: Diagnosis, { isTrial = false } = {}):
     `Origin:  ${origin}`,
     `Cluster: ${health}${health === 'healthy' && warnings.length > 0 ? ', with warnings' : ''}`,
     `Events:  ${events}${archiveLag === null ? '' : ` (${archiveLag} not archived yet)`}`,
+    `Quorum:  ${formatQuorum(diagnosis)}`,
   ];
   if (agents.length > 0)
     lines.push(

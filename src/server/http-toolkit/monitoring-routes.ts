@@ -1,4 +1,5 @@
 // The routes through which every server is monitored.
+import { type FastifyRequest } from 'fastify';
 import { type Registry } from 'prom-client';
 import { z } from 'zod';
 import { APPLY_SETTINGS } from './apply-settings.ts';
@@ -89,7 +90,7 @@ export function unusableLog(code: string): HealthProblem {
  */
 export function healthRoute(
   app: App,
-  problems: () => readonly HealthProblem[] | Promise<readonly HealthProblem[]>,
+  problems: (request: FastifyRequest) => readonly HealthProblem[] | Promise<readonly HealthProblem[]>,
 ): void {
   app.get(
     '/health',
@@ -103,8 +104,8 @@ export function healthRoute(
         response: { 200: healthReport, 503: healthReport },
       },
     },
-    async (_request, reply) => {
-      const [status, body] = reportHealth(await problems());
+    async (request, reply) => {
+      const [status, body] = reportHealth(await problems(request));
       return reply.code(status).header('cache-control', 'no-store').send(body);
     },
   );

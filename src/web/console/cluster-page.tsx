@@ -5,7 +5,13 @@ import { type QedError } from '../../core/base/errors.ts';
 import { sleep } from '../../core/base/sleep.ts';
 import type { Finding } from '../../server/api/status/diagnose-agents.ts';
 import type { Diagnosis } from '../../server/api/status/diagnose.ts';
-import { formatDisk, formatHealth, formatKind, formatState } from '../../server/api/status/format.ts';
+import {
+  formatDisk,
+  formatHealth,
+  formatKind,
+  formatQuorum,
+  formatState,
+} from '../../server/api/status/format.ts';
 import { revealControls } from '../../client/display/reveal-controls.ts';
 import { formatInstant } from '../shared/time.ts';
 import { ErrorNotice, Facts, needsKey, Note, Table } from '../shared/components.tsx';
@@ -99,7 +105,8 @@ function Summary({ health, problems, warnings, notes }: Diagnosis) {
   );
 }
 
-function Nodes({ nodes, events, archiveLag }: Diagnosis) {
+function Nodes(diagnosis: Diagnosis) {
+  const { nodes, events, archiveLag } = diagnosis;
   const hasLeader = nodes.some(({ role, status }) => role === 'leader' && status);
   const absent = hasLeader ? 'not configured' : 'unknown without a response from the leader';
   const archive = archiveLag === null ? absent : `${formatCount(archiveLag, 'event')} not archived yet`;
@@ -122,7 +129,7 @@ function Nodes({ nodes, events, archiveLag }: Diagnosis) {
           node.eventsBehind === null ? 'unknown' : formatNumber(node.eventsBehind),
         ])}
       />
-      <Facts facts={{ Events: formatNumber(events), Archive: archive }} />
+      <Facts facts={{ Events: formatNumber(events), Archive: archive, Quorum: formatQuorum(diagnosis) }} />
     </section>
   );
 }

@@ -54,6 +54,8 @@ export interface Diagnosis extends Omit<AgentsDiagnosis, 'tampering'> {
   readonly clusterVersion: number;
   /** Events not yet archived. Null without an archive, or without the leader, which writes it. */
   readonly archiveLag: number | null;
+  /** How many more nodes can fail while a majority of the voters stays ready. */
+  readonly failuresTolerated: number;
   readonly nodes: readonly NodeSummary[];
   readonly problems: readonly Problem[];
 }
@@ -71,14 +73,8 @@ export function newestReport(responses: Responses): Report {
 /** Needs a response for every member of the newest report. */
 export function diagnose(responses: Responses, agentsReport: AgentsReport | Fault): Diagnosis {
   const { tampering, ...agents } = diagnoseAgents(agentsReport);
-  const { vkey, members, leaderId, status } = newestReport(responses);
-  const events = Math.max(...[...responses.values()].map((one) => ('status' in one ? one.status.events : 0)));
-  const nodes = members.map((member) => summarize(member, responses.get(member.nodeId)!, leaderId, events));
-  const isAvailable = nodes.some(({ state }) => state === 'ready');
-  const problems = [...responses].flatMap(([nodeId, response]) => {
-    const node = nodes.find((one) => one.nodeId === nodeId);
-    return problemsOf(nodeId, node, response, isAvailable);
-  });
+  const { vkey, leaderId, status } = newestReport(responses);
+  const { events, nodes, isAvailable, problems } = diagnoseMembers(responses);
   const unread = nodes.filter(({ state }) => state === 'unknown').map(({ nodeId }) => nodeId);
   const all = [
     ...tampering.map((one) => ({ nodeId: null, ...one })),
@@ -95,6 +91,7 @@ export function diagnose(responses: Responses, agentsReport: AgentsReport | Faul
     events,
     clusterVersion: status.clusterVersion,
     archiveLag: archived === null ? null : Math.max(0, events - archived),
+    failuresTolerated: failuresTolerated(nodes),
     nodes,
     problems: all,
     ...agents,
@@ -107,6 +104,26 @@ export function diagnose(responses: Responses, agentsReport: AgentsReport | Faul
       ...agents.warnings,
     ],
   };
+}
+
+/** The state and the problems of each member. Needs a response for each, like `diagnose`. */
+export function diagnoseMembers(responses: Responses) {
+  const { members, leaderId } = newestReport(responses);
+  const events = Math.max(...[...responses.values()].map((one) => ('status' in one ? one.status.events : 0)));
+  const nodes = members.map((member) => summarize(member, responses.get(member.nodeId)!, leaderId, events));
+  const isAvailable = nodes.some(({ state }) => state === 'ready');
+  const problems = [...responses].flatMap(([nodeId, response]) => {
+    const node = nodes.find((one) => one.nodeId === nodeId);
+    return problemsOf(nodeId, node, response, isAvailable);
+  });
+  return { events, nodes, isAvailable, problems };
+}
+
+/** Nodes on etcd can run without a majority, but need one after each start and etcd outage. */
+function failuresTolerated(nodes: readonly NodeSummary[]): number {
+  const voters = nodes.filter(({ role }) => role !== 'learner');
+  const majority = Math.floor(voters.length / 2) + 1;
+  return Math.max(0, voters.filter(({ state }) => state === 'ready').length - majority);
 }
 
 /** The problems of one node, from its own report alone. */
@@ -122,7 +139,7 @@ function problemsOf(
   node: NodeSummary | undefined,
   response: Report | Fault,
   isAvailable: boolean,
-): Problem[] {
+): (Problem & { readonly nodeId: string })[] {
   return faultsOf(node, response).map((fault) => ({
     nodeId,
     code: fault.code,

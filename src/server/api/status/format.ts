@@ -24,3 +24,11 @@ const percent = (part: number, whole: number): string => `${Math.floor((100 * pa
 export function formatHealth({ health, isConfirmed }: Diagnosis['agents'][number]): string {
   return isConfirmed ? health : `unconfirmed, says ${health}`;
 }
+
+/** How many nodes may stop, as in "tolerates 1 failure (voters ready: 3 of 3)". */
+export function formatQuorum({ nodes, failuresTolerated }: Diagnosis): string {
+  const voters = nodes.filter(({ role }) => role !== 'learner');
+  const ready = voters.filter(({ state }) => state === 'ready').length;
+  const failures = `${failuresTolerated || 'no'} ${failuresTolerated > 1 ? 'failures' : 'failure'}`;
+  return `tolerates ${failures} (voters ready: ${ready} of ${voters.length})`;
+}

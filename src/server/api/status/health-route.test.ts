@@ -2,7 +2,7 @@ import { mkdirSync, rmdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { memoryObjectStore } from '../../../../testutils/fakes/memory-object-store.ts';
 import { withApi } from '../../../../testutils/fixtures/api-client.ts';
-import { add, withTestCluster } from '../../../../testutils/fixtures/servers.ts';
+import { add, joining, withTestCluster } from '../../../../testutils/fixtures/servers.ts';
 import { manifestIn } from '../../../../testutils/fixtures/store-contents.ts';
 import { withTempDir } from '../../../../testutils/fixtures/temp.ts';
 import { until } from '../../../../testutils/fixtures/wait-until.ts';
@@ -116,4 +116,24 @@ it('responds although the reads of a frozen disk never end, and stops starting t
     jest.spyOn(node.duties, 'isOverdue').mockReturnValue(true);
     await statusOf(node, { software: '' });
     expect(reads).toHaveBeenCalledTimes(1);
+  }));
+
+it('names a degraded or stopped peer, if it is asked about the cluster', () =>
+  withTestCluster(async ({ start, stop }) => {
+    const a = await start('a');
+    const [, c] = [await start('b', joining(a)), await start('c', joining(a))];
+    async function messages(query: string): Promise<string> {
+      const response = await fetch(`http://${a.addresses.httpAddr}/health${query}`);
+      const { problems } = healthReport.parse(await response.json());
+      return problems.map(({ message }) => message).join();
+    }
+    const reports = (wanted: string) =>
+      until(`it reports "${wanted}"`, async () => (await messages('?scope=cluster')) === wanted);
+    await reports('');
+    const overdue = [{ code: 'disk-overdue', message: 'about acme', hint: '' }];
+    jest.spyOn(c.node.duties, 'report').mockReturnValue({ overdue, retrying: [] });
+    await reports('c: the probe of the disk is overdue');
+    await stop(c);
+    await reports('c: the node does not respond to its peers');
+    expect(await messages('')).toBe('');
   }));

@@ -1,11 +1,15 @@
 // GET /health of a node: the problems that qed status finds with it, without their details.
+// With ?scope=cluster, the response has the problems of all members.
+import { fieldOf } from '../../../core/base/json.ts';
 import { type App } from '../../http-toolkit/create-server.ts';
 import { healthRoute, type HealthProblem } from '../../http-toolkit/monitoring-routes.ts';
 import { DUTIES, overdueProblem, type DutyName } from '../../runtime/duties.ts';
 import { type Node } from '../../runtime/node.ts';
 import { describeMembers } from '../members-route.ts';
 import { type StatusOptions } from '../node-status.ts';
-import { diagnoseNode, reportSchema } from './diagnose.ts';
+import { type Finding } from './diagnose-agents.ts';
+import { diagnoseMembers, diagnoseNode, reportSchema, type Fault, type Report } from './diagnose.ts';
+import { askMembers } from './routes.ts';
 
 /** Anyone may ask, and a report reads the database, so requests share one for this long. */
 const REUSE_MS = 500;
@@ -27,22 +31,37 @@ const MESSAGES: Readonly<Record<string, string>> = {
 
 export async function findProblems(node: Node, options: StatusOptions): Promise<readonly HealthProblem[]> {
   const report = reportSchema.parse(await describeMembers(node, options));
-  return diagnoseNode(report).map(({ code, next }) => ({
-    code,
-    message:
-      MESSAGES[code] ??
-      (code === report.status.error?.code ? 'the node cannot serve' : 'the node is degraded'),
-    remedy: `${next} For details, run qed status.`,
-  }));
+  return diagnoseNode(report).map((found) => withoutDetails(found, report));
+}
+
+/** The problems of every member, for a monitor that reaches any one of them through a proxy. */
+async function findClusterProblems(node: Node, options: StatusOptions): Promise<readonly HealthProblem[]> {
+  const responses = await askMembers(node, options);
+  return diagnoseMembers(responses).problems.map((found) => {
+    const problem = withoutDetails(found, responses.get(found.nodeId)!);
+    return responses.size > 1 ? { ...problem, message: `${found.nodeId}: ${problem.message}` } : problem;
+  });
+}
+
+function withoutDetails({ code, next }: Finding, response: Report | Fault): HealthProblem {
+  const remedy = `${next} For details, run qed status.`;
+  if (!('status' in response)) return { code, message: 'the node does not respond to its peers', remedy };
+  const general = code === response.status.error?.code ? 'the node cannot serve' : 'the node is degraded';
+  return { code, message: MESSAGES[code] ?? general, remedy };
 }
 
 export function nodeHealthRoute(app: App, node: Node, options: StatusOptions): void {
-  let latest: Promise<readonly HealthProblem[]> | undefined;
-  let staleAt = 0;
+  const ofNode = shared(() => findProblems(node, options));
+  const ofCluster = shared(() => findClusterProblems(node, options));
+  healthRoute(app, ({ query }) => (fieldOf(query, 'scope') === 'cluster' ? ofCluster() : ofNode()));
+}
 
-  healthRoute(app, () => {
+function shared<Result>(find: () => Promise<Result>): () => Promise<Result> {
+  let latest: Promise<Result> | undefined;
+  let staleAt = 0;
+  return () => {
     if (latest && performance.now() < staleAt) return latest;
     staleAt = Infinity;
-    return (latest = findProblems(node, options).finally(() => (staleAt = performance.now() + REUSE_MS)));
-  });
+    return (latest = find().finally(() => (staleAt = performance.now() + REUSE_MS)));
+  };
 }

@@ -7,7 +7,7 @@ import { describeMembers } from '../members-route.ts';
 import { type StatusOptions } from '../node-status.ts';
 import { agentsReport, reportAgents, type AgentSources } from './agents.ts';
 import { collectReports } from './collect.ts';
-import { diagnose, reportSchema, type Member, type Report } from './diagnose.ts';
+import { diagnose, reportSchema, type Member, type Report, type Responses } from './diagnose.ts';
 import { call, route, type PeerRoute } from '../../consensus/peers/peer-call.ts';
 import { PEER_API } from '../../runtime/peer-api.ts';
 
@@ -25,10 +25,8 @@ export function reportRoute(
   });
 }
 
-export function statusRoutes(app: App, node: Node, options: StatusOptions & AgentSources): void {
-  const agents = () =>
-    reportAgents({ origin: node.identity.origin, vkey: node.identity.signer.vkey }, options);
-
+/** Collects this node's report, and those of its peers. */
+export async function askMembers(node: Node, options: StatusOptions): Promise<Responses> {
   async function fetchReport({ nodeId }: Member): Promise<Report> {
     const peer = node.cluster.peers().find((one) => one.nodeId === nodeId);
     if (!peer) throw new QedError('unreachable', `${node.identity.nodeId} does not know this member yet`);
@@ -36,6 +34,13 @@ export function statusRoutes(app: App, node: Node, options: StatusOptions & Agen
     if (!report.success) throw new QedError('server-failed', 'the node sent a malformed report');
     return report.data;
   }
+
+  return collectReports(reportSchema.parse(await describeMembers(node, options)), fetchReport);
+}
+
+export function statusRoutes(app: App, node: Node, options: StatusOptions & AgentSources): void {
+  const agents = () =>
+    reportAgents({ origin: node.identity.origin, vkey: node.identity.signer.vkey }, options);
 
   app.get(
     '/alerts',
@@ -61,9 +66,6 @@ export function statusRoutes(app: App, node: Node, options: StatusOptions & Agen
         response: { 200: z.looseObject({}).describe('the output of qed status --json') },
       },
     },
-    async () => {
-      const own = reportSchema.parse(await describeMembers(node, options));
-      return diagnose(...(await Promise.all([collectReports(own, fetchReport), agents()])));
-    },
+    async () => diagnose(...(await Promise.all([askMembers(node, options), agents()]))),
   );
 }
