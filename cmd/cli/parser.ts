@@ -98,7 +98,7 @@ interface Help {
 interface Command {
   /** The full name, such as `qed client verify`. */
   readonly name: string;
-  /** Positional arguments, such as `<proof>`. */
+  /** Positional arguments, such as `<node>`. */
   readonly positionals: string;
   readonly flags: readonly string[];
   /** The names of the subcommands. */

@@ -9,7 +9,7 @@ export const SUMMARIES = {
   add: 'Add an event',
   import: 'Add the records of log files or exports',
   search: 'Search, count, export or follow events, with proofs',
-  verify: 'Verify a saved proof, an export or evidence offline',
+  verify: 'Verify an event, a saved proof, an export or evidence',
   client: 'Add events, and fetch and verify proofs',
   console: 'Add and query events interactively or from a pipe',
   audit: 'Replay and verify a log from a node, mirror or archive',

@@ -105,15 +105,12 @@ describe('the policy for a cluster', () => {
 
 it('sends the node ID and reports rejections', async () => {
   expect(await run('remove', 'b', '-k', 'key', '--mgmt-endpoint', address)).toMatchObject({ exitCode: 0 });
-  expect(await run('remove', '--mgmt-endpoint', address)).toMatchObject({ exitCode: 0 });
-  expect(await run('remove', '--mgmt-endpoint', `127.0.0.1:1,${address}`)).toMatchObject({ exitCode: 64 });
   const rejected = await run('transfer-leadership', 'x', '--mgmt-endpoint', address);
   expect(rejected.exitCode).toBe(2);
   expect(rejected.err).toContain('there is no member x (not-found)');
   expect(rejected.err).toContain('Members are a, b.');
   expect(requested).toEqual([
     ['POST', '/leave', 'key', { nodeId: 'b' }],
-    ['POST', '/leave', undefined, {}],
     ['POST', '/transfer-leadership', undefined, { nodeId: 'x' }],
   ]);
 });

@@ -6,7 +6,6 @@ import { get, postJson } from '../../src/core/verify/live/caller.ts';
 import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
 import { UNVERIFIED, mgmtOptions, parseResponse, printUnverified, EXIT_CODES_HELP } from '../cli/admin.ts';
 import { print, type Command, type CommandNode } from '../cli/command.ts';
-import { splitList, usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { SUMMARIES } from '../cli/summaries.ts';
 import { infoResponse, mgmtTarget, sendAdminRequest } from '../client/admin-request.ts';
@@ -19,7 +18,14 @@ const policyOptions = {
     defaultDescription: '1, or 0 for a single node',
   },
 } as const;
-const nodeOptions = (describe: string) => ({ ...mgmtOptions, node: { type: 'string', describe } }) as const;
+const removeOptions = {
+  ...mgmtOptions,
+  node: { type: 'string', demandOption: true, describe: 'Node to remove, as qed status names it' },
+} as const;
+const transferOptions = {
+  ...mgmtOptions,
+  node: { type: 'string', describe: 'New leader; defaults to the most up-to-date node' },
+} as const;
 
 const membersResponse = z.object({
   members: z.array(
@@ -51,19 +57,13 @@ const policy: Command<typeof policyOptions> = {
   },
 };
 
-const remove: Command<ReturnType<typeof nodeOptions>> = {
-  command: 'remove [node]',
+const remove: Command<typeof removeOptions> = {
+  command: 'remove <node>',
   describe: 'Remove a node from its cluster, transferring leadership first if needed',
-  options: nodeOptions('Node to remove; defaults to the node at --mgmt-endpoint'),
+  options: removeOptions,
   epilogue: EXIT_CODES_HELP,
-  examples: [
-    ['$0 member remove -k "$KEY" --mgmt-endpoint 10.0.0.3:8700', 'remove the node at that address'],
-    ['$0 member remove node2 -k "$KEY"', 'remove node2 even if it is down; requires a quorum'],
-  ],
+  examples: [['$0 member remove node2 -k "$KEY"', 'remove node2 even if it is down; requires a quorum']],
   async run(flags, context) {
-    // Failing over would remove a healthy node instead of the unreachable one.
-    if (flags.node === undefined && splitList(flags['mgmt-endpoint'] ?? []).length > 1)
-      throw usage('specify the node to remove: --mgmt-endpoint has several addresses');
     const { left } = parseResponse(
       leaveResponse,
       await mgmtRequest(flags, context, postJson('/leave', { nodeId: flags.node })),
@@ -77,10 +77,10 @@ const remove: Command<ReturnType<typeof nodeOptions>> = {
   },
 };
 
-const transfer: Command<ReturnType<typeof nodeOptions>> = {
+const transfer: Command<typeof transferOptions> = {
   command: 'transfer-leadership [node]',
   describe: 'Transfer leadership to another node',
-  options: nodeOptions('New leader; defaults to the most up-to-date node'),
+  options: transferOptions,
   epilogue: EXIT_CODES_HELP,
   examples: [['$0 member transfer-leadership node1 -k "$KEY"', 'before upgrading the leader']],
   async run(flags, context) {
