@@ -125,12 +125,15 @@ function readinessRoute(app: App, path: string, operationId: string, node: Node)
     (request, reply) => {
       const { allow } = validate(readinessQuery, request.query);
       const { error, isOnlyClusterFull, damage, warning = damageWarning(damage) } = node.health.status();
+      const isReady = error === undefined || (isOnlyClusterFull && allow === 'cluster-full');
+      // Reasons and warnings name nodes and files.
+      if (isFromPublicAddress(request.raw))
+        return isReady ? { status: 'ready' } : reply.code(503).send({ status: 'not ready' });
       const peers = incompatibilityWarning(node.cluster.members())?.message;
       const withPeers = (text: string | undefined) => (text && peers ? `${text}; ${peers}` : (text ?? peers));
       if (error === undefined) return { status: 'ready', warning: withPeers(warning) };
       const { code, message } = error;
-      if (isOnlyClusterFull && allow === 'cluster-full')
-        return { status: 'ready', warning: withPeers(message) };
+      if (isReady) return { status: 'ready', warning: withPeers(message) };
       const reason = errorTable[code].kind === 'bug' ? 'internal error; see the server logs' : message;
       return reply.code(503).send({ status: 'not ready', code, reason: withPeers(reason) });
     },

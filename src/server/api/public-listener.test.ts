@@ -7,6 +7,7 @@ import { filler, sendRaw } from '../../../testutils/fixtures/public-listener.ts'
 import { anyPort, serverOptions } from '../../../testutils/fixtures/servers.ts';
 import { withTempDir } from '../../../testutils/fixtures/temp.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
+import { QedError } from '../../core/base/errors.ts';
 import { encodeHex } from '../../core/crypto/encoding.ts';
 import { nativeDigest } from '../../core/crypto/hash-node.ts';
 import { parseKeyLine, singleKey } from '../http-toolkit/auth.ts';
@@ -76,6 +77,14 @@ it('has no private route, however the request is written', () =>
     }
     const headers = { origin: 'https://example.org', 'access-control-request-method': 'GET' };
     expect((await sendRaw(address, '/members', { method: 'OPTIONS', headers })).statusCode).toBe(404);
+  }));
+
+it('tells a proxy whether the node is ready, but not why', () =>
+  withServer({}, async (address, { node }) => {
+    const probe = () => sendRaw(address, '/readyz?allow=cluster-full');
+    await until('the node is ready', async () => (await probe()).statusCode === 200);
+    node.health.reportWriteFailure(new QedError('store-failed', 'cannot write /var/lib/qed'));
+    expect(await probe()).toMatchObject({ statusCode: 503, body: '{"status":"not ready"}' });
   }));
 
 it('lets nobody write to a log without API keys', () =>

@@ -22,7 +22,9 @@ it('the Caddyfile passes exactly the routes of the public listener to the node',
     // A line of another form stays whole, and so fails the comparison.
     .flatMap((line) => expand(line.replace(/^\t\t"~\^(.*)\(\\\?\|\$\)" \w+$/, '$1')))
     .map((route) => route.replaceAll('\\.', '.').replace(/\/(\[0-9\]\+|0)$/, '/:version'));
-  const served = [...PUBLIC_ROUTES].flatMap((route) => [route, route.replace('GET', 'HEAD')]);
+  const served = [...PUBLIC_ROUTES]
+    .filter((route) => route !== 'GET /readyz')
+    .flatMap((route) => [route, route.replace('GET', 'HEAD')]);
   expect([...new Set(passed)].sort()).toEqual([...new Set(served)].sort());
 });
 

@@ -2,9 +2,12 @@
 // listed here and in deploy/Caddyfile. public-routes.test.ts keeps the two lists equal.
 //
 // /health is absent, because the node does not know the secret that the proxy requires for it.
+// /readyz is only for the proxy itself, which does not pass it on.
 
 /** The method and pattern of each route. GET includes HEAD. */
 export const PUBLIC_ROUTES: ReadonlySet<string> = new Set([
+  // For the proxy: whether to choose this node, without the reason.
+  'GET /readyz',
   // For anyone: the pages, and the log's public key.
   'GET /',
   'GET /console.js',

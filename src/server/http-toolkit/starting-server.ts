@@ -32,7 +32,7 @@ export function createStartingServer(tls: Tls | undefined, { problem, handle }: 
   return createPlaceholder(tls, (request) => handle?.(request) ?? responseTo(request, problem?.()));
 }
 
-/** Rejects every request with `busy`. The public listener has no probes, and names no problem. */
+/** Rejects every request with `busy`. The public listener names no problem. */
 export function createPublicStartingServer(tls: Tls | undefined): Server {
   return createPlaceholder(tls, () => [errorTable.busy.status, errorBody(startingError())]);
 }

@@ -178,7 +178,7 @@ describeUnless(noCaddy)('the public address', () => {
       );
       await once(crashing.listen(port, '127.0.0.1'), 'listening');
       const found = await codes().finally(() => crashing.close());
-      expect(found).toEqual(['outcome-unknown', 'outcome-unknown', 'unreachable']);
+      expect(found).toEqual(['outcome-unknown', 'outcome-unknown', 'server-failed']);
     }));
 
   it("passes nothing to the feed but the request for one feed's status", () =>
@@ -224,7 +224,8 @@ describeUnless(noCaddy)('the public address', () => {
         let status = 200;
         const service = createServer(({ url }, response) => {
           // Caddy logs the request of a response that breaks off.
-          if (url === '/health') response.writeHead(status).end(name);
+          if (url === (name === 'node' ? '/health?scope=cluster' : '/health'))
+            response.writeHead(status).end(name);
           else response.write('part', () => response.destroy());
         });
         await once(service.listen(port, '127.0.0.1'), 'listening');

@@ -123,7 +123,7 @@ it("the proxy sends only the health URL to the node's private listener, which al
   expect(command).toContain('--http-addr :8800');
   expect(services['proxy']!.environment).toHaveProperty('NODE_HEALTH_ADDR', 'node:8800');
   expect(read('Caddyfile').match(/^.*\{\$.*:8800\}/gm)).toEqual([
-    '\t\tdefault node {$NODE_HEALTH_ADDR:127.0.0.1:8800}',
+    '\t\treverse_proxy @of_nodes {$NODE_HEALTH_ADDR:127.0.0.1:8800}',
   ]);
   expect(ports).toEqual([expect.stringMatching(/:8800$/)]);
 });
