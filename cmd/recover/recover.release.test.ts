@@ -58,7 +58,7 @@ async function deploy(processes: Processes, directory: string, settings: object 
   for (const host of HOSTS) {
     cpSync(join(directory, 'keys'), localize(host, '/etc/qed'), { recursive: true });
     const config = {
-      ...Object.fromEntries(shipped.filter(([name]) => !/^(tls-|api-|preset)/.test(name))),
+      ...Object.fromEntries(shipped.filter(([name]) => !/^(tls-|api-|preset|public-|log-access)/.test(name))),
       ...addresses.get(host),
       'node-id': host,
       'join-addr': Array.from(addresses.values(), (one) => one['mgmt-addr']).join(','),

@@ -18,6 +18,9 @@ newLog:
   # Time before a payload can be erased, such as 90d.
   minimumAge: ''
 
+# The addresses of the applications whose pages may embed the viewer, such as https://app.example.org.
+embedOrigins: []
+
 # Pods that start without their node, for commands such as `qed recover`: none, all, or the name of
 # one pod. A change takes effect when you delete the pod.
 maintenance: none
@@ -36,12 +39,11 @@ secrets:
   logKeyEncrypted: false
 
 tls:
-  # Optional secret with tls.crt, tls.key and ca.crt, for the API and management ports of the nodes.
-  # The certificate must cover RELEASE, 127.0.0.1 and each RELEASE-node-N.RELEASE-node.
+  # Optional secret with tls.crt, tls.key and ca.crt, for the API, public and management ports of the nodes.
+  # The certificate must cover RELEASE, RELEASE-public, 127.0.0.1 and each RELEASE-node-N.RELEASE-node.
   secret: ''
 
-# Single sign-on: members of one of the groups may read. Setting the issuer also enables the access
-# log. The chart does not include a login proxy.
+# Single sign-on: members of one of the groups may read. The chart does not include a login proxy.
 oidc:
   issuer: ''
   audience: ''

@@ -3,6 +3,7 @@
 #   QED_BOOTSTRAP_NODE=node0 docker compose -f deploy/cluster/compose.yaml up --build     the first time
 #   docker compose -f deploy/cluster/compose.yaml up                               ever after
 #   docker compose -f deploy/cluster/compose.yaml --profile monitoring up          with Prometheus and Grafana
+#   docker compose -f deploy/cluster/compose.yaml --profile proxy up               with the public address
 #   docker compose -f deploy/cluster/compose.yaml --profile feed up                with the customers' feeds
 #   docker compose -f deploy/cluster/compose.yaml --profile relay up               with the PostgreSQL relay
 name: qed-cluster
@@ -30,7 +31,7 @@ x-node: &node
     start --http-addr :8800 --mgmt-addr :8700 --raft-addr :8500 --gossip-addr :8400
     --join-addr node0:8700,node1:8700,node2:8700
     --gossip-join-addr node0:8400,node1:8400,node2:8400,auditor:8100,monitor:8200,publisher:8300
-    --api-keys-file /keys/api_keys
+    --api-keys-file /keys/api_keys --public-addr :8880 --log-access
 
 x-node-environment: &node-environment
   QED_API_KEY: ${QED_API_KEY:?make one with openssl rand -hex 32}
@@ -40,6 +41,8 @@ x-node-environment: &node-environment
   QED_PRESET: audit
   QED_LIFETIME:
   QED_MINIMUM_AGE:
+  # The address of the application, whose pages may embed the viewer. Set it in .env.
+  QED_EMBED_ORIGIN:
   QED_METRICS_ADDR: ':8600'
   # Variables instead of flags, so that commands under `exec` and `run` use them too.
   QED_PATH: /data
@@ -125,6 +128,29 @@ services:
       --pubUrls http://store:8888 --alertsUrls http://store:8888
     volumes: ['monitor:/data', './keys/trust.txt:/trust/trust.txt:ro']
 
+  proxy:
+    <<: *service
+    image: caddy:2.10
+    pull_policy: missing
+    profiles: [proxy]
+    cap_add: [NET_BIND_SERVICE]
+    # DOMAIN and HEALTH_SECRET.
+    env_file: [{ path: .env.proxy, required: false }]
+    environment:
+      # These connections stay on this machine, and so need no TLS.
+      NODE_ADDR: node0:8880 node1:8880 node2:8880
+      NODE_HEALTH_ADDR: node0:8800 node1:8800 node2:8800
+      RELAY_ADDR: relay:18400
+      FEED_ADDR: feed:18500
+      # Go collects garbage more often near this amount.
+      GOMEMLIMIT: 400MiB
+    # A flood of requests can restart the proxy, but not a node.
+    mem_limit: 768m
+    memswap_limit: 768m
+    ports: ['${PUBLIC_PORT:-443}:${PUBLIC_PORT:-443}']
+    volumes: ['../Caddyfile:/etc/caddy/Caddyfile:ro', 'proxy:/data']
+    tmpfs: [/config]
+
   relay:
     <<: *agent
     profiles: [relay]
@@ -170,4 +196,5 @@ services:
       - ./grafana/dashboards.yaml:/etc/grafana/provisioning/dashboards/dashboards.yaml:ro
       - ../chart/monitoring/dashboard.json:/var/lib/grafana/dashboards/qed.json:ro
 
-volumes: { node0, node1, node2, node3, node4, archive, store, publisher, auditor, monitor, feed, prometheus }
+volumes:
+  { node0, node1, node2, node3, node4, archive, store, publisher, auditor, monitor, proxy, feed, prometheus }

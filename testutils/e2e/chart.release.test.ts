@@ -109,6 +109,13 @@ itWith('helm', HELM)('the chart creates the log with the chosen retention', () =
   expect(renderChart()).not.toContain('QED_LIFETIME');
 });
 
+itWith('helm', HELM)('the chart has a service for the public listeners, and lets applications embed', () => {
+  const chart = renderChart('embedOrigins={https://a.example,https://b.example}');
+  expect(chart.match(/(?<=--embed-origin=)[^"]+/g)).toEqual(['https://a.example', 'https://b.example']);
+  expect(chart).toMatch(/name: qed-public\n[^]*?ports: \[\{ name: public, port: 8880 \}\]/);
+  expect(chart).toContain('{ port: public }');
+});
+
 itWith('helm', HELM)('the chart configures single sign-on', () => {
   expect(renderChart(...everything)).toMatch(
     /--log-access[^]*"--oidc-audience=qed"[^]*"--oidc-group=team: a"/,

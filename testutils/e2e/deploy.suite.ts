@@ -65,6 +65,14 @@ export function testDeployment(its: Test, parts: () => readonly Workload[]): voi
       expect(env['QED_PRESET']).toBe('audit');
   });
 
+  its('gives the nodes a public listener, and has them record who reads', () => {
+    for (const { args } of parts().filter((one) => commandOf(one) === 'start'))
+      expect([args[args.indexOf('--public-addr') + 1], args.includes('--log-access')]).toEqual([
+        ':8880',
+        true,
+      ]);
+  });
+
   its('gives every agent a state directory, so that it resumes after a restart', () => {
     for (const { args } of parts().filter((one) => one.args[0] === 'agent'))
       expect(args.join(' ')).toContain('--state-dir /data ');

@@ -17,6 +17,23 @@ it('qed.json has options of qed start only', async () => {
   expect(read('cluster/qed.service')).toMatch('ExecStart=/usr/bin/env qed start --config /etc/qed/qed.json');
 });
 
+it('the proxy of a cluster reaches each public listener, with TLS on another machine', () => {
+  expect(JSON.parse(read('cluster/qed.json'))).toMatchObject({ 'public-addr': ':8880', 'log-access': true });
+  expect(readServices()['proxy']!.environment['NODE_ADDR']).toBe('node0:8880 node1:8880 node2:8880');
+  const guide = read('cluster/README.md');
+  expect(guide).toMatch(/^NODE_ADDR="(?:https:\/\/node\d\.example\.org:8880[ "]){3}$/m);
+  expect(guide).toMatch(/^NODE_HEALTH_ADDR="(?:https:\/\/node\d\.example\.org:8800[ "]){3}$/m);
+  expect(read('cluster/qed-proxy.service')).toContain('\nEnvironment=SSL_CERT_FILE=/etc/qed-proxy/ca.pem\n');
+});
+
+it.each(['cluster/README.md', '../docs/guides/hardening.md', '../docs/guides/cluster.md'])(
+  '%s gives an application no key that reads every tenant at once',
+  (page) => {
+    const scopes = Array.from(read(page).matchAll(/ shop --scope ([\w,]+)/g), ([, scope]) => scope);
+    expect(new Set(scopes)).toEqual(new Set(['application']));
+  },
+);
+
 it('the systemd sandbox allows listing interfaces and writing the archive', () => {
   expect(read('cluster/qed.service')).toMatch(/^RestrictAddressFamilies=.*\bAF_NETLINK\b/m);
   expect(read('cluster/qed.service')).toMatch(/^ReadWritePaths=-\/mnt\/archive$/m);

@@ -73,11 +73,16 @@ spec:
             - --node-id=$(POD)
             - --advertise-host=$(POD).{{ $name }}
             - --http-addr=:8800
+            - --public-addr=:8880
             - --mgmt-addr=:8700
             - --raft-addr=:8500
             - --gossip-addr=:8400
             - --metrics-addr=:8600
             - --api-keys-file=/keys/api_keys
+            - --log-access
+            {{- range .Values.embedOrigins }}
+            - {{ print "--embed-origin=" . | quote }}
+            {{- end }}
             - --join-addr=$(JOIN_ADDRS)
             - --gossip-join-addr=$(GOSSIP_ADDRS)
             - --gossip-join-addr={{ .Release.Name }}-auditor:8100,{{ .Release.Name }}-monitor:8200,{{ .Release.Name }}-publisher:8300
@@ -92,7 +97,6 @@ spec:
             {{- if not .Values.oidc.groups }}
             {{- fail "oidc.groups: required with oidc.issuer" }}
             {{- end }}
-            - --log-access
             - {{ print "--oidc-issuer=" .Values.oidc.issuer | quote }}
             - {{ print "--oidc-audience=" (required "oidc.audience: required with oidc.issuer" .Values.oidc.audience) | quote }}
             - {{ print "--oidc-groups-claim=" .Values.oidc.groupsClaim | quote }}
@@ -163,6 +167,7 @@ spec:
             {{- end }}
           ports:
             - { name: http, containerPort: 8800 }
+            - { name: public, containerPort: 8880 }
             - { name: management, containerPort: 8700 }
             - { name: raft, containerPort: 8500 }
             - { name: gossip, containerPort: 8400 }
@@ -223,7 +228,7 @@ spec:
     - { name: gossip, port: 8400 }
     - { name: metrics, port: 8600 }
 ---
-# For clients: routes to ready nodes.
+# For operators, agents and shippers: routes to ready nodes. Never expose it to the internet.
 apiVersion: v1
 kind: Service
 metadata:
@@ -232,6 +237,16 @@ metadata:
 spec:
   selector: {{- include "qed.labels" $who | nindent 4 }}
   ports: [{ name: http, port: 8800 }]
+---
+# For applications and their customers, behind your ingress: routes to ready nodes' public listeners.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}-public
+  labels: {{- include "qed.labels" (dict "root" . "component" "public") | nindent 4 }}
+spec:
+  selector: {{- include "qed.labels" $who | nindent 4 }}
+  ports: [{ name: public, port: 8880 }]
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -254,7 +269,7 @@ spec:
     matchLabels: {{- include "qed.labels" $who | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-    - ports: [{ port: http }, { port: gossip }, { port: metrics }]
+    - ports: [{ port: http }, { port: public }, { port: gossip }, { port: metrics }]
     - ports: [{ port: management }, { port: raft }]
       from:
         - podSelector:

@@ -7,7 +7,7 @@ import { programPath } from '../../e2e/harness/programs.ts';
 import { freePort } from '../../fixtures/temp.ts';
 import { type Step } from './parse-runbook.ts';
 
-const PORTS = [8800, 8700, 8600, 8500, 8400] as const;
+const PORTS = [8800, 8880, 8700, 8600, 8500, 8400] as const;
 /** Long, because a node that joins may have to fetch a whole log on a busy machine. */
 const STEP_MS = 300_000;
 const SHELL = readFileSync(join(import.meta.dirname, 'machine.sh'), 'utf8');

@@ -29,6 +29,7 @@ const nodeFlags = (name: string, generation: Generation): string => `
   --http-addr @${name}-api --mgmt-addr @${name}-mgmt --raft-addr @${name}-raft --gossip-addr @${name}-gossip
   --join-addr ${each(NODES, '@*-mgmt')} --gossip-join-addr ${each([...NODES, ...AGENTS], '@*-gossip')}
   ${TLS} ${CA} --memory 2G --archive ${ARCHIVE} --mirror-url https://@store${generation}
+  --public-addr @${name}-public --embed-origin https://app.example.org
   --log-access --rate-limit 1000 --tenant-rate-limit 1000
   --oidc-issuer http://@issuer --oidc-audience qed --oidc-group auditors`;
 
@@ -90,7 +91,7 @@ export async function startHardenedCluster(site: Site, application: Application)
   await startAgents(1);
   await requireWitnesses(site);
   await restart();
-  const apiKey = await createKey('shop', 'append,read');
+  const apiKey = await createKey('shop', 'application');
   await site.start('relay', `${application.relay} ${CLIENT} -k ${await createKey('relay', 'append,read')}`);
   await site.start(
     'feed',
@@ -103,7 +104,7 @@ export async function startHardenedCluster(site: Site, application: Application)
   await site.start('audit', `audit ${ARCHIVE} --every 7d --state-dir audit --trust trust.txt`);
   const { transport, close } = nodeTransport({ ca: read('certs/ca.pem') });
   site.defer(close);
-  const endpoints = (await site.expand(URLS)).split(',');
+  const endpoints = (await site.expand(each(NODES, 'https://@*-public'))).split(',');
 
   return {
     restart,
