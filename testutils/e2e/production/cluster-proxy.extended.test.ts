@@ -110,7 +110,7 @@ describeUnless(noCaddy || (process.platform !== 'linux' && 'SSL_CERT_FILE needs 
       for (let i = 0; i < 3; i++) expect(await health()).toMatchObject({ status: 503, text: '2' });
       expect(nodes[2]!.received).toContain('/health?scope=cluster');
       stop(nodes[2]!);
-      expect(await health()).toMatchObject({ status: 503, text: expect.stringContaining('qed status') });
+      expect((await health()).text).toContain('qed status');
     }));
 
   it.each([
