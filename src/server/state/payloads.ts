@@ -11,7 +11,6 @@ import { blindAll } from '../../core/protocol/tenant.ts';
 import { type Holds, type NewPayload, type StoredPayload } from '../storage/segments/types.ts';
 import { type BlockLimits, type RawBlocks } from '../storage/cold/payload-loader.ts';
 import { type Effect } from './applied-records.ts';
-import { type ContentVerifier } from './authenticity/verifier.ts';
 import { type VersionRange } from '../storage/sealed/object.ts';
 import { type Balloon } from './balloon.ts';
 import { type AppendRequest } from './request.ts';
@@ -92,7 +91,8 @@ interface PayloadStoreOptions {
   readonly balloon: Pick<Balloon, 'firstVersion' | 'view'>;
   readonly view: () => LogView;
   readonly tenantOf: TenantOf;
-  readonly verifier: Pick<ContentVerifier, 'forgetWritten'>;
+  /** Remembers the blocks that were written, of which discarded ones must not count again. */
+  readonly verifier: { readonly forgetWritten: () => void };
 }
 
 const PURGE_GENERATION_KEY = Uint8Array.of(0x62, 0x6c);
