@@ -1,9 +1,5 @@
 import { concat, encodeU64 } from '../../src/core/crypto/encoding.ts';
-import {
-  EMPTY_VIEW,
-  type LogView,
-  type RetentionPolicy,
-} from '../../src/core/protocol/system-events/log-view.ts';
+import { EMPTY_VIEW, type RetentionPolicy } from '../../src/core/protocol/system-events/log-view.ts';
 import { retentionEvent } from '../../src/core/protocol/system-events/retention.ts';
 import { DEFAULT_TENANT_ID } from '../../src/core/protocol/tenant.ts';
 import { type PrivateSource } from '../../src/server/archive/private-source.ts';
@@ -20,7 +16,7 @@ function openReplica() {
   const replica = { store: openMemoryStore(memoryDisk()), size: 0, config: EMPTY_VIEW };
   function log(version: number, time: number, members: Partial<RetentionPolicy> = {}): void {
     const policy = { hold: false, lifetimeMs: 100, minimumAgeMs: 0, salt: new Uint8Array(16), ...members };
-    replica.config = retentionEvent.apply!(policy, { version, time, tenantId }, replica.config) as LogView;
+    replica.config = retentionEvent.apply!(policy, { version, time, tenantId }, replica.config);
     replica.size = version + 10;
   }
   const clock = jest.fn(() => NOW);

@@ -1,11 +1,7 @@
 import { append, openState, retentionRequest, START } from '../../../testutils/fixtures/test-state.ts';
 import { SKEW_MS } from '../../core/protocol/limits.ts';
 import { ImmutableMap } from '../../core/protocol/system-events/immutable-map.ts';
-import {
-  EMPTY_VIEW,
-  type LogView,
-  type RetentionPolicy,
-} from '../../core/protocol/system-events/log-view.ts';
+import { EMPTY_VIEW, type RetentionPolicy } from '../../core/protocol/system-events/log-view.ts';
 import { retentionEvent } from '../../core/protocol/system-events/retention.ts';
 import { DEFAULT_TENANT_ID } from '../../core/protocol/tenant.ts';
 import { ExpiryJudge, hasSuspension, retentionOf } from './retention.ts';
@@ -37,7 +33,7 @@ it('knows whether any expiry is suspended without visiting the policies', () => 
   function log(tenant: number, policy: Partial<RetentionPolicy>): void {
     const payload = { hold: false, lifetimeMs: 1, minimumAgeMs: 0, ...policy, salt: new Uint8Array(16) };
     const context = { version: version++, time: START, tenantId: DEFAULT_TENANT_ID.map(() => tenant) };
-    view = retentionEvent.apply!(payload, context, view) as LogView;
+    view = retentionEvent.apply!(payload, context, view);
   }
   const isSuspendedAt = (cutoff: number) => hasSuspension({ ...view, policies: undefined as never }, cutoff);
   for (const tenant of [0, 1, 1]) log(tenant, { hold: true });
@@ -69,7 +65,7 @@ describe('expiry beside many plans', () => {
       const extensions = [{ before: 1, until: keepUntil }];
       const policy = { hold: false, lifetimeMs: 1, minimumAgeMs: 0, keepUntil, extensions };
       const context = { version: view.policySummary.changedAt + 2, time: START, tenantId: idOf(tenant) };
-      view = retentionEvent.apply!({ ...policy, salt: new Uint8Array(16) }, context, view) as LogView;
+      view = retentionEvent.apply!({ ...policy, salt: new Uint8Array(16) }, context, view);
     }
     for (const tenant of tenants) setPlan(tenant);
     const keptAt = (cutoff: number) =>

@@ -134,7 +134,7 @@ it.each(seedList(6, testSeed()))('keeps exactly the protected events, with seed 
       const [tenant, hold] = [random.pick([undefined, ...TENANTS]), random.chance(0.3)];
       reference.setHold(tenant, hold, (await setRetention(node, { tenant, hold })).version);
     }
-    const wait = () => Promise.resolve(reference.wait(random.pick([1, 1, 2, 4])));
+    const wait = () => reference.wait(random.pick([1, 1, 2, 4]));
 
     /** Requires this status of the protected events, and `expired` of all others. */
     async function expectStatuses(ofProtected: string, transport = injectTransport(api.app)): Promise<void> {
