@@ -44,6 +44,7 @@ export const SCENARIOS = [
   'long-purge',
   'longer-lifetime',
   'evicted-longer-lifetime',
+  'trial',
 ] as const;
 export type Scenario = (typeof SCENARIOS)[number];
 
@@ -183,6 +184,7 @@ class Simulation implements World {
     if (scenario === 'erased-build') return this.#overtakeBuilds(member, 0);
     if (scenario === 'evicted-build') return this.#overtakeBuilds(member, EVICTING_EVENTS);
     if (scenario === 'long-purge') return this.#interruptPurge(member);
+    if (scenario === 'trial') return this.#endTrial();
     if (scenario.endsWith('longer-lifetime'))
       return this.#raiseLifetime(member, scenario.startsWith('evicted') ? EVICTING_EVENTS : 0);
     if (scenario === 'failed-commit') this.#disturbBucket('failing commits', 5_000);
@@ -285,6 +287,24 @@ class Simulation implements World {
     await this.#setPolicy({ tenant, lifetimeMs: 10 * DAY_MS });
     for (const one of TENANTS) await this.#setHold(one, false);
     await sleep(5_000);
+  }
+
+  /** One segment has a tenant's events from before a trial, which stay, and from after it. */
+  async #endTrial(): Promise<void> {
+    await this.#setPolicy({ lifetimeMs: 15 * MINUTE_MS });
+    await this.#append(32);
+    for (const lifetimeMs of [90 * DAY_MS, 15 * MINUTE_MS])
+      await this.#setPolicy({ tenant: 'acme', lifetimeMs, isPlanChange: true });
+    await this.#append(SEGMENT_EVENTS);
+    await sleep(5_000);
+    this.#skip(30 * MINUTE_MS);
+    this.#markExpired();
+    // Among random actions, a fault can delay the deletion for any time.
+    if (!this.#options.scenario) return;
+    // The end of a run outlasts every extension, so it would not notice one that covers too much.
+    for (let round = 0; round < SETTLE_ROUNDS_MAX && this.#findUndeleted(); round++) await sleep(5_000);
+    const undeleted = this.#findUndeleted();
+    if (undeleted) throw new Error(undeleted);
   }
 
   /** Also checks that no event whose erasure the node has applied is found. */
@@ -413,18 +433,18 @@ class Simulation implements World {
   }
 
   async #setPolicy(change: RetentionChange): Promise<void> {
-    const { tenant, hold, lifetimeMs } = change;
+    const { tenant, hold, lifetimeMs, isPlanChange = false } = change;
     await this.#request(`set ${JSON.stringify(change)}`, async ({ node }) => {
       if (hold === false) this.#held.delete(tenant);
       // Until the response arrives, only what both lifetimes keep is certain.
       const oldest = this.events.find((event) => event.expiresAt > 0 && isRequired(event));
-      const limit = lifetimeMs && oldest ? oldest.time + lifetimeMs : Infinity;
+      const limit = lifetimeMs && oldest && !isPlanChange ? oldest.time + lifetimeMs : Infinity;
       this.#extensions.set(
         tenant,
         this.#extensionsOf(tenant).map(({ before, until }) => ({ before, until: Math.min(until, limit) })),
       );
       this.#unsettled.add(tenant);
-      const { policy } = await setRetention(node, { ...change, confirmDeletion: true });
+      const { policy } = await setRetention(node, { ...change, confirmDeletion: !isPlanChange });
       this.#markExpired();
       this.#unsettled.delete(tenant);
       this.#extensions.set(tenant, policy.extensions ?? []);

@@ -308,17 +308,15 @@ describe('a copy beside many plans', () => {
       payloadRequest(Array.from({ length: 255 - count }, (_, at) => `event ${segment} ${at}`)),
     ]);
     const log = logOf(...batches, payloadRequest(['new'], { tenants: ['1-0'] }));
-    return {
-      from: await archiveOf(log),
-      to: await backupOf(await archiveOf(log, undefined, batches.length)),
-    };
+    const earlier = await archiveOf(log, undefined, batches.length);
+    return { earlier, from: await archiveOf(log), to: await backupOf(earlier) };
   }
 
   it('reads the same objects with and without plans, and saves each plan in under 200 bytes', async () => {
     async function costOf(count: number) {
-      const { from, to } = await withPlans(count);
+      const { earlier, to } = await withPlans(count);
       to.calls.length = 0;
-      await copy(from, to, { rereadBytes: 1 });
+      await copy(earlier, to, { rereadBytes: 1 });
       return { calls: to.calls.length, markBytes: to.content.get('copy')!.length };
     }
     const [few, many] = [await costOf(0), await costOf(25)];
