@@ -37,7 +37,7 @@ function* savedRows({ store }: AuditReplica): Generator<LastExpiry> {
     for (let at = 0; saved && at < saved.length; at += rowBytes) {
       const row = saved.slice(at, at + rowBytes);
       const size = readU64(row, 8)!;
-      // The highest possible version accuses no log falsely, because the fewest extensions cover it.
+      // The fewest extensions cover the highest possible version, so no log is falsely accused.
       const [version, policy] =
         rowBytes === EXPIRED.rowBytes ? [readU64(row, 32)!, readU64(row, 40)!] : [size - 1, size - 1];
       yield { expiresAt: readU64(row, 0)!, size, tenantId: row.slice(16, 32), version, policy };

@@ -1,7 +1,7 @@
 // Decides which earlier events a change of the lifetime keeps, and for how long: the extensions of
 // the next policy. See "Retention and erasure" in docs/reference/spec.md.
 //
-// That policy has no version yet, so a `before` of infinity stands for its version here.
+// The next policy has no version yet, so a `before` of infinity stands for that version here.
 import { QedError } from '../../../core/base/errors.ts';
 import { SKEW_MS } from '../../../core/protocol/limits.ts';
 import { EXTENSIONS_MAX, keepsAll } from '../../../core/protocol/system-events/extensions.ts';
