@@ -10,12 +10,12 @@ export const STORAGE_VERSION = 2;
  * changes any of them raises this number, and uses the change only once the cluster version has
  * reached it (runtime/cluster-version.ts).
  */
-export const PEER_VERSION = 9;
+export const PEER_VERSION = 10;
 /**
  * The oldest supported peer version. Every member supports it, so its features need no gate, even
  * while the log has recorded a lower cluster version or none.
  */
-export const PEER_VERSION_MIN = 9;
+export const PEER_VERSION_MIN = 10;
 
 export const peerProtocol = (version: number): string => `qed peer v${version}`;
 

@@ -121,7 +121,7 @@ export const PEER_API = {
     parameters: { index: NUMBER },
     response: { encode: encodeHead, decode: decodeHead },
     limits: { bytesMax: headBytesMax(RECORD_WINDOW), timeoutMs: 30_000 },
-    since: 9,
+    since: 10,
     summary: 'The positions, signed snapshot and record table, once record `index` is applied',
   }),
   requests: declareCall({
@@ -129,7 +129,7 @@ export const PEER_API = {
     parameters: RANGE,
     response: { encode: encodeRows, decode: decodeRows },
     limits: { bytesMax: ROWS_BYTES_MAX, timeoutMs: 30_000, isFrequent: true },
-    since: 9,
+    since: 10,
     summary: 'The first of these rows of the idempotency table',
   }),
   entries: declareCall({
@@ -137,7 +137,7 @@ export const PEER_API = {
     parameters: RANGE,
     response: BYTES,
     limits: { bytesMax: ENTRIES_MAX * ENTRY_BYTES, timeoutMs: 30_000 },
-    since: 9,
+    since: 10,
     summary: 'The entries of these versions',
   }),
   headers: declareCall({
@@ -145,7 +145,7 @@ export const PEER_API = {
     parameters: RANGE,
     response: { encode: encodeHeaderPage, decode: decodeHeaderPage },
     limits: { bytesMax: PAGE_BYTES_MAX, timeoutMs: 30_000, isFrequent: true },
-    since: 9,
+    since: 10,
     summary: 'The headers and system payloads of the first of these versions',
   }),
   payloads: declareCall({
@@ -153,7 +153,7 @@ export const PEER_API = {
     parameters: RANGE,
     response: { encode: encodePayloadPage, decode: decodePayloadPage },
     limits: { bytesMax: PAGE_BYTES_MAX, timeoutMs: 30_000, isFrequent: true },
-    since: 9,
+    since: 10,
     summary: 'The stored payloads of the first of these versions, and where to continue',
   }),
   proof: declareCall({
@@ -161,7 +161,7 @@ export const PEER_API = {
     parameters: { start: NUMBER, end: NUMBER },
     response: { encode: (hashes: readonly Uint8Array[]) => concatAll(hashes), decode: decodeProof },
     limits: { bytesMax: PROOF_BYTES_MAX, timeoutMs: 30_000 },
-    since: 9,
+    since: 10,
     summary: 'The consistency proof between two sizes',
   }),
   stateDigest: declareCall({
@@ -169,7 +169,7 @@ export const PEER_API = {
     parameters: { number: NUMBER },
     response: DIGEST,
     limits: { bytesMax: DIGEST_BYTES, timeoutMs: 5_000 },
-    since: 9,
+    since: 10,
     summary: 'The state digest after this many records',
   }),
 
@@ -179,7 +179,7 @@ export const PEER_API = {
     parameters: {},
     response: ACK,
     limits: { bytesMax: 1, timeoutMs: 30_000 },
-    since: 9,
+    since: 10,
     summary: 'Defers the purge of the replicated log while the caller catches up',
   }),
   expiryCutoff: declareCall({
@@ -187,7 +187,7 @@ export const PEER_API = {
     parameters: {},
     response: U64,
     limits: { bytesMax: U64_BYTES, timeoutMs: 5_000, isFrequent: true },
-    since: 9,
+    since: 10,
     summary: 'The leader proposes a cutoff, and returns it as u64; 0 if it cannot',
   }),
   damaged: declareCall({
@@ -195,7 +195,7 @@ export const PEER_API = {
     parameters: { name: TEXT },
     response: ACK,
     limits: { bytesMax: 0, timeoutMs: 5_000 },
-    since: 9,
+    since: 10,
     summary: 'Reports a damaged object of the archive to the leader',
   }),
   columnsBehind: declareCall({
@@ -203,7 +203,7 @@ export const PEER_API = {
     parameters: {},
     response: FLAG,
     limits: { bytesMax: 1, timeoutMs: 5_000, isFrequent: true },
-    since: 9,
+    since: 10,
     summary: 'One byte: 1 if bulk appends should wait for the columns of this node, else 0',
   }),
 
@@ -213,7 +213,7 @@ export const PEER_API = {
     parameters: {},
     response: VERSION_RANGE,
     limits: { bytesMax: DEFAULT_BYTES_MAX, timeoutMs: 2_000 },
-    since: 9,
+    since: 10,
     summary: 'The first version and the end of the full local segments, each as u64',
   }),
   snapshotGaps: declareCall({
@@ -221,7 +221,7 @@ export const PEER_API = {
     parameters: {},
     response: GAPS,
     limits: { bytesMax: DEFAULT_BYTES_MAX, timeoutMs: 2_000 },
-    since: 9,
+    since: 10,
     summary: 'The first version and the end of each gap in the local segments, as u64',
   }),
   snapshotPart: declareCall({
@@ -229,7 +229,7 @@ export const PEER_API = {
     parameters: { id: TEXT, number: NUMBER },
     response: BYTES,
     limits: { bytesMax: SNAPSHOT_PART_BYTES + VALUE_BYTES_MAX, timeoutMs: 60_000 },
-    since: 9,
+    since: 10,
     summary: 'A part of a state snapshot, or nothing after the last; part 0 starts a transfer',
   }),
   snapshotSegment: declareCall({
@@ -237,7 +237,7 @@ export const PEER_API = {
     parameters: { first: NUMBER },
     response: DESCRIPTORS,
     limits: { bytesMax: DEFAULT_BYTES_MAX, timeoutMs: 30_000 },
-    since: 9,
+    since: 10,
     summary: 'The descriptors of a local sealed segment',
   }),
   snapshotObject: declareCall({
@@ -245,7 +245,7 @@ export const PEER_API = {
     parameters: { first: NUMBER, sha256: DIGEST_HEX },
     response: BYTES,
     limits: { bytesMax: DEFAULT_BYTES_MAX, timeoutMs: 60_000 },
-    since: 9,
+    since: 10,
     summary: 'One of its files; the caller expects the length in its descriptor',
   }),
 
@@ -255,7 +255,7 @@ export const PEER_API = {
     parameters: { size: NUMBER, root: DIGEST_HEX },
     response: UTF8,
     limits: { bytesMax: 1_024, timeoutMs: COSIGN_TIMEOUT_MS, isFrequent: true },
-    since: 9,
+    since: 10,
     summary: 'A cosignature line; `diverged` if the node has another root',
   }),
   published: declareCall({
@@ -263,7 +263,7 @@ export const PEER_API = {
     parameters: { from: NUMBER },
     response: JSON_VALUE,
     limits: { bytesMax: DEFAULT_BYTES_MAX, timeoutMs: 2_000, isFrequent: true },
-    since: 9,
+    since: 10,
     summary: 'The latest published checkpoints from this version on, as a JSON list',
   }),
 
@@ -274,7 +274,7 @@ export const PEER_API = {
     response: HANDSHAKE,
     // The timeout covers a slow link, the peer's fsyncs and its comparison of the checkpoint.
     limits: { bytesMax: 2_048, timeoutMs: 5_000, isFrequent: true },
-    since: 9,
+    since: 10,
     summary: 'The highest stored counter as u64, then a checkpoint; either checkpoint may be empty',
   }),
   clock: declareCall({
@@ -283,7 +283,7 @@ export const PEER_API = {
     response: U64,
     // Short, because a record may wait for a peer that is down.
     limits: { bytesMax: U64_BYTES, timeoutMs: 1_000 },
-    since: 9,
+    since: 10,
     summary: 'The time that the node would give a record, as u64',
   }),
   trustedTime: declareCall({
@@ -291,7 +291,7 @@ export const PEER_API = {
     parameters: {},
     response: U64,
     limits: { bytesMax: U64_BYTES, timeoutMs: 5_000, isFrequent: true },
-    since: 9,
+    since: 10,
     summary: 'The trusted time, as u64; 0 if there is none',
   }),
   diskFull: declareCall({
@@ -299,7 +299,7 @@ export const PEER_API = {
     parameters: {},
     response: FLAG,
     limits: { bytesMax: 1, timeoutMs: 5_000, isFrequent: true },
-    since: 9,
+    since: 10,
     summary: 'One byte: 1 if the disk is full, else 0',
   }),
 
@@ -309,7 +309,7 @@ export const PEER_API = {
     parameters: {},
     response: JSON_VALUE,
     limits: { bytesMax: 128 * 1024, timeoutMs: 2_000, isFrequent: true },
-    since: 9,
+    since: 10,
     summary: 'The public token keys that the node knows, as JSON',
   }),
   tokenKeysChanged: declareCall({
@@ -317,7 +317,7 @@ export const PEER_API = {
     parameters: { nodeId: TEXT },
     response: ACK,
     limits: { bytesMax: 0, timeoutMs: 2_000, isFrequent: true },
-    since: 9,
+    since: 10,
     summary: 'The node fetches `token-keys` from this member, and stores them',
   }),
 
@@ -327,7 +327,7 @@ export const PEER_API = {
     parameters: {},
     response: U64,
     limits: { bytesMax: U64_BYTES, timeoutMs: 2_000, isFrequent: true },
-    since: 9,
+    since: 10,
     summary: 'The newest peer version that the node supports, as u64',
   }),
   gossip: declareCall({
@@ -335,7 +335,7 @@ export const PEER_API = {
     parameters: {},
     response: UTF8,
     limits: { bytesMax: 300, timeoutMs: 2_000, isFrequent: true },
-    since: 9,
+    since: 10,
     summary: 'The gossip address, once gossip has started',
   }),
   report: declareCall({
@@ -343,7 +343,7 @@ export const PEER_API = {
     parameters: {},
     response: JSON_VALUE,
     limits: { bytesMax: 256 * 1024, timeoutMs: 3_000, isFrequent: true },
-    since: 9,
+    since: 10,
     summary: 'What `GET /members` returns',
   }),
 } as const;

@@ -16,7 +16,7 @@ export const ENGINE_API = {
     parameters: {},
     response: { encode: formatMemberState, decode: parseMemberState },
     limits: { bytesMax: 256 * 1024, timeoutMs: 2_000, isFrequent: true },
-    since: 9,
+    since: 10,
     summary: 'Embedded engine: the members that the node knows, as JSON',
   }),
   position: declareCall({
@@ -24,7 +24,7 @@ export const ENGINE_API = {
     parameters: {},
     response: U64,
     limits: { bytesMax: U64_BYTES, timeoutMs: 500, isFrequent: true },
-    since: 9,
+    since: 10,
     summary: 'etcd: the applied index, as u64',
   }),
   durable: declareCall({
@@ -32,7 +32,7 @@ export const ENGINE_API = {
     parameters: {},
     response: U64,
     limits: { bytesMax: U64_BYTES, timeoutMs: 5_000 },
-    since: 9,
+    since: 10,
     summary: 'etcd: flushes the state, and returns the durable index, as u64',
   }),
   revision: declareCall({
@@ -40,7 +40,7 @@ export const ENGINE_API = {
     parameters: {},
     response: U64,
     limits: { bytesMax: U64_BYTES, timeoutMs: 2_000, isFrequent: true },
-    since: 9,
+    since: 10,
     summary: 'etcd: the highest revision at which the node has seen a record, as u64',
   }),
 } as const;
