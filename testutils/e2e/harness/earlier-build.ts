@@ -10,7 +10,7 @@ import { promisify } from 'node:util';
  * The last release, or before the first one a commit that is close to it. Its peer version must be
  * from PEER_VERSION_MIN to PEER_VERSION.
  */
-const COMMIT = '56c9650c30b086b73d044473d3b96dba6badd729';
+const COMMIT = '2e0013fe42c8d8fa1f007e6dbbde7f946409df76';
 const ROOT = join(import.meta.dirname, '../../..');
 /** Not in node_modules, where bundlers ignore tsconfig.json. */
 const CACHE = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'qed-test-tools');
