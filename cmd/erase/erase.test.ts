@@ -62,6 +62,32 @@ it('says in the preview and the proof that it relies on the index, unless it sca
     }
   }));
 
+it('names every kind of selection in the proof, and assumes none for a file without one', () =>
+  withLog(async ({ add, erase, verify, file }) => {
+    for (const [flags, selected] of [
+      ['--tenant acme --query alice --quick', 'by a quick search'],
+      ['--query alice --quick', 'by a quick search'],
+      ['--tenant acme --query alice --no-quick', 'by a scan'],
+      ['--query alice', 'by a scan'],
+    ]) {
+      await add('alice');
+      await erase(`${flags} --yes`, 'admin');
+      expect((await verify()).out).toContain(`Selected: ${selected}`);
+    }
+    writeFileSync(file, readFileSync(file, 'utf8').replace('"selectedBy":"scan"', ''));
+    expect((await verify()).out).toContain('Selected: the file does not say how');
+  }));
+
+it('says how many of the matches are already erased', () =>
+  withLog(async ({ add, erase }) => {
+    for (const text of ['alice', 'alice']) await add(text);
+    await add('bob', 'acme', []);
+    const preview = async () => (await erase('--tenant acme --query * --dry-run', 'admin')).out;
+    expect(await preview()).not.toContain('Already erased');
+    await erase();
+    expect(await preview()).toMatch(/Found 3 matches.*Already erased: 2 payloads\.\nTo erase: 1 payload/s);
+  }));
+
 it('previews, requires confirmation, stays in its tenant, and logs nothing when repeated', () =>
   withLog(async ({ api: { node }, add, erase, verify, file }) => {
     const versions = [

@@ -16,6 +16,7 @@ const ACTORS_MAX = 20;
 export function describePlan({
   status,
   matches,
+  alreadyErased,
   erasable,
   versions,
   blocked,
@@ -33,6 +34,7 @@ export function describePlan({
       : [`Found ${status.summary}.`, ...describeReliance(status.verdict)]),
     'Words match only whole identifiers, and name:text only whole values, as in qed search --strict.',
     ...status.hints,
+    ...(alreadyErased > 0 ? [`Already erased: ${counted(alreadyErased, 'payload')}.`] : []),
     ...Array.from(blocked, ([cause, count]) => `Cannot erase ${counted(count, 'payload')}: ${cause}.`),
   ];
   if (erasable > 0)

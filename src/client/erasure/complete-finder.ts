@@ -125,9 +125,12 @@ export function completeFinder(selection: Selection, scan: boolean): Finder {
       return { ...(await planOf(selection, again.run.matches())), verdict: again.status.verdict };
     },
     save(reason, own) {
-      const byIndex = main.status.verdict.reliesOnIndex === 'completeness';
-      if (!hasAllErasures) return erasureProof(session, tenant, reason, own, byIndex ? { byIndex } : {});
-      return proofOfVersions(session, reason, [...earlierAmong(passed.erasures, reason).withReason, ...own]);
+      const isScan =
+        result.source?.route === 'versions' && main.status.verdict.reliesOnIndex !== 'completeness';
+      const coverage = { selectedBy: isScan ? 'scan' : 'index' } as const;
+      if (!hasAllErasures) return erasureProof(session, tenant, reason, own, coverage);
+      const { withReason } = earlierAmong(passed.erasures, reason);
+      return proofOfVersions(session, reason, [...withReason, ...own], coverage);
     },
   };
 }

@@ -21,6 +21,8 @@ export interface ActorCounts extends ValueCounts {
 export interface Plan {
   /** The number of selected events, erasable or not. */
   readonly matches: number;
+  /** How many of the selected events an earlier erasure has erased. */
+  readonly alreadyErased: number;
   /** The number of payloads to erase. */
   readonly erasable: number;
   /** The erasable events by who acted. A person is also named in what others did to them. */
@@ -55,11 +57,13 @@ export async function planErasure(
   const samples: Match[] = [];
   const byActor = new ValueCounter();
   let matches = 0;
+  let alreadyErased = 0;
   let missing = 0;
   let erasable = 0;
   let guessable = 0;
   for await (const match of selected) {
     matches++;
+    if (match.payloadStatus === 'erased') alreadyErased++;
     // An expired payload may still be on a disk.
     if (match.payloadStatus === 'erased' || match.payloadStatus === 'not-stored') continue;
     const name = tenantName(tenant) ?? match.tenant;
@@ -82,6 +86,7 @@ export async function planErasure(
   const actors = { ...byActor.result(), missing };
   return {
     matches,
+    alreadyErased,
     erasable,
     actors,
     guessable,

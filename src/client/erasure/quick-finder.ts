@@ -111,8 +111,9 @@ export function quickFinder(selection: Selection): Finder {
     },
     async *save(reason, own) {
       const versions = [...withReason, ...own];
-      if (isOneTenant) yield* erasureProof(session, tenant, reason, own, { tenants });
-      else if (versions.length > 0) yield* proofOfVersions(session, reason, versions, { tenants });
+      const coverage = { tenants, selectedBy: 'node' } as const;
+      if (isOneTenant) yield* erasureProof(session, tenant, reason, own, coverage);
+      else if (versions.length > 0) yield* proofOfVersions(session, reason, versions, coverage);
       else throw new QedError('result-incomplete', NOT_LOOKED_FOR);
     },
   };

@@ -1,5 +1,5 @@
 // Describes a verified proof, export or evidence file.
-import { describeTenants, SELECTED_BY_INDEX } from '../../core/verify/queries/erasure.ts';
+import { describeSelection, describeTenants } from '../../core/verify/queries/erasure.ts';
 import { hasPassed } from '../../core/base/verdict.ts';
 import { verifyFile, type FileRequest } from '../../client/verify-file.ts';
 import { type ClientVerdict } from '../../core/verify/checks.ts';
@@ -151,7 +151,7 @@ function summarize(
     case 'erasure':
       return {
         title: `${formatCount(proven.eventCount, 'logged erasure')} of ${formatCount(proven.versionCount, 'version')}`,
-        detail: `${proven.tenants ? `Tenants: ${describeTenants(proven.tenants)}. ` : ''}${proven.byIndex ? `Selected ${SELECTED_BY_INDEX}. ` : ''}The file does not prove what these versions contained, or that no copy remains.`,
+        detail: `${proven.tenants ? `Tenants: ${describeTenants(proven.tenants)}. ` : ''}Selected: ${describeSelection(proven)}. The file does not prove what these versions contained, or that no copy remains.`,
       };
     case 'matches':
       return {

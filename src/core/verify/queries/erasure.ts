@@ -11,12 +11,23 @@ import { BY_INDEX } from '../index-reliance.ts';
 import { type SavedContext, type SavedEvents, type SavedQuery } from '../saved/kind.ts';
 import { includedPages } from './matches.ts';
 
+const SELECTIONS = {
+  scan: 'by a scan of every event',
+  index: BY_INDEX,
+  node: 'by a quick search, in which the node could omit a match',
+};
+
+export type SelectedBy = keyof typeof SELECTIONS;
+
+const isSelectedBy = (value: unknown): value is SelectedBy =>
+  typeof value === 'string' && Object.hasOwn(SELECTIONS, value);
+
 /** What a file says about the search behind its erasures. None of it is verified. */
 export interface ErasureCoverage {
   /** Set if the erasures of only these tenants were looked for. The default tenant is null. */
   readonly tenants?: readonly (string | null)[] | undefined;
-  /** Set if the events to erase were selected by the log's index, and not by a scan. */
-  readonly byIndex?: true | undefined;
+  /** How the events to erase were selected. A file without this member may be of any kind. */
+  readonly selectedBy?: SelectedBy | undefined;
 }
 
 export interface SavedErasure extends SavedEvents, ErasureCoverage {
@@ -25,8 +36,10 @@ export interface SavedErasure extends SavedEvents, ErasureCoverage {
   readonly versionCount: number;
 }
 
-/** The words for `byIndex`. */
-export const SELECTED_BY_INDEX = `${BY_INDEX}, according to the file`;
+/** How the events to erase were selected, in words. */
+export function describeSelection({ selectedBy }: ErasureCoverage): string {
+  return selectedBy ? `${SELECTIONS[selectedBy]}, according to the file` : 'the file does not say how';
+}
 
 const TENANTS_MAX = 1_000_000;
 const readTenants = list(nullable(readText), TENANTS_MAX);
@@ -42,12 +55,13 @@ export function erasureIn({ kind, payload }: ListedEntry): Erasure | undefined {
 }
 
 function readCoverage(json: unknown): ErasureCoverage {
-  const present = (['tenants', 'byIndex'] as const).filter((name) => fieldOf(json, name) !== undefined);
-  const { tenants, byIndex } = readObject(json, 'request', present);
-  if (byIndex !== undefined && byIndex !== true) throw malformed('byIndex', 'is not true');
+  const present = (['tenants', 'selectedBy'] as const).filter((name) => fieldOf(json, name) !== undefined);
+  const { tenants, selectedBy } = readObject(json, 'request', present);
+  if (selectedBy !== undefined && !isSelectedBy(selectedBy))
+    throw malformed('selectedBy', 'is not scan, index or node');
   return {
     ...(tenants !== undefined && { tenants: readTenants(tenants, 'tenants') }),
-    ...(byIndex && { byIndex }),
+    ...(selectedBy && { selectedBy }),
   };
 }
 

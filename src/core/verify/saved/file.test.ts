@@ -128,12 +128,12 @@ describe('a proof of erasure', () => {
       );
   });
 
-  it('may say that its events were selected by the index', () => {
-    const saying = (byIndex: unknown) =>
-      savedText('erasure', { byIndex }, head, ...included([log.event(10)]));
-    expect(verify(saying(true))).toBe('accepted');
-    for (const other of [false, null, 'no'])
-      expect(verify(saying(other))).toBe(`${MALFORMED} byIndex is not true`);
+  it('may say how its events were selected', () => {
+    const saying = (selectedBy: unknown) =>
+      savedText('erasure', { selectedBy }, head, ...included([log.event(10)]));
+    for (const known of ['scan', 'index', 'node']) expect(verify(saying(known))).toBe('accepted');
+    for (const other of [true, null, 'toString', ['scan']])
+      expect(verify(saying(other))).toBe(`${MALFORMED} selectedBy is not scan, index or node`);
   });
 
   it('must not disclose the tenant key', () => {
