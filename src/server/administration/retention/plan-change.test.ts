@@ -10,7 +10,7 @@ import { type LogView } from '../../../core/protocol/system-events/log-view.ts';
 import { effectivePolicy, holdOn, minimumAgeAt } from '../../../core/protocol/system-events/retention.ts';
 import { tenantIdOf } from '../../../core/protocol/tenant.ts';
 import { retentionAt } from '../../state/retention.ts';
-import { createPlanChangeLimit, PLAN_CHANGES_PER_HOUR } from './plan-change.ts';
+import { createPlanChangeLimit, PLAN_CHANGES_PER_HOUR, TENANT_PLAN_CHANGES_PER_HOUR } from './plan-change.ts';
 import { setRetention } from './service.ts';
 
 const DAY_MS = 86_400_000;
@@ -78,14 +78,46 @@ it("allows 30 years, or the log's default if that is longer", () =>
     expect([await statusOf(20_000), await statusOf(20_001)]).toEqual([201, 403]);
   }));
 
-it('limits the rate of applications, but not of administrators', () =>
+it('limits the rate of each tenant, but not of administrators, and counts no refusal', () =>
   withApplication(async (api, apiKey) => {
-    let status = 0;
-    for (let count = 0; count < 1.1 * PLAN_CHANGES_PER_HOUR && status !== 429; count++)
-      status = (await postAs(api, apiKey, '/retention', {})).statusCode;
-    expect(status).toBe(429);
-    expect((await postAs(api, 'admin', '/retention', { tenant, ...days(1) })).statusCode).toBe(201);
+    const set = (name: string, count: number, key = apiKey) =>
+      postAs(api, key, '/retention', { tenant: name, ...days(count) });
+    /** Sends one plan after another, and returns how many were logged. */
+    async function countLogged(name: string, ...plans: number[]): Promise<number> {
+      let logged = 0;
+      for (let count = 0; count < 2 * TENANT_PLAN_CHANGES_PER_HOUR; count++)
+        if ((await set(name, plans[count % plans.length]!)).statusCode === 201) logged++;
+      return logged;
+    }
+    await setRetention(api.node, days(30));
+    expect(await countLogged('flipping', 0)).toBe(0);
+    expect(await countLogged('flipping', 365, 30)).toBe(TENANT_PLAN_CHANGES_PER_HOUR);
+    const { statusCode, headers, body } = await set('flipping', 90);
+    expect([statusCode, Number(headers['retry-after']) > 0]).toEqual([429, true]);
+    expect(body).toContain('20 plans for one tenant per hour');
+    expect((await set('flipping', 90, 'admin')).statusCode).toBe(201);
+    expect(await countLogged('repeating', 365)).toBe(TENANT_PLAN_CHANGES_PER_HOUR / 2);
+    expect((await set('repeating', 30)).statusCode).toBe(201);
   }));
+
+it('leaves half of the limit to changes, however many tenants repeat their plans', () => {
+  const admit = createPlanChangeLimit(() => 0);
+  for (const isRepeat of [true, false]) {
+    for (let count = 0; count < PLAN_CHANGES_PER_HOUR / 2; count++) admit(`t${count}`, isRepeat);
+    expect(() => admit(tenant, isRepeat)).toThrow('1000 plans per hour');
+  }
+});
+
+it("charges no other tenant for a refused plan, and admits that plan after the error's delay", () => {
+  let time = 0;
+  const admit = createPlanChangeLimit(() => time);
+  for (let count = 0; count < TENANT_PLAN_CHANGES_PER_HOUR; count++) admit(tenant, false);
+  for (let count = 0; count < PLAN_CHANGES_PER_HOUR; count++)
+    expect(() => admit(tenant, false)).toThrow(expect.objectContaining({ retryAfterSeconds: 180 }) as Error);
+  admit('globex', false);
+  time = 180_000;
+  admit(tenant, false);
+});
 
 it('admits a burst of one hour, however long it has been idle, and then the steady rate', () => {
   let time = 0;
@@ -96,8 +128,8 @@ it('admits a burst of one hour, however long it has been idle, and then the stea
     [DAY_MS, PLAN_CHANGES_PER_HOUR],
   ] as const) {
     time += waitMs;
-    for (let count = 0; count < admitted; count++) admit();
-    expect(admit).toThrow('per hour');
+    for (let count = 0; count < admitted; count++) admit(`t${count}`, false);
+    expect(() => admit(tenant, false)).toThrow('per hour');
   }
 });
 

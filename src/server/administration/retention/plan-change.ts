@@ -1,6 +1,7 @@
 // What the scope `application` may change in a retention policy: the lifetime of one named tenant,
 // which is that customer's plan. Its key may be stolen, so no change lets a logged event go sooner.
 import { QedError } from '../../../core/base/errors.ts';
+import { Lru } from '../../../core/base/lru.ts';
 import { type RetentionPolicy } from '../../../core/protocol/system-events/log-view.ts';
 import { type RetentionChange } from './change.ts';
 
@@ -9,6 +10,9 @@ const DAY_MS = 24 * HOUR_MS;
 /** 30 years with their leap days. A lifetime beyond that is probably in the wrong unit. */
 const PLAN_LIFETIME_MAX_MS = 10_958 * DAY_MS;
 export const PLAN_CHANGES_PER_HOUR = 1_000;
+export const TENANT_PLAN_CHANGES_PER_HOUR = 20;
+/** The part of each limit that unchanged plans can use. */
+const REPEAT_SHARE = 1 / 2;
 
 const formatLifetime = (ms: number): string => (ms % DAY_MS === 0 ? `${ms / DAY_MS}d` : `${ms}ms`);
 
@@ -17,7 +21,10 @@ function forbidden(what: string, hint: string): QedError {
 }
 
 /** Throws unless the change has only a tenant and a lifetime that `defaults` allows. */
-export function checkPlanChange(change: RetentionChange, defaults: RetentionPolicy | undefined): void {
+export function checkPlanChange(
+  change: RetentionChange,
+  defaults: RetentionPolicy | undefined,
+): asserts change is RetentionChange & { readonly tenant: string } {
   const { tenant, lifetimeMs, minimumAgeMs, hold, confirmDeletion } = change;
   if (tenant === undefined)
     throw forbidden('change the default policy', 'Name a tenant, or use an API key with the scope admin.');
@@ -54,27 +61,59 @@ export function checkPlanChange(change: RetentionChange, defaults: RetentionPoli
     );
 }
 
-/**
- * A token bucket for the plan changes on one node. Every node keeps every policy in memory, so
- * policies must be far scarcer than events. `now` is monotonic, in milliseconds.
- */
-export function createPlanChangeLimit(now: () => number): () => void {
-  const intervalMs = HOUR_MS / PLAN_CHANGES_PER_HOUR;
+/** Counts a plan that is about to be logged, or throws. A repeat is the tenant's current plan. */
+export type AdmitPlan = (tenant: string, isRepeat: boolean) => void;
+
+/** A token bucket that holds an hour's tokens. */
+class HourlyBucket {
+  readonly #intervalMs: number;
   /** The time at which the bucket is full again. */
-  let fullAt = -Infinity;
-  return () => {
+  #fullAt = -Infinity;
+
+  constructor(perHour: number) {
+    this.#intervalMs = HOUR_MS / perHour;
+  }
+
+  /** How long until a token is left within this share of the bucket. Not positive if one is. */
+  waitMs(time: number, share: number): number {
+    return Math.max(this.#fullAt - time, 0) + this.#intervalMs - share * HOUR_MS;
+  }
+
+  take(time: number): void {
+    this.#fullAt = Math.max(this.#fullAt, time) + this.#intervalMs;
+  }
+}
+
+/**
+ * Limits the plans that applications set on one node. Every node keeps every policy in memory, so
+ * policies must be far scarcer than events. A repeat is logged too, because its sender verifies it
+ * by its nonce, but repeats leave half of each limit to changes. `now` is monotonic, in ms.
+ */
+export function createPlanChangeLimit(now: () => number): AdmitPlan {
+  const ofNode = new HourlyBucket(PLAN_CHANGES_PER_HOUR);
+  // An hour admits at most twice the node's limit, so an evicted bucket is full again.
+  const ofTenants = new Lru<string, HourlyBucket>(3 * PLAN_CHANGES_PER_HOUR);
+  return (tenant, isRepeat) => {
     const time = now();
-    const next = Math.max(fullAt, time) + intervalMs;
-    const waitMs = next - time - HOUR_MS;
-    if (waitMs > 0)
+    const share = isRepeat ? REPEAT_SHARE : 1;
+    const ofTenant = ofTenants.peek(tenant) ?? new HourlyBucket(TENANT_PLAN_CHANGES_PER_HOUR);
+    const [tenantMs, nodeMs] = [ofTenant.waitMs(time, share), ofNode.waitMs(time, share)];
+    const waitMs = Math.max(tenantMs, nodeMs);
+    if (waitMs > 0) {
+      const limit =
+        tenantMs >= nodeMs
+          ? `${TENANT_PLAN_CHANGES_PER_HOUR} plans for one tenant`
+          : `${PLAN_CHANGES_PER_HOUR} plans`;
       throw new QedError(
         'rate-limited',
-        `cannot set the retention policy: applications may set ${PLAN_CHANGES_PER_HOUR} per hour`,
+        `cannot set the retention policy: applications may set ${limit} per hour${isRepeat ? ', and an unchanged plan is refused from half of that' : ''}`,
         {
           hint: 'Set a lifetime only when a plan changes. An API key with the scope admin has no limit.',
           retryAfterSeconds: Math.ceil(waitMs / 1_000),
         },
       );
-    fullAt = next;
+    }
+    ofNode.take(time);
+    ofTenants.get(tenant, () => ofTenant).take(time);
   };
 }
