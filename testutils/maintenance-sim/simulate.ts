@@ -45,6 +45,8 @@ export const SCENARIOS = [
   'longer-lifetime',
   'evicted-longer-lifetime',
   'trial',
+  'late-trial',
+  'evicted-late-trial',
 ] as const;
 export type Scenario = (typeof SCENARIOS)[number];
 
@@ -185,8 +187,9 @@ class Simulation implements World {
     if (scenario === 'evicted-build') return this.#overtakeBuilds(member, EVICTING_EVENTS);
     if (scenario === 'long-purge') return this.#interruptPurge(member);
     if (scenario === 'trial') return this.#endTrial();
-    if (scenario.endsWith('longer-lifetime'))
-      return this.#raiseLifetime(member, scenario.startsWith('evicted') ? EVICTING_EVENTS : 0);
+    const laterEvents = scenario.startsWith('evicted') ? EVICTING_EVENTS : 0;
+    if (scenario.endsWith('late-trial')) return this.#beginTrialLate(member, laterEvents);
+    if (scenario.endsWith('longer-lifetime')) return this.#raiseLifetime(member, laterEvents);
     if (scenario === 'failed-commit') this.#disturbBucket('failing commits', 5_000);
     if (scenario === 'late-upload') this.#disturbBucket('late uploads', 2_000);
     await this.#append(3);
@@ -298,12 +301,36 @@ class Simulation implements World {
     await this.#append(SEGMENT_EVENTS);
     await sleep(5_000);
     this.#skip(30 * MINUTE_MS);
+    await this.#awaitDeletion();
+  }
+
+  /** A trial begins when the first events of a file have expired, and the later ones have not. */
+  async #beginTrialLate(member: Member, laterEvents: number): Promise<void> {
+    await this.#setPolicy({ lifetimeMs: 10 * DAY_MS });
+    const first = this.events.length;
+    await this.#append(32);
+    const lapsed = this.events.slice(first);
+    this.#skip(20 * MINUTE_MS);
+    await this.#append(SEGMENT_EVENTS);
+    await this.#search(member);
+    await sleep(5_000);
+    if (laterEvents > 0) await this.#append(laterEvents);
+    await sleep(5_000);
+    this.#skip(10 * DAY_MS - 10 * MINUTE_MS);
+    this.#markExpired();
+    for (const tenant of TENANTS) await this.#setPolicy({ tenant, lifetimeMs: 90 * DAY_MS });
+    this.#skip(DAY_MS);
+    await this.#awaitDeletion(lapsed);
+  }
+
+  /** Requires that what has expired goes now. No extension may keep the `lapsed` events. */
+  async #awaitDeletion(lapsed: readonly Event[] = []): Promise<void> {
     this.#markExpired();
     // Among random actions, a fault can delay the deletion for any time.
     if (!this.#options.scenario) return;
     // The end of a run outlasts every extension, so it would not notice one that covers too much.
-    for (let round = 0; round < SETTLE_ROUNDS_MAX && this.#findUndeleted(); round++) await sleep(5_000);
-    const undeleted = this.#findUndeleted();
+    for (let round = 0; round < SETTLE_ROUNDS_MAX && this.#findUndeleted(lapsed); round++) await sleep(5_000);
+    const undeleted = this.#findUndeleted(lapsed);
     if (undeleted) throw new Error(undeleted);
   }
 
@@ -534,9 +561,10 @@ class Simulation implements World {
     return absent && `the archive lacks version ${absent.version}`;
   }
 
-  #findUndeleted(): string | undefined {
+  #findUndeleted(lapsed: readonly Event[] = []): string | undefined {
     for (const event of this.events) {
-      const mayStay = !event.mayBeExpired || this.#isHeld(event) || this.#isKept(event);
+      const isKept = this.#isKept(event) && !lapsed.includes(event);
+      const mayStay = !event.mayBeExpired || this.#isHeld(event) || isKept;
       if (event.erasedBy === undefined && mayStay) continue;
       for (const { place } of [...this.members, this.bucket]) {
         const name = place.find(event.serial) ?? place.findInColumns(event.serial);

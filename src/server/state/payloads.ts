@@ -199,14 +199,16 @@ function createHolds(
     const initial = view();
     const isSuspended = hasSuspension(initial, cutoff);
     const isDeletable = (event: ExpiringEvent) => judge.isDeletable(event, view(), cutoff);
-    function isHeld(version: number, deadline: number): boolean {
+    function isHeld(version: number): boolean {
       if (!isSuspended && view().policies === initial.policies) return false;
       if (version >= entries.size) {
         unjudged = Math.min(unjudged, version);
         return true;
       }
       if (payloads.erasedBy(version) !== undefined) return false;
-      return !isDeletable({ tenantId: tenantIdIn(entries.header(version)), version, expiresAt: deadline });
+      const header = entries.header(version);
+      const expiresAt = readU64(header, HEADER_EXPIRES_AT)!;
+      return !isDeletable({ tenantId: tenantIdIn(header), version, expiresAt });
     }
     return { before: cutoff, revision: judge.revision(initial, cutoff), isHeld, isDeletable };
   };

@@ -4,7 +4,7 @@ import { ImmutableMap } from '../../core/protocol/system-events/immutable-map.ts
 import { EMPTY_VIEW, type RetentionPolicy } from '../../core/protocol/system-events/log-view.ts';
 import { retentionEvent } from '../../core/protocol/system-events/retention.ts';
 import { DEFAULT_TENANT_ID } from '../../core/protocol/tenant.ts';
-import { ExpiryJudge, hasSuspension, retentionOf } from './retention.ts';
+import { ExpiryJudge, hasSuspension, needsOwnExpiry, retentionOf } from './retention.ts';
 
 const EXPIRY = START + 1_000;
 
@@ -25,6 +25,20 @@ it.each([
   expect(retentionOf({ ...event, version: 0, tenantId: DEFAULT_TENANT_ID }, state.view, cutoff)).toBe(
     expected,
   );
+});
+
+it.each([
+  ['an extension that began just before it', {}, EXPIRY - 1, true],
+  ['an extension that began over a day before it', {}, EXPIRY - 86_400_001, false],
+  ['an extension that began at it', {}, EXPIRY, false],
+  ['an extension that has ended', { keepUntil: EXPIRY }, EXPIRY - 1, false],
+  ['a hold, which keeps every payload', { hold: true }, EXPIRY - 1, false],
+])("needs more than a file's deadline only in doubt, with %s", (_name, given, time, expected) => {
+  const policy = { hold: false, lifetimeMs: 1, minimumAgeMs: 0, keepUntil: 2 * EXPIRY, ...given };
+  const context = { version: 1, time, tenantId: DEFAULT_TENANT_ID };
+  const view = retentionEvent.apply!({ ...policy, salt: new Uint8Array(16) }, context, EMPTY_VIEW);
+  const event = { version: 0, tenantId: DEFAULT_TENANT_ID, expiresAt: EXPIRY };
+  expect(needsOwnExpiry(event, view, EXPIRY)).toBe(expected);
 });
 
 it('knows whether any expiry is suspended without visiting the policies', () => {

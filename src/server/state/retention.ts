@@ -13,6 +13,7 @@ import {
   type ExpiringEvent,
 } from '../../core/protocol/system-events/retention.ts';
 import { DEFAULT_TENANT_ID, TENANT_ID_BYTES } from '../../core/protocol/tenant.ts';
+import { PERIOD_MAX_MS } from '../storage/segments/payload-block.ts';
 
 /**
  * - `required`: it must exist. If it is missing, that is a loss.
@@ -73,6 +74,16 @@ export function hasSuspension({ policySummary }: LogView, cutoff: number): boole
   return policySummary.holds > 0 || policySummary.keepUntil > cutoff;
 }
 
+/**
+ * True if the deadline of a payload's file, given as `expiresAt`, cannot stand in for the payload's
+ * own expiry: an extension began while the payloads of that file were expiring.
+ */
+export function needsOwnExpiry(event: ExpiringEvent, view: LogView, cutoff: number): boolean {
+  const isDeletableAt = (expiresAt: number) =>
+    retentionOf({ ...event, expiresAt, isErased: false }, view, cutoff) === 'deletable';
+  return !isDeletableAt(event.expiresAt) && isDeletableAt(Math.max(1, event.expiresAt - PERIOD_MAX_MS));
+}
+
 /** How long the end of an extension may wait for the next pass: half a day, or a 16th of it. */
 const RELEASE_DELAY = { maxMs: 12 * 3_600_000, share: 1 / 16 };
 
@@ -80,8 +91,8 @@ const RELEASE_DELAY = { maxMs: 12 * 3_600_000, share: 1 / 16 };
  * Judges payloads for expiry, and tells when one that it has kept may have become deletable. Until
  * then, expiry need not read their files again, however many plans change.
  *
- * Payloads are judged by the deadline of their file: the latest expiry in it. Columns and the
- * archive know no more than that, and must keep the same payloads as the segments.
+ * The deadline of a file, which is the latest expiry in it, decides only when its payloads are
+ * judged. Each is judged by its own expiry, in segments, columns and the archive alike.
  */
 export class ExpiryJudge {
   /** The IDs of the tenants with kept payloads, by their hex form. */
@@ -93,7 +104,7 @@ export class ExpiryJudge {
   #lastPassAt = -Infinity;
   #revision = 0;
 
-  /** `expiresAt` is the deadline of the payload's file. */
+  /** Call this once the deadline of the payload's file has passed. */
   isDeletable(event: ExpiringEvent, view: LogView, cutoff: number): boolean {
     const { tenantId, version, expiresAt } = event;
     if (retentionOf({ tenantId, version, expiresAt, isErased: false }, view, cutoff) === 'deletable')

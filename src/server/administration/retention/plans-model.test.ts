@@ -15,6 +15,8 @@ const DAY_MS = 86_400_000;
 const TENANTS = ['acme', 'globex'];
 const PLAN_DAYS = [2, 2, 2, 5, 9, 30];
 const STEPS = 70;
+/** The days between two events. Many such events share a file, but not an expiry. */
+const TICK = 1 / 128;
 
 /** A tenant, or undefined for the whole log. */
 type Scope = string | undefined;
@@ -29,6 +31,8 @@ interface ModelEvent {
   extendedUntil: number;
   /** True from the first moment at which nothing protected the event. */
   hasLapsed: boolean;
+  /** The day from which a lapsed event must be deleted, unless a hold has begun since. */
+  deletedBy: number;
 }
 
 /** All times are in days. */
@@ -44,7 +48,11 @@ class Reference {
 
   record(tenant: string, version: number): void {
     const lifetime = this.lifetimeOf(tenant);
-    this.events.push({ version, tenant, day: this.day, lifetime, extendedUntil: 0, hasLapsed: false });
+    // A file is deleted when its last payload expires.
+    const deletedBy = this.day + lifetime + Math.min(1, lifetime / 16);
+    const { day } = this;
+    this.events.push({ version, tenant, day, lifetime, extendedUntil: 0, hasLapsed: false, deletedBy });
+    this.wait(TICK);
   }
 
   setLifetime(scope: Scope, lifetime: number, version: number, confirmsDeletion: boolean): void {
@@ -71,9 +79,15 @@ class Reference {
   wait(days: number): void {
     this.day += days;
     for (const event of this.events) {
-      const isHeld = this.#holds.has(undefined) || this.#holds.has(event.tenant);
-      event.hasLapsed ||= !isHeld && this.day >= Math.max(event.day + event.lifetime, event.extendedUntil);
+      if (event.hasLapsed || this.isHeld(event)) continue;
+      event.hasLapsed = this.day >= Math.max(event.day + event.lifetime, event.extendedUntil);
+      // The end of an extension may wait for the next pass, but a release does not.
+      if (event.hasLapsed && days > 0) event.deletedBy = Math.max(event.deletedBy, event.extendedUntil + 0.5);
     }
+  }
+
+  isHeld({ tenant }: ModelEvent): boolean {
+    return this.#holds.has(undefined) || this.#holds.has(tenant);
   }
 
   /** Returns the events that follow the policy of this scope. */
@@ -103,13 +117,13 @@ function deletingAll({ app }: TestApi): Transport {
 it.each(seedList(6, testSeed()))('keeps exactly the protected events, with seed %i', (seed) => {
   const random = seededRandom(seed);
   const reference = new Reference();
-  const start = Date.now();
+  // The periods of files are powers of two, in seconds. Each run starts at the same place in them.
+  const start = Math.ceil(Date.now() / 65_536_000) * 65_536_000;
   const now = () => start + reference.day * DAY_MS;
   return withApi({ now, api: { access: administrators('k') } }, async (api) => {
     const { node, state } = api;
 
-    async function record(): Promise<void> {
-      const tenant = random.pick(TENANTS);
+    async function record(tenant = random.pick(TENANTS)): Promise<void> {
       await node.writer.add(payloadRequest([`invoice ${reference.events.length}`], { tenants: [tenant] }));
       reference.record(tenant, node.reader.version!);
     }
@@ -134,16 +148,31 @@ it.each(seedList(6, testSeed()))('keeps exactly the protected events, with seed 
       const [tenant, hold] = [random.pick([undefined, ...TENANTS]), random.chance(0.3)];
       reference.setHold(tenant, hold, (await setRetention(node, { tenant, hold })).version);
     }
+    const isStored = ({ version }: ModelEvent) => state.payloads.has(version);
     const wait = () => reference.wait(random.pick([1, 1, 2, 4]));
 
-    /** Requires this status of the protected events, and `expired` of all others. */
-    async function expectStatuses(ofProtected: string, transport = injectTransport(api.app)): Promise<void> {
+    /** Begins a raise or a hold between the expiry times of two events in one file. */
+    async function interruptExpiry(): Promise<void> {
+      const tenant = random.pick(TENANTS);
+      const lifetime = reference.lifetimeOf(tenant);
+      if (lifetime > 9) return;
+      for (let count = 0; count < 2; count++) await record(tenant);
+      reference.wait(lifetime - 2 * TICK);
+      const isHold = random.chance(0.3);
+      if (isHold) reference.setHold(tenant, true, (await setRetention(node, { tenant, hold: true })).version);
+      for (const days of [30, lifetime]) await setPlan(tenant, days);
+    }
+
+    async function expectStatuses(
+      statusOf: (event: ModelEvent) => string,
+      transport = injectTransport(api.app),
+    ): Promise<void> {
       const client = clientOf(api, { apiKey: 'k', now, transport, allowIncomplete: true });
       const statuses = new Map<number, string>();
       for await (const event of client.list({ allTenants: true }))
         statuses.set(event.version, event.payloadStatus);
       expect(reference.events.map(({ version }) => [version, statuses.get(version)])).toEqual(
-        reference.events.map(({ version, hasLapsed }) => [version, hasLapsed ? 'expired' : ofProtected]),
+        reference.events.map((event) => [event.version, statusOf(event)]),
       );
     }
 
@@ -152,18 +181,24 @@ it.each(seedList(6, testSeed()))('keeps exactly the protected events, with seed 
     const inherited = [record, record, wait, () => administer([undefined])];
     const all = [record, record, record, wait, wait, changePlan, changePlan, changePlan, repeatPlan];
     for (let step = 1; step <= STEPS; step++) {
-      await random.pick(seed % 2 === 1 && step < 15 ? inherited : [...all, administer, holdOrRelease])();
+      await random.pick(
+        seed % 2 === 1 && step < 15 ? inherited : [...all, administer, holdOrRelease, interruptExpiry],
+      )();
+      const held = reference.events.filter((event) => reference.isHeld(event) && isStored(event));
       await state.maintenance.expire(now());
-      const versions = reference.events.map(({ version }) => version);
-      const kept = reference.events.filter(({ hasLapsed }) => !hasLapsed).map(({ version }) => version);
+      const kept = reference.events.filter(({ hasLapsed }) => !hasLapsed);
+      const due = reference.events.filter(
+        (event) => event.hasLapsed && event.deletedBy <= reference.day && !reference.isHeld(event),
+      );
       expect({
         step,
-        required: versions.filter((version) => isRequired(state, version, now())),
-        stored: versions.filter((version) => state.payloads.has(version)),
-      }).toEqual({ step, required: kept, stored: kept });
+        required: reference.events.filter(({ version }) => isRequired(state, version, now())),
+        lost: [...kept, ...held].filter((event) => !isStored(event)),
+        overdue: due.filter(isStored),
+      }).toEqual({ step, required: kept, lost: [], overdue: [] });
       if (step % 14 > 0) continue;
-      await expectStatuses('present');
-      await expectStatuses('withheld', deletingAll(api));
+      await expectStatuses((event) => (isStored(event) ? 'present' : 'expired'));
+      await expectStatuses(({ hasLapsed }) => (hasLapsed ? 'expired' : 'withheld'), deletingAll(api));
     }
   });
 });

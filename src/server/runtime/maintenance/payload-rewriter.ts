@@ -5,18 +5,21 @@ import { replaceObjects, type ArchivedObject, type Contents, type Part } from '.
 import { type ArchiveWriter } from '../../archive/publish/archive-writer.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { QedError } from '../../../core/base/errors.ts';
+import { readU64 } from '../../../core/crypto/encoding.ts';
+import { HEADER_EXPIRES_AT } from '../../../core/protocol/header.ts';
 import { SKEW_MS } from '../../../core/protocol/limits.ts';
 import { type LogView } from '../../../core/protocol/system-events/index.ts';
-import { holdOn } from '../../../core/protocol/system-events/retention.ts';
+import { holdOn, type ExpiringEvent } from '../../../core/protocol/system-events/retention.ts';
 import { DEFAULT_TENANT_ID, tenantIdOf } from '../../../core/protocol/tenant.ts';
-import { ExpiryJudge, hasSuspension } from '../../state/retention.ts';
+import { ExpiryJudge, hasSuspension, needsOwnExpiry } from '../../state/retention.ts';
 import { type StateReader } from '../../state/state-machine.ts';
 import { memoizeLast } from '../../storage/memoize.ts';
 import { despiteDamage } from '../../storage/sealed/damage.ts';
+import { unlessLost } from '../../storage/sealed/gaps.ts';
 import { type EncodedObject, type PayloadsDescriptor } from '../../storage/sealed/object.ts';
 import { encodePayloadsObjects } from '../../storage/sealed/payloads-object.ts';
 import { earliestOf, isExpired, revisePayloads, type Revision } from '../../storage/sealed/revise.ts';
-import { groupBy } from '../../storage/segments/layout.ts';
+import { bundleOf, groupBy } from '../../storage/segments/layout.ts';
 import { compressRows, deadlineOf } from '../../storage/segments/payload-block.ts';
 import { type NewPayload } from '../../storage/segments/types.ts';
 import { type Node } from '../node.ts';
@@ -174,12 +177,9 @@ export class PayloadRewriter {
       payloadsOf(store, of).filter(({ descriptor }) => isExpired(descriptor, before));
     const held = new Set<number>();
     for (const object of hasSuspension(view, before) ? expired(part) : [])
-      for await (const rows of rowsIn(object))
-        for (const { version, tenant } of rows) {
-          const tenantId = tenantIdOf(state.tenantOf(tenant));
-          const event = { tenantId, version, expiresAt: object.descriptor.deadline };
-          if (!this.#judge.isDeletable(event, view, before)) held.add(version);
-        }
+      for await (const events of expiringEventsIn(object, state, view, before))
+        for (const event of events)
+          if (!this.#judge.isDeletable(event, view, before)) held.add(event.version);
     await this.#rewrite(part, {
       expiry: { before, isHeld: (version) => held.has(version) },
       isAllowed: () => !hasNewHold(state.view, size),
@@ -243,6 +243,36 @@ export class PayloadRewriter {
     if (!part) throw conflict();
     return part;
   }
+}
+
+/**
+ * Yields the events of an expired object, for the judge. A header may have to be downloaded, so the
+ * object's deadline stands in for an event's expiry wherever both give the same result. It also
+ * does so in a gap, where it can only keep a payload longer.
+ */
+async function* expiringEventsIn(
+  object: PayloadsSource,
+  { entries, tenantOf }: StateReader,
+  view: LogView,
+  cutoff: number,
+): AsyncGenerator<ExpiringEvent[]> {
+  const withOwnExpiry = (event: ExpiringEvent): ExpiringEvent => ({
+    ...event,
+    expiresAt: readU64(entries.header(event.version), HEADER_EXPIRES_AT)!,
+  });
+  for await (const rows of rowsIn(object))
+    for (const bundle of groupBy(rows, ({ version }) => bundleOf(version)).values()) {
+      const events = bundle.map(({ version, tenant }) => ({
+        tenantId: tenantIdOf(tenantOf(tenant)),
+        version,
+        expiresAt: object.descriptor.deadline,
+      }));
+      const versions = events.map(({ version }) => version);
+      const exact = events.some((event) => needsOwnExpiry(event, view, cutoff))
+        ? await unlessLost(() => entries.loadHeaders(versions, () => events.map(withOwnExpiry)))
+        : undefined;
+      yield exact ?? events;
+    }
 }
 
 /** The objects that `expire` must rewrite once their deadline has passed. */

@@ -357,6 +357,25 @@ it.each([100, 300, 550])('keeps only the rows before version %i, where an extens
   ]);
 });
 
+it.each([100, 300, 550])('extends only the rows from version %i on, which had not expired', async (first) => {
+  const log = await open();
+  await append(log.state, retentionRequest({ lifetimeMs: HOUR }));
+  await append(log.state, payloadRequest(versionsFrom(1, first - 1).map(eventAt)), START + 1);
+  // All events share their files, and so their deadlines.
+  await append(log.state, payloadRequest(versionsFrom(first, 600 - first).map(eventAt)), START + 3);
+  await log.build();
+  const { maintenance, sealed } = log.state;
+  await sealed.evict(sealed.at(0)!);
+  const until = START + 3 * HOUR;
+  const raise = retentionRequest({ keepUntil: until, extensions: [{ before: 600, until }] });
+  await append(log.state, raise, START + HOUR + 2);
+  await maintenance.expire(START + 2 * HOUR);
+  expect([await log.search(), await log.unreadable(undefined, START + 2 * HOUR)]).toEqual([
+    [600 - first, 'columns'],
+    { ...NONE, expired: first - 1 },
+  ]);
+});
+
 it('counts lost payloads as withheld, and finds them once they are restored', async () => {
   const log = await built();
   const { state } = log;

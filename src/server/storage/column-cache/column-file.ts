@@ -1,7 +1,7 @@
 // The format of a column file, which covers a range of versions within one segment.
 //
 //   file    = u32 length ‖ frame(summary as JSON) ‖ frame(row table) ‖ columns (../columns)
-//   table   = flag(compressed) ‖ deadlines ‖ tenant numbers ‖ states ‖ tenant ids
+//   table   = flag(compressed) ‖ deadlines ‖ leads ‖ tenant numbers ‖ states ‖ tenant ids
 //
 // The row table says which versions the columns have, and why they lack the others. With it, a node
 // counts unreadable events and expires rows without reading headers, which may be evicted.
@@ -15,10 +15,10 @@ import { fileName } from '../segments/layout.ts';
 import { type SegmentFiles } from '../segments/types.ts';
 
 /** Seeds the summary's checksum, so a file of another format counts as damaged. */
-const FORMAT = 1;
+const FORMAT = 2;
 const LENGTH_BYTES = 4;
-/** A deadline, a tenant number and a state. */
-const ROW_BYTES = 8 + 2 + 1;
+/** A deadline, a lead, a tenant number and a state. */
+const ROW_BYTES = 8 + 4 + 2 + 1;
 
 /** An `absent` payload may still arrive, so searches look for it. The later states are final. */
 export const STATE = { system: 0, present: 1, absent: 2, notStored: 3, erased: 4, expired: 5 } as const;
@@ -33,6 +33,8 @@ export interface RowTable {
   readonly tenantIds: Uint8Array;
   /** The latest expiry among the rows that are deleted together (`deadlineOf`); 0 for never. */
   readonly deadlines: Float64Array;
+  /** The milliseconds by which each row's own expiry precedes its deadline. */
+  readonly leads: Uint32Array;
 }
 
 /** What a file keeps when rows are removed from it. */
@@ -100,7 +102,7 @@ export function encodeColumnFile(
   detectedBounds: TimeBounds | undefined,
 ) {
   const { origin, table, columns, bounds } = content;
-  const parts = [table.deadlines, table.tenants, table.states, table.tenantIds];
+  const parts = [table.deadlines, table.leads, table.tenants, table.states, table.tenantIds];
   const plain = concatAll(parts.map((part) => new Uint8Array(part.buffer, part.byteOffset, part.byteLength)));
   const packed = codec.compress(plain);
   const rows = frame(
@@ -157,8 +159,9 @@ export async function readTable(files: Files, file: ColumnFile): Promise<RowTabl
   );
   return {
     deadlines: new Float64Array(buffer, 0, rows),
-    tenants: new Uint16Array(buffer, 8 * rows, rows),
-    states: new Uint8Array(buffer, 10 * rows, rows),
+    leads: new Uint32Array(buffer, 8 * rows, rows),
+    tenants: new Uint16Array(buffer, 12 * rows, rows),
+    states: new Uint8Array(buffer, 14 * rows, rows),
     tenantIds: new Uint8Array(buffer, ROW_BYTES * rows),
   };
 }

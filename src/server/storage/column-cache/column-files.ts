@@ -297,10 +297,11 @@ export class ColumnFiles {
         expiry === 'local'
           ? !awaited.has(version) &&
             (await unlessDamaged(() => !sealed.isEvicted(version) && !payloads.has(version)))
-          : expiry.isDeletable({
+          : deadline <= expiry.before &&
+            expiry.isDeletable({
               tenantId: tenantIdAt(table, table.tenants[row]!),
               version,
-              expiresAt: deadline,
+              expiresAt: deadline - table.leads[row]!,
             });
       if (hasExpired) states[row] = STATE.expired;
     }

@@ -185,8 +185,9 @@ class TableBuilder {
   readonly #states: Uint8Array;
   readonly #tenants: Uint16Array;
   readonly #periods: Float64Array;
+  readonly #expiries: Float64Array;
   /** The latest expiry in each period. */
-  readonly #expiries = new Map<number, number>();
+  readonly #deadlines = new Map<number, number>();
   readonly #tenantIds: Uint8Array[] = [];
   /** The positions in `#tenantIds`, by the id in hex, and that of the last row. */
   readonly #positions = new Map<string, number>();
@@ -197,6 +198,7 @@ class TableBuilder {
     this.#states = new Uint8Array(end - first);
     this.#tenants = new Uint16Array(end - first);
     this.#periods = new Float64Array(end - first);
+    this.#expiries = new Float64Array(end - first);
   }
 
   add({ version, time, header, stored }: SourceEvent): void {
@@ -206,16 +208,19 @@ class TableBuilder {
     const expiresAt = readU64(header, HEADER_EXPIRES_AT)!;
     if (expiresAt === 0) return;
     const period = (this.#periods[row] = deadlineOf({ time, expiresAt }));
-    this.#expiries.set(period, Math.max(expiresAt, this.#expiries.get(period) ?? 0));
+    this.#expiries[row] = expiresAt;
+    this.#deadlines.set(period, Math.max(expiresAt, this.#deadlines.get(period) ?? 0));
   }
 
   finish(end: number): RowTable {
     const length = end - this.#first;
+    const deadlines = this.#periods.subarray(0, length).map((period) => this.#deadlines.get(period) ?? 0);
     return {
       states: this.#states.slice(0, length),
       tenants: this.#tenants.slice(0, length),
       tenantIds: concatAll(this.#tenantIds),
-      deadlines: this.#periods.subarray(0, length).map((period) => this.#expiries.get(period) ?? 0),
+      deadlines,
+      leads: new Uint32Array(deadlines.map((deadline, row) => deadline - this.#expiries[row]!)),
     };
   }
 

@@ -19,9 +19,7 @@ export interface Revision {
   /** All absences of the segment from now on. Erased payloads are removed. */
   readonly absences: Absences;
   /** Removes the payloads that are not held from objects with a deadline up to `before`. */
-  readonly expiry?:
-    | { readonly before: number; readonly isHeld: (version: number, deadline: number) => boolean }
-    | undefined;
+  readonly expiry?: { readonly before: number; readonly isHeld: (version: number) => boolean } | undefined;
   /**
    * Receives the remaining versions of corrupt blocks in rewritten objects, which become missing.
    * Without it, such a block throws `DamageError`.
@@ -86,7 +84,7 @@ async function survivorsOf(
   const index = await readBlock(object, payloadsFooter(codec, object));
   isChanged ||= damaged !== undefined && index.block(damaged) !== undefined;
   const stays = (version: number): boolean =>
-    !absences.erased.has(version) && (!isDue || expiry.isHeld(version, descriptor.deadline));
+    !absences.erased.has(version) && (!isDue || expiry.isHeld(version));
   const survivors: Survivors = new Map();
   for (const block of index.blocks()) {
     if (isDue) await codec.pause();

@@ -19,7 +19,8 @@ import { PLAIN_BYTES_MAX } from '../../../core/protocol/blocks/stored-range.ts';
 const BLOCK_BYTES = { manyRows: 8 * 1024, fewRows: 32 * 1024 };
 const FEW_ROWS = 24;
 const SECOND_MS = 1000;
-const DAY_MS = 86_400_000;
+/** The expiry times in one file are less than this apart. */
+export const PERIOD_MAX_MS = 86_400_000;
 
 export interface CompressedRows extends BlockContent {
   /** The stored block, with its checksum. */
@@ -39,7 +40,7 @@ export function sizeOf({ payload, labels, tenant = '' }: StoredPayload): number 
  */
 export function deadlineOf({ time, expiresAt }: Pick<NewPayload, 'time' | 'expiresAt'>): number {
   let period = SECOND_MS;
-  while (2 * period <= Math.min(DAY_MS, (expiresAt - time) / 16)) period *= 2;
+  while (2 * period <= Math.min(PERIOD_MAX_MS, (expiresAt - time) / 16)) period *= 2;
   return Math.min(Math.ceil(expiresAt / period) * period, Number.MAX_SAFE_INTEGER);
 }
 

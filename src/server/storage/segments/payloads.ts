@@ -310,8 +310,7 @@ export class Payloads {
     if (!this.isExpiryDue(before, holds)) return;
     const revision = holds?.revision;
     // A flush may have extended the file since it was selected.
-    const drops: Removal['drops'] = (version, file) =>
-      hasExpired(file, before) && !holds?.isHeld(version, file.expiresAt);
+    const drops: Removal['drops'] = (version, file) => hasExpired(file, before) && !holds?.isHeld(version);
     return this.#parts.rewrites.run(async () => {
       for (const { id, first } of this.#expiredFiles(before, holds)) {
         const rest = await this.#remove(id, { drops }).finally(() => this.#follow(first, 'expiry'));

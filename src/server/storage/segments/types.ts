@@ -61,8 +61,8 @@ export interface NewPayload extends StoredPayload {
 export interface Holds {
   /** Changes whenever a payload for which `isHeld` was true may be held no longer. */
   readonly revision: number;
-  /** Whether an expired payload must stay. `deadline` is the latest expiry in its file. */
-  readonly isHeld: (version: number, deadline: number) => boolean;
+  /** Whether an expired payload must stay. */
+  readonly isHeld: (version: number) => boolean;
 }
 
 /** The platform below segments: disk-files.ts on a node, store-files.ts in memory and browsers. */
