@@ -145,6 +145,21 @@ it('does not suggest a removal without a majority', () => {
   expect(problems[1]?.next).toBe('Run qed start on b, or check the network.');
 });
 
+it.each([
+  [['b', 'c'], 'no node that has reported knows a leader', /^First run qed status on b or c\. /],
+  [['c'], 'there is no leader', /^Start a majority/],
+])('claims that there is no leader only if a majority says so: without %j', (unreached, message, next) => {
+  const members = ['a', 'b', 'c'].map((name) => member(name));
+  const responses = members.map(({ nodeId }) => {
+    const leaderless = report(nodeId, { error: fault('no-leader') }, { leaderId: null, members });
+    return [nodeId, unreached.includes(nodeId) ? fault('unreachable') : leaderless] as const;
+  });
+  expect(diagnosisOf(Object.fromEntries(responses)).problems.at(-1)).toMatchObject({
+    message,
+    next: expect.stringMatching(next) as string,
+  });
+});
+
 it.each<[string, Fault[], string, string, boolean]>([
   ['unreachable', [], 'unavailable', 'unreachable', true],
   ['unreachable', [fault('peer-incompatible')], 'unavailable', 'unreachable', false],

@@ -79,7 +79,7 @@ export function diagnose(responses: Responses, agentsReport: AgentsReport | Faul
   const all = [
     ...tampering.map((one) => ({ nodeId: null, ...one })),
     ...problems,
-    ...(leaderId === null ? [noLeader(unread, problems)] : []),
+    ...(leaderId === null ? [noLeader(unread, unreachedMajority(nodes), problems)] : []),
   ];
   const archived = nodes.find(({ role }) => role === 'leader')?.status?.archivedEvents ?? null;
   const withoutReadyNode = unread.length > 0 ? 'unknown' : 'unavailable';
@@ -124,6 +124,16 @@ function failuresTolerated(nodes: readonly NodeSummary[]): number {
   const voters = nodes.filter(({ role }) => role !== 'learner');
   const majority = Math.floor(voters.length / 2) + 1;
   return Math.max(0, voters.filter(({ state }) => state === 'ready').length - majority);
+}
+
+/**
+ * The unreachable voters, if the others are no majority, and otherwise nothing. Whoever asked then
+ * cannot tell whether those voters are down, or are working on the other side of a partition.
+ */
+export function unreachedMajority(nodes: readonly NodeSummary[]): string[] {
+  const voters = nodes.filter(({ role }) => role !== 'learner');
+  const unreached = voters.filter(({ state }) => state === 'unreachable').map(({ nodeId }) => nodeId);
+  return 2 * unreached.length >= voters.length ? unreached : [];
 }
 
 /** The problems of one node, from its own report alone. */
@@ -216,7 +226,11 @@ const NO_LEADER: Problem = {
 };
 
 /** Does not mention recovery while other nodes may be accepting appends, which it would lose. */
-function noLeader(unread: readonly string[], problems: readonly Problem[]): Problem {
+function noLeader(
+  unread: readonly string[],
+  unreached: readonly string[],
+  problems: readonly Problem[],
+): Problem {
   const message = 'no node that has reported knows a leader';
   if (unread.length > 0)
     return {
@@ -225,7 +239,11 @@ function noLeader(unread: readonly string[], problems: readonly Problem[]): Prob
       next: `The cluster may be working. Run qed status on ${unread.join(' or ')}.`,
     };
   const incompatibility = problems.find(({ code }) => code === 'peer-incompatible');
-  return incompatibility ? { ...NO_LEADER, message, next: incompatibility.next } : NO_LEADER;
+  if (incompatibility) return { ...NO_LEADER, message, next: incompatibility.next };
+  if (unreached.length === 0) return NO_LEADER;
+  const check = `First run qed status on ${unreached.join(' or ')}. If it shows a leader, repair only the network.`;
+  const next = `${check} Otherwise start a majority of the nodes; until then, read with --stale. If their data is lost, see qed recover --help.`;
+  return { ...NO_LEADER, message, next };
 }
 
 function summarize(
@@ -270,6 +288,10 @@ function faultsOf(node: NodeSummary | undefined, response: Report | Fault): read
   return [...faults, ...strangerFaults(response.status), ...warnings.filter(({ code }) => code !== OLD_DATA)];
 }
 
+export function stepAfterRemoval(nodeId: string): string {
+  return `Stop ${nodeId}. To rejoin, run qed rebuild on it and start it.`;
+}
+
 function nextStep(nodeId: string, { code, hint }: Fault, isAvailable: boolean, isLearner: boolean): string {
   switch (code) {
     case 'unreachable': {
@@ -287,7 +309,7 @@ function nextStep(nodeId: string, { code, hint }: Fault, isAvailable: boolean, i
     case 'catching-up':
       return 'Keep the other nodes running, and repeat qed status.';
     case 'node-removed':
-      return `Stop ${nodeId}. To rejoin, run qed rebuild on it and start it.`;
+      return stepAfterRemoval(nodeId);
     case 'disk-low':
       return 'Enlarge the disk. To limit its growth, run qed retention set --lifetime.';
     case 'block-damaged':

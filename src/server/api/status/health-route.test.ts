@@ -2,7 +2,14 @@ import { mkdirSync, rmdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { memoryObjectStore } from '../../../../testutils/fakes/memory-object-store.ts';
 import { withApi } from '../../../../testutils/fixtures/api-client.ts';
-import { add, joining, withTestCluster } from '../../../../testutils/fixtures/servers.ts';
+import {
+  add,
+  codeOf,
+  isReady,
+  joining,
+  OPERATOR_KEY,
+  withTestCluster,
+} from '../../../../testutils/fixtures/servers.ts';
 import { manifestIn } from '../../../../testutils/fixtures/store-contents.ts';
 import { withTempDir } from '../../../../testutils/fixtures/temp.ts';
 import { until } from '../../../../testutils/fixtures/wait-until.ts';
@@ -10,6 +17,7 @@ import { QedError } from '../../../core/base/errors.ts';
 import { healthReport } from '../../http-toolkit/monitoring-routes.ts';
 import { openDiskReserve } from '../../storage/disk-reserve.ts';
 import { statusOf } from '../node-status.ts';
+import { type Server } from '../server.ts';
 
 const MIB = 1024 * 1024;
 
@@ -136,4 +144,65 @@ it('names a degraded or stopped peer, if it is asked about the cluster', () =>
     await stop(c);
     await reports('c: the node does not respond to its peers');
     expect(await messages('')).toBe('');
+  }));
+
+async function clusterProblems({ addresses }: Server) {
+  const response = await fetch(`http://${addresses.httpAddr}/health?scope=cluster`);
+  return healthReport.parse(await response.json()).problems;
+}
+
+function untilReadyAmongThree(server: Server): Promise<void> {
+  const voters = () => server.node.cluster.members().filter(({ isVoter }) => isVoter);
+  return until('the node is ready, and all nodes vote', () => isReady(server) && voters().length === 3);
+}
+
+it('speaks only of itself once it is removed, even before it has noticed', () =>
+  withTestCluster(async ({ start }) => {
+    const a = await start('a');
+    const [, c] = [await start('b', joining(a)), await start('c', joining(a))];
+    await untilReadyAmongThree(c);
+    const expected = [
+      {
+        code: 'node-removed',
+        message: 'c: the node was removed from its cluster',
+        remedy: 'Stop c. To rejoin, run qed rebuild on it and start it.',
+      },
+    ];
+    const headers = { 'api-key': OPERATOR_KEY, 'content-type': 'application/json' };
+    const consoleStatus = async () =>
+      (await fetch(`http://${c.addresses.httpAddr}/status`, { headers })).json();
+
+    const refusal = () => Promise.reject(new QedError('node-removed', 'a peer reports the removal'));
+    const refusing = c.node.cluster.peers().map((peer) => ({ ...peer, fetch: refusal }));
+    const peers = jest.spyOn(c.node.cluster, 'peers').mockReturnValue(refusing);
+    const [early, status] = await Promise.all([clusterProblems(c), consoleStatus()]);
+    peers.mockRestore();
+    expect(early).toEqual(expected);
+    expect(status).toMatchObject({ code: 'node-removed', hint: expected[0]!.remedy });
+
+    await until('c is healthy again', async () => (await clusterProblems(c)).length === 0);
+    await fetch(`http://${a.addresses.mgmtAddr}/leave`, { method: 'POST', headers, body: '{"nodeId":"c"}' });
+    await until('c has noticed', () => codeOf(c) === 'node-removed');
+    await until(
+      'c says only that',
+      async () => JSON.stringify(await clusterProblems(c)) === JSON.stringify(expected),
+    );
+    expect(await consoleStatus()).toMatchObject({ code: 'node-removed' });
+  }));
+
+it('speaks only of itself while it cannot reach a majority', () =>
+  withTestCluster(async ({ start, stop }) => {
+    const a = await start('a');
+    const [b, c] = [await start('b', joining(a)), await start('c', joining(a))];
+    await untilReadyAmongThree(c);
+    await stop(a, b);
+    await until('c has no leader', () => !c.node.cluster.leader());
+    const overdue = [{ code: 'disk-overdue', message: '', hint: '' }];
+    jest.spyOn(c.node.duties, 'report').mockReturnValue({ overdue, retrying: [] });
+    const problems = await clusterProblems(c);
+    expect(problems.map(({ message }) => message)).toEqual([
+      'c: the node cannot reach a majority of the voters',
+      'c: the probe of the disk is overdue',
+    ]);
+    expect(problems[0]!.remedy).toMatch(/^Check that c can reach (a and b|b and a) at --raft-addr/);
   }));

@@ -1,5 +1,6 @@
 // GET /health of a node: the problems that qed status finds with it, without their details.
 // With ?scope=cluster, the response has the problems of all members.
+import { hasCode } from '../../../core/base/errors.ts';
 import { fieldOf } from '../../../core/base/json.ts';
 import { type App } from '../../http-toolkit/create-server.ts';
 import { healthRoute, type HealthProblem } from '../../http-toolkit/monitoring-routes.ts';
@@ -8,7 +9,15 @@ import { type Node } from '../../runtime/node.ts';
 import { describeMembers } from '../members-route.ts';
 import { type StatusOptions } from '../node-status.ts';
 import { type Finding } from './diagnose-agents.ts';
-import { diagnoseMembers, diagnoseNode, reportSchema, type Fault, type Report } from './diagnose.ts';
+import {
+  diagnoseMembers,
+  diagnoseNode,
+  reportSchema,
+  stepAfterRemoval,
+  unreachedMajority,
+  type Fault,
+  type Report,
+} from './diagnose.ts';
 import { askMembers } from './routes.ts';
 
 /** Anyone may ask, and a report reads the database, so requests share one for this long. */
@@ -34,13 +43,41 @@ export async function findProblems(node: Node, options: StatusOptions): Promise<
   return diagnoseNode(report).map((found) => withoutDetails(found, report));
 }
 
-/** The problems of every member, for a monitor that reaches any one of them through a proxy. */
+/**
+ * The problems of every member, for a monitor that reaches any one of them through a proxy. A node
+ * that was removed, or is cut off from the majority, speaks only of itself: the others may be fine.
+ */
 async function findClusterProblems(node: Node, options: StatusOptions): Promise<readonly HealthProblem[]> {
-  const responses = await askMembers(node, options);
-  return diagnoseMembers(responses).problems.map((found) => {
+  const { nodeId } = node.identity;
+  const responses = await askMembers(node, options).catch((error: unknown) => {
+    if (!hasCode(error, 'node-removed')) throw error;
+  });
+  if (!responses) return [removed(nodeId)];
+  const { nodes, problems } = diagnoseMembers(responses);
+  const unreached = unreachedMajority(nodes);
+  const describe = (found: (typeof problems)[number]): HealthProblem => {
     const problem = withoutDetails(found, responses.get(found.nodeId)!);
     return responses.size > 1 ? { ...problem, message: `${found.nodeId}: ${problem.message}` } : problem;
-  });
+  };
+  if (unreached.length === 0) return problems.map(describe);
+  const own = problems.filter((found) => found.nodeId === nodeId && found.code !== 'no-leader');
+  return [cutOff(nodeId, unreached), ...own.map(describe)];
+}
+
+function removed(nodeId: string): HealthProblem {
+  return {
+    code: 'node-removed',
+    message: `${nodeId}: the node was removed from its cluster`,
+    remedy: stepAfterRemoval(nodeId),
+  };
+}
+
+function cutOff(nodeId: string, unreached: readonly string[]): HealthProblem {
+  return {
+    code: 'no-majority',
+    message: `${nodeId}: the node cannot reach a majority of the voters`,
+    remedy: `Check that ${nodeId} can reach ${unreached.join(' and ')} at --raft-addr, and start any node that is stopped. For details, run qed status.`,
+  };
 }
 
 function withoutDetails({ code, next }: Finding, response: Report | Fault): HealthProblem {

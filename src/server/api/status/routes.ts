@@ -7,7 +7,14 @@ import { describeMembers } from '../members-route.ts';
 import { type StatusOptions } from '../node-status.ts';
 import { agentsReport, reportAgents, type AgentSources } from './agents.ts';
 import { collectReports } from './collect.ts';
-import { diagnose, reportSchema, type Member, type Report, type Responses } from './diagnose.ts';
+import {
+  diagnose,
+  reportSchema,
+  stepAfterRemoval,
+  type Member,
+  type Report,
+  type Responses,
+} from './diagnose.ts';
 import { call, route, type PeerRoute } from '../../consensus/peers/peer-call.ts';
 import { PEER_API } from '../../runtime/peer-api.ts';
 
@@ -25,7 +32,10 @@ export function reportRoute(
   });
 }
 
-/** Collects this node's report, and those of its peers. */
+/**
+ * Collects this node's report, and those of its peers. Rejects with `node-removed` if this node is
+ * no longer a member, and so can say nothing about the cluster.
+ */
 export async function askMembers(node: Node, options: StatusOptions): Promise<Responses> {
   async function fetchReport({ nodeId }: Member): Promise<Report> {
     const peer = node.cluster.peers().find((one) => one.nodeId === nodeId);
@@ -35,7 +45,19 @@ export async function askMembers(node: Node, options: StatusOptions): Promise<Re
     return report.data;
   }
 
-  return collectReports(reportSchema.parse(await describeMembers(node, options)), fetchReport);
+  const own = reportSchema.parse(await describeMembers(node, options));
+  if (own.status.error?.code === 'node-removed') throw removal(own.nodeId);
+  const responses = await collectReports(own, fetchReport);
+  // A peer's refusal is about its caller, which may not have noticed its removal yet.
+  const isRefused = [...responses.values()].some((one) => 'code' in one && one.code === 'node-removed');
+  if (isRefused) throw removal(own.nodeId);
+  return responses;
+}
+
+function removal(nodeId: string): QedError {
+  return new QedError('node-removed', 'this node was removed from its cluster', {
+    hint: stepAfterRemoval(nodeId),
+  });
 }
 
 export function statusRoutes(app: App, node: Node, options: StatusOptions & AgentSources): void {
