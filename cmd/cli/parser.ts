@@ -37,7 +37,7 @@ export function createParser(given: readonly string[]): Argv {
         // `--version` is a boolean of yargs, and QED_VERSION often names a release.
         const { boolean, number, string, array, alias } = options as DeclaredNames;
         checkValues(args, { number, boolean: boolean.filter((name) => name !== 'version') });
-        checkNotEmpty(flags, string);
+        checkNotEmpty(flags, string, currentPositionals(parser));
         const scalars = [...string, ...number].filter((name) => !array.includes(name));
         checkNotRepeated(args, flags, scalars, alias);
         // A list may be repeated as a flag, but yargs would drop one of two variables.
@@ -66,6 +66,14 @@ function protectTerms(args: readonly string[]): readonly string[] {
   const isTerm = (arg: string, at: number): boolean =>
     at > end || (['help', '-'].includes(arg) ? !args[at - 1]?.startsWith('-') : NEGATED_TERM.test(arg));
   return args.map((arg, at) => (isTerm(arg, at) ? ` ${arg}` : arg)).toSpliced(end, 1);
+}
+
+/** The positional arguments of the command that is being parsed, as `addCommand` groups them. */
+function currentPositionals(parser: Argv): readonly string[] {
+  const { getGroups } = parser as Argv & {
+    readonly getGroups: () => Readonly<Record<string, readonly string[]>>;
+  };
+  return getGroups.call(parser)['Positionals:'] ?? [];
 }
 
 /** yargs drops `-` from a list of files, so standard input would be skipped silently. */

@@ -127,7 +127,11 @@ function checkValue(names: TypedNames, name: string, value: unknown, source: str
  * Rejects text options without content, whatever their source, so that an unset shell variable
  * cannot select a default or disable a check. `--endpoint "$A,$B"` leaves only a comma.
  */
-export function checkNotEmpty(flags: Readonly<Record<string, unknown>>, names: readonly string[]): void {
+export function checkNotEmpty(
+  flags: Readonly<Record<string, unknown>>,
+  names: readonly string[],
+  positionals: readonly string[],
+): void {
   for (const name of names) {
     for (const value of [flags[name]].flat()) {
       if (value === false) throw usage(`--${name}: only a switch can be negated`);
@@ -135,7 +139,8 @@ export function checkNotEmpty(flags: Readonly<Record<string, unknown>>, names: r
       const isBlank = typeof value === 'string' && /^[\s,]*$/.test(value) && name !== 'event';
       if (!isBlank && value !== null) continue;
       const variable = variableOf(name);
-      throw usage(`${process.env[variable] === value ? variable : `--${name}`} is empty`);
+      const argument = positionals.includes(name) ? `<${name}>` : `--${name}`;
+      throw usage(`${process.env[variable] === value ? variable : argument} is empty`);
     }
   }
 }

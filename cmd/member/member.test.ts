@@ -103,6 +103,11 @@ describe('the policy for a cluster', () => {
     }));
 });
 
+it.each(['remove', 'transfer-leadership'])('%s calls an empty name an argument, not a flag', async (verb) => {
+  const { exitCode, err } = await run(verb, '', '--mgmt-endpoint', address);
+  expect([exitCode, err]).toEqual([64, expect.stringContaining('<node> is empty')]);
+});
+
 it('sends the node ID and reports rejections', async () => {
   expect(await run('remove', 'b', '-k', 'key', '--mgmt-endpoint', address)).toMatchObject({ exitCode: 0 });
   const rejected = await run('transfer-leadership', 'x', '--mgmt-endpoint', address);
