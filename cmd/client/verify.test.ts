@@ -53,6 +53,30 @@ it('names the members of --json as the SDK does, and prints no tenant key', () =
     });
   }));
 
+it('exits with 0 for an absent event only without --must-exist', () =>
+  withMemoryServer(async ({ url, vkey, directory }) => {
+    const run = (...args: string[]) => runClient([...args, '-e', url, '--vkey', vkey, '-k', API_KEY]);
+    await run('add', '--event', 'logged');
+    for (const [event, required] of Object.entries({ logged: 0, absent: 2 })) {
+      const saved = join(directory, `${event}.json`);
+      await run('membership', '--event', event, '--save', saved);
+      for (const command of [['membership'], ['verify'], ['verify', saved]]) {
+        const plain = await run(...command, '--event', event);
+        const strict = await run(...command, '--event', event, '--must-exist');
+        expect([command, plain.exitCode, strict.exitCode]).toEqual([command, 0, required]);
+        expect(strict.out).toBe(plain.out);
+        expect(strict.err.includes('The event is absent')).toBe(required !== 0);
+      }
+    }
+    const absent = join(directory, 'absent.json');
+    for (const args of [[absent], [absent, absent, '--event', 'absent', '--compare', url]])
+      expect(await run('verify', ...args, '--must-exist')).toMatchObject({
+        exitCode: 64,
+        err: expect.stringContaining('--must-exist needs one event') as string,
+      });
+    expect((await run('membership', '--event', 'absent', '--must-exist', '--no-verify')).exitCode).toBe(2);
+  }));
+
 describe('membership', () => {
   /** A default-tenant event that has the digest of the tenant's event. */
   const blindingInput = (event: string, { key }: TenantKey): Uint8Array =>
