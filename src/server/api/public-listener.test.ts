@@ -75,6 +75,7 @@ it('has no private route, however the request is written', () =>
         expect.stringContaining('Use the private address'),
       ]);
     }
+    expect((await sendRaw(address, '/retention?tenant=acme')).body).toContain('use POST /proofs/label');
     const headers = { origin: 'https://example.org', 'access-control-request-method': 'GET' };
     expect((await sendRaw(address, '/members', { method: 'OPTIONS', headers })).statusCode).toBe(404);
   }));

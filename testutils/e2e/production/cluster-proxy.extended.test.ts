@@ -2,8 +2,10 @@
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:https';
+import { type Socket } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { waitAtMost } from '../../../src/core/base/clock.ts';
 import { makeCertificates } from '../../../src/server/http-toolkit/certificates.ts';
 import { describeUnless } from '../../fixtures/prerequisites.ts';
 import { freePort } from '../../fixtures/temp.ts';
@@ -112,6 +114,28 @@ describeUnless(noCaddy || (process.platform !== 'linux' && 'SSL_CERT_FILE needs 
       stop(nodes[2]!);
       expect((await health()).text).toContain('qed status');
     }));
+
+  it.each(['request', 'TLS handshake'])('asks another node in time if one hangs in the %s', (stage) =>
+    withNodes(VALID, async ({ caddy, nodes }) => {
+      const hung = nodes[0]!;
+      const accepted: Socket[] = [];
+      hung.state = 'hanging';
+      // The kernel accepts connections for a paused process.
+      if (stage === 'TLS handshake')
+        hung.server
+          .removeAllListeners('connection')
+          .on('connection', (socket: Socket) => accepted.push(socket));
+      try {
+        for (const _ of nodes) {
+          // A monitor waits for 10 seconds, of which a real node needs 3 for its hung peer.
+          const response = await waitAtMost(7_000, caddy.send(`/health/${SECRET}/node`));
+          expect(response?.text).toMatch(/^[12]$/);
+        }
+      } finally {
+        for (const socket of accepted) socket.destroy();
+      }
+    }),
+  );
 
   it.each([
     ['another CA', { ...VALID, isTrusted: false }],

@@ -131,6 +131,7 @@ describeUnless(noCaddy)('the public address', () => {
       const { code, hint } = errorIn((await caddy.send('/info/shards')).text);
       expect(code).toBe('not-found');
       expect(hint).toContain('private address');
+      expect(errorIn((await caddy.send('/retention?tenant=acme')).text).hint).toContain('POST /proofs/label');
     }));
 
   it.each(['publicAddr', 'httpAddr'] as const)(

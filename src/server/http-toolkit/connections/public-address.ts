@@ -45,8 +45,11 @@ export function checkPublicRoute(request: FastifyRequest, routes: ReadonlySet<st
   if (!(request.raw instanceof PublicRequest)) return;
   const method = request.method === 'HEAD' ? 'GET' : request.method;
   if (routes.has(`${method} ${request.routeOptions.url}`)) return;
+  const asksForPlan = method === 'GET' && request.url.split('?', 1)[0] === '/retention';
   throw new QedError('not-found', 'the public address of this log does not serve this request', {
-    hint: 'Use the private address of the node, by default port 8800. The public one is only for the application and its customers.',
+    hint: asksForPlan
+      ? "To read a tenant's retention policy here, use POST /proofs/label: see docs/guides/customer-settings.md#set-and-read-a-plan-over-http."
+      : 'Use the private address of the node, by default port 8800. The public one is only for the application and its customers.',
   });
 }
 
