@@ -1,5 +1,6 @@
 // qed archive repair: asks a running node to check and repair its files and its archive.
 import { resolve } from 'node:path';
+import { describeVersions } from '../../src/core/base/describe-versions.ts';
 import { isErrorCode, QedError } from '../../src/core/base/errors.ts';
 import { get, postJson } from '../../src/core/verify/live/caller.ts';
 import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
@@ -18,8 +19,11 @@ const options = {
     describe: 'Give up the events that have no intact copy, and the archive if its location is empty',
   },
   ...mgmtOptions,
-  'mgmt-endpoint': { ...mgmtOptions['mgmt-endpoint'], describe: 'Management address of the leader' },
+  'mgmt-endpoint': { ...mgmtOptions['mgmt-endpoint'], describe: 'Management address of the node' },
 } as const;
+
+const TAMPERING_ADVICE =
+  'Keep the log of the node, and find out who did that: see docs/reference/alerts.md#qeddataedited.';
 
 const POLL = { ...get('/repair'), waitMs: 1_000 };
 
@@ -30,6 +34,7 @@ export const repair: Command<typeof options> = {
   epilogue:
     'The node uses whatever verifies: its files, its peers, listed objects, their old versions and the backup. ' +
     'It replaces a missing, corrupt or outdated manifest, and never restores erased or expired payloads. ' +
+    'A follower checks only its own files, and names the leader, which also checks the archive. ' +
     'The repair continues if you interrupt this command.\n' +
     EXIT_CODES_HELP,
   examples: [['$0 archive repair --from s3://backups/audit', 'fill gaps from a backup']],
@@ -55,14 +60,22 @@ export const repair: Command<typeof options> = {
       incomplete,
       isManifestRebuilt,
       isArchiveCreated,
+      tampered,
+      archiveLeftTo,
     } = job;
+    const findings = tampered.map(
+      ({ name, first, end, tampering }) =>
+        `ATTENTION: someone has ${tampering} ${name} (${describeVersions(first, end - 1)}).`,
+    );
+    if (findings.length > 0) findings.push(TAMPERING_ADVICE);
+    if (error) for (const line of findings) context.err(line);
     if (error)
       throw new QedError(
         isErrorCode(error.code) ? error.code : 'server-failed',
         error.message,
         error.hint === undefined ? {} : { hint: error.hint },
       );
-    const lines = [`Segments checked: ${checked}. Repaired: ${repaired}.`];
+    const lines = [`Segments checked: ${checked}. Repaired: ${repaired}.`, ...findings];
     if (isArchiveCreated)
       lines.push(
         'ATTENTION: the location was empty, so this is a new archive. Erasures no longer reach the old one: delete it once you no longer need it.',
@@ -75,10 +88,25 @@ export const repair: Command<typeof options> = {
     if (lost > 0) lines.push(`ATTENTION: events without an intact copy: ${lost}. Audits will be incomplete.`);
     if (lost > 0 && isManifestRebuilt)
       lines.push('Check --archive: if it is wrong, correct it and repair again to get them back.');
+    if (archiveLeftTo !== undefined)
+      lines.push(
+        `Not checked: the archive, which is the leader's part. To check it, pass --mgmt-endpoint ${archiveLeftTo}.`,
+      );
     printUnverified(
       context,
       flags.json,
-      { checked, repaired, checkpoints, lost, gaps, incomplete, isManifestRebuilt, isArchiveCreated },
+      {
+        checked,
+        repaired,
+        checkpoints,
+        lost,
+        gaps,
+        incomplete,
+        isManifestRebuilt,
+        isArchiveCreated,
+        tampered,
+        archiveLeftTo,
+      },
       lines.join('\n'),
     );
   },

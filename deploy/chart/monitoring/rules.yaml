@@ -219,7 +219,7 @@ groups:
         expr: time() - (qed_last_edit_found_timestamp_seconds > 0) < 3600
         labels: { severity: critical }
         annotations:
-          summary: 'Someone has edited the stored events of {{ $labels.instance }}'
+          summary: 'Someone has edited or deleted the stored events of {{ $labels.instance }}'
           runbook: docs/reference/alerts.md#qeddataedited
       - alert: QedPayloadsWithheld
         expr: qed_withheld_payloads > 0

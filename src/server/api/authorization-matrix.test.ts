@@ -86,6 +86,7 @@ const JOB = {
   incomplete: [],
   isManifestRebuilt: false,
   isArchiveCreated: false,
+  tampered: [],
 };
 
 const keys: Record<string, string> = { local: 'root', wrong: 'wrong', unknown: `qed_${'A'.repeat(43)}` };

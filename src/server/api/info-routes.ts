@@ -5,7 +5,7 @@ import { type App, type AppOptions } from '../http-toolkit/create-server.ts';
 import { livenessRoute, PROBE } from '../http-toolkit/monitoring-routes.ts';
 import { isFromPublicAddress } from '../http-toolkit/connections/public-address.ts';
 import { validate } from '../http-toolkit/validation.ts';
-import { damageWarning, incompatibilityWarning } from '../runtime/health.ts';
+import { damageWarnings, incompatibilityWarning } from '../runtime/health.ts';
 import { type Node } from '../runtime/node.ts';
 import { healthResponse, infoResponse, shardsResponse } from '../http-toolkit/schemas.ts';
 import { type StatusOptions } from './node-status.ts';
@@ -124,7 +124,12 @@ function readinessRoute(app: App, path: string, operationId: string, node: Node)
     },
     (request, reply) => {
       const { allow } = validate(readinessQuery, request.query);
-      const { error, isOnlyClusterFull, damage, warning = damageWarning(damage) } = node.health.status();
+      const {
+        error,
+        isOnlyClusterFull,
+        damage,
+        warning = damageWarnings(damage)[0]?.message,
+      } = node.health.status();
       const isReady = error === undefined || (isOnlyClusterFull && allow === 'cluster-full');
       // Reasons and warnings name nodes and files.
       if (isFromPublicAddress(request.raw))

@@ -132,6 +132,7 @@ export function listRoutes(
     reply: FastifyReply,
     { at, ...query }: ListRequest & { readonly at?: number | undefined },
     format: (proof: ListProof, signed: Signed) => Uint8Array,
+    list = node.reader.list,
   ): Promise<Uint8Array> {
     const { request } = reply;
     const { reader } = node;
@@ -139,7 +140,7 @@ export function listRoutes(
     authorize(request, detail);
     return schedule(reply, async () => {
       const end = at === undefined ? undefined : (await reader.covering(at)).signedSnapshot.snapshot.version;
-      const { proof, signed } = await reader.list(query, end);
+      const { proof, signed } = await list(query, end);
       if (detail !== 'entries' && proof.entries.length > 0)
         await app.countRead?.(request, limit === 1 ? 'reads' : 'exports', proof.entries, proof);
       return format(proof, signed);
@@ -198,12 +199,15 @@ export function listRoutes(
     async (request, reply) => {
       const { detail = 'payloads', at } = validate(eventQuery, request.query);
       const from = versionOf(request);
-      const page = await pageOf(reply, { from, limit: 1, detail, at }, (proof, signed) => {
+      const format = (proof: ListProof, signed: Signed) => {
         if (proof.entries.length > 0) return listJson(proof, signed);
         const { version } = signed.signedSnapshot.snapshot;
         throw new QedError('version-unknown', `the log ends at version ${version}, before ${from}`);
-      });
-      return sendJson(reply, page);
+      };
+      return sendJson(
+        reply,
+        await pageOf(reply, { from, limit: 1, detail, at }, format, node.reader.verifiedList),
+      );
     },
   );
 }

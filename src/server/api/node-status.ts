@@ -3,10 +3,11 @@ import { z } from 'zod';
 import { waitAtMost } from '../../core/base/clock.ts';
 import { PEER_VERSION } from '../../core/base/versions.ts';
 import { keysExpiringSoon } from '../administration/credentials/expiry.ts';
-import { damageWarning, incompatibilityWarning, type Warning } from '../runtime/health.ts';
+import { damageWarnings, incompatibilityWarning, type Warning } from '../runtime/health.ts';
 import { type Node, type ArchiveProgress } from '../runtime/node.ts';
 import { type AcceptedLoss } from '../runtime/maintenance/repair/losses.ts';
 import { EXPIRES_AT_MAX } from '../../core/protocol/system-events/credential.ts';
+import { TAMPERINGS } from '../storage/sealed/damage.ts';
 import { mergeGaps } from '../storage/sealed/gaps.ts';
 
 const problem = z.object({ code: z.string(), message: z.string(), hint: z.string().optional() });
@@ -63,6 +64,10 @@ export const repairStatus = z.object({
   incomplete: ranges.readonly(),
   isManifestRebuilt: z.boolean(),
   isArchiveCreated: z.boolean(),
+  tampered: z.array(
+    z.object({ name: z.string(), first: z.int(), end: z.int(), tampering: z.enum(TAMPERINGS) }),
+  ),
+  archiveLeftTo: z.string().optional(),
   error: problem.optional(),
 });
 
@@ -93,13 +98,11 @@ export async function statusOf(node: Node, options: StatusOptions): Promise<Node
   const lost = { entries: lostOf('entries'), payloads: lostOf('payloads') };
   const etcdFailures = (await node.cluster.checkEtcd?.()) ?? [];
   const { error, warning, damage } = node.health.status();
-  const damaged = damageWarning(damage);
   const clockError = node.clock.error();
   const { overdue, retrying } = node.duties.report();
   const warnings = clockError ? [problem.parse(clockError)] : [];
   if (warning !== undefined) warnings.push({ code: 'record-malformed', message: warning });
-  if (damaged !== undefined) warnings.push({ code: 'block-damaged', message: damaged });
-  warnings.push(...overdue, ...(options.archiveWarnings?.() ?? []));
+  warnings.push(...damageWarnings(damage), ...overdue, ...(options.archiveWarnings?.() ?? []));
   const incompatibility = incompatibilityWarning(node.cluster.members());
   if (incompatibility) warnings.push(incompatibility);
   for (const message of etcdFailures)

@@ -84,7 +84,7 @@ export function createMetrics(): Metrics {
     malformed: counter(registry, 'qed_malformed_records_total', 'Malformed records that were skipped.'),
     lastEdit: new Gauge({
       name: 'qed_last_edit_found_timestamp_seconds',
-      help: 'When this node last found stored events that were edited and have valid checksums; 0 if not since its start.',
+      help: 'When this node last found stored events that someone has edited or deleted; 0 if not since its start.',
       registers,
     }),
     withheldPayloads: new Gauge({

@@ -6,7 +6,7 @@
 import { QedError } from '../../core/base/errors.ts';
 import { INCOMPATIBLE_HINT } from '../../core/base/versions.ts';
 import { type MemberStatus } from '../consensus/cluster-engine.ts';
-import { DamageError, type Damage } from '../storage/sealed/damage.ts';
+import { DamageError, TAMPERINGS, type Damage } from '../storage/sealed/damage.ts';
 import { GapError } from '../storage/sealed/gaps.ts';
 
 export interface Health {
@@ -26,7 +26,11 @@ export interface Health {
   readonly damage: readonly Damage[];
 }
 
-export type Warning = Pick<QedError, 'message' | 'hint'> & { readonly code: string };
+export interface Warning {
+  readonly code: string;
+  readonly message: string;
+  readonly hint?: string | undefined;
+}
 
 /** A failed write and corruption last until a restart. Damage lasts until it is repaired. */
 export interface HealthWatch {
@@ -79,8 +83,9 @@ export function watchHealth({
   let damage: readonly Damage[] = [];
 
   function reportDamage(found: Damage): void {
-    if (damage.length < DAMAGED_FILES_MAX && damage.every(({ name }) => name !== found.name))
-      damage = [...damage, found];
+    const known = damage.find(({ name }) => name === found.name);
+    if (!known && damage.length < DAMAGED_FILES_MAX) damage = [...damage, found];
+    else if (known && !known.tampering && found.tampering) damage = damage.with(damage.indexOf(known), found);
   }
 
   /** Disables reads and writes because of corruption. */
@@ -138,8 +143,19 @@ export function watchHealth({
   };
 }
 
-export function damageWarning([first, ...others]: readonly Damage[]): string | undefined {
-  return first && `missing or corrupt: ${first.name}${others.length > 0 ? ` and ${others.length} more` : ''}`;
+const TAMPERING_HINT =
+  'Keep the log of the node, and run qed archive repair on every node. Then find out who has changed the file: see docs/reference/alerts.md#qeddataedited.';
+
+/** One warning for the edited files, one for the deleted ones, and one for the others. */
+export function damageWarnings(damage: readonly Damage[]): Warning[] {
+  return [...TAMPERINGS, undefined].flatMap((tampering): Warning | [] => {
+    const [first, ...others] = damage.filter((one) => one.tampering === tampering);
+    if (!first) return [];
+    const names = `${first.name}${others.length > 0 ? ` and ${others.length} more` : ''}`;
+    return tampering
+      ? { code: `data-${tampering}`, message: `someone has ${tampering} ${names}`, hint: TAMPERING_HINT }
+      : { code: 'block-damaged', message: `missing or corrupt: ${names}` };
+  });
 }
 
 /** Only a warning, because the other members may still form a majority with this node. */

@@ -220,6 +220,11 @@ function nodeOf(served: ServedState): Node {
     alarm: undefined,
     failure: undefined,
   } as const;
+  const list: Node['reader']['list'] = (query, at) => {
+    const { proof, signedSnapshot } = parseList(served.log.list(query, at));
+    return Promise.resolve({ proof, signed: signedOf(signedSnapshot) });
+  };
+
   return {
     clock: { now: Date.now, expiryTime: () => undefined, error: () => undefined, confirm: none },
     expiryCutoff: () => Promise.resolve(0),
@@ -282,10 +287,8 @@ function nodeOf(served: ServedState): Node {
         const { proof, signedSnapshot } = parseChain(served.log.chain(request));
         return Promise.resolve({ proof, signed: signedOf(signedSnapshot) });
       },
-      list(query, at) {
-        const { proof, signedSnapshot } = parseList(served.log.list(query, at));
-        return Promise.resolve({ proof, signed: signedOf(signedSnapshot) });
-      },
+      list,
+      verifiedList: list,
       nextAppend: (signal) =>
         new Promise((resolve) => signal?.addEventListener('abort', () => resolve(), { once: true })),
       entry: (version) => served.log.balloon.entry(version),

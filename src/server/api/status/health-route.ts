@@ -32,6 +32,8 @@ const MESSAGES: Readonly<Record<string, string>> = {
   'archive-incomplete': 'the archive lacks payloads',
   'archive-unconfigured': 'the node runs without the archive of its log',
   'block-damaged': 'a file of the log is missing or corrupt',
+  'data-edited': 'someone has edited a file of the log',
+  'data-deleted': 'someone has deleted a file of the log',
   'clock-differs': "the clock is minutes away from the bucket's",
   'payload-withheld': 'payloads are missing',
   'catching-up': 'the node is catching up',

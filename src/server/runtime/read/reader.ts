@@ -104,6 +104,8 @@ export interface Reader {
   readonly mayHaveExpiringEvents: (range: PolicyRange) => Promise<boolean>;
   /** Entries in order, proven against the latest snapshot or that of the batch ending at `at`. */
   readonly list: (query: ListRequest, at?: number) => Promise<Proven<ListProof>>;
+  /** Like `list`, but the node verifies each payload, at the cost of one hash for each. */
+  readonly verifiedList: Reader['list'];
   /** A prefix of these versions, with payloads, proven in the snapshot that ends at `at`. */
   readonly select: (
     versions: readonly number[],
@@ -147,8 +149,19 @@ export function createReader(
   nextAppend: (signal?: AbortSignal) => Promise<void>,
 ): Reader {
   const { state, signed, health, metrics } = context;
-  const { balloon, entries } = state;
-  const prover = createProver(state, (version) => signed.at(version).signedSnapshot);
+  const { balloon, entries, systemPayload, tenantOf } = state;
+  const sign = (version: number) => signed.at(version).signedSnapshot;
+  const prover = createProver(state, sign);
+  const verifyingProver = createProver(
+    {
+      balloon,
+      entries,
+      systemPayload,
+      tenantOf,
+      payloads: { read: payloads, erasedBy: state.payloads.erasedBy },
+    },
+    sign,
+  );
   const lastReceipt: ProofMemo = { spans: [], hashes: [] };
   const searched = { state, histories: createRuleHistories(state) };
   let linearizedAt = -Infinity;
@@ -273,6 +286,9 @@ export function createReader(
     mayHaveExpiringEvents: guardedAsync((range: PolicyRange) => mayHaveExpiringEvents(state, prover, range)),
     list: guardedAsync(async (query: ListRequest, at?: number) =>
       provenPage('list', await prover.list(query, at)),
+    ),
+    verifiedList: guardedAsync(async (query: ListRequest, at?: number) =>
+      provenPage('list', await verifyingProver.list(query, at)),
     ),
     select: guardedAsync(async (versions: readonly number[], at: number, encoding?: PageEncoding) =>
       provenPage('selection', await prover.select(versions, at, encoding)),

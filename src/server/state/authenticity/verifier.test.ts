@@ -359,3 +359,26 @@ it('hashes each new block once for sealing or an upload, and no payload, not eve
   for (const check of Object.values(SEALED_CHECKS)) await check(restarted.state);
   expect(count(isPayload, restarted)).toBe(256);
 });
+
+it('reports an open file that was deleted and then extended, and no unreadable or short one', async () => {
+  const disk = createFakeDisk();
+  const { state, edits, add, change } = await openLog(disk);
+  await add(259);
+  await state.sealed.seal();
+  const all = { first: 0, end: 512 };
+  await change('.payloads', (bytes) => bytes.subarray(0, -1));
+  state.verifier.reportDeleted(all);
+  const undo = replaceMethod(disk, 'openReader', () => {
+    throw Object.assign(new Error('bad sector'), { code: 'EIO' });
+  });
+  state.verifier.reportDeleted(all);
+  undo();
+  expect(edits).toEqual([]);
+  const name = (await disk.list(SEGMENTS)).find((one) => /^\d+\.payloads$/.test(one))!;
+  await disk.remove(`${SEGMENTS}/${name}`);
+  await add(1);
+  state.verifier.reportDeleted(BUNDLE);
+  expect(edits).toEqual([]);
+  state.verifier.reportDeleted(all);
+  expect(edits).toEqual([`cannot read versions 256 to 259 from ${name}: the file was deleted`]);
+});

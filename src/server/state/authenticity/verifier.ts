@@ -8,6 +8,7 @@
 //
 // Content with a wrong checksum has decayed. Content that breaks a rule despite its checksum was
 // edited: that is damage too, but it is also reported as an edit, and its payloads are quarantined.
+// A deleted file and an edited object of the archive are reported in the same way.
 import { QedError } from '../../../core/base/errors.ts';
 import { Lru } from '../../../core/base/lru.ts';
 import { equalBytes, readU64 } from '../../../core/crypto/encoding.ts';
@@ -55,6 +56,7 @@ import { versionsFrom } from '../payloads.ts';
 import { isRequired, tenantIdIn } from '../retention.ts';
 import { type SystemRow } from '../system-rows.ts';
 import { LoggedHashes } from './logged-hashes.ts';
+import { hasValidChecksums } from './valid-checksums.ts';
 
 /** The log that vouches for the segments. */
 export interface LoggedFacts {
@@ -83,6 +85,8 @@ export type Verifier = Pick<
   | 'checkErasures'
   | 'withVerifiedEntries'
   | 'rejectPayload'
+  | 'rejectObject'
+  | 'reportDeleted'
 >;
 
 /** Without a clock, as in a restore, any payload with an expiry time may have expired. */
@@ -221,6 +225,18 @@ export class ContentVerifier implements ContentRule {
     const name = payloads.blockOf(version)?.name ?? entries.fileOf(version);
     payloads.quarantine.add([version]);
     return this.#editedPayloads({ name, kind: 'payloads', first: version, end: version + 1 }, version);
+  }
+
+  /** For an object of the archive whose bytes do not have the hash that the manifest lists. */
+  rejectObject(object: Damage, bytes: Uint8Array, lost: Gaps): DamageError {
+    const reason = 'it does not have the hash that the manifest lists';
+    const isEdited = hasValidChecksums(this.#segments.sealed.codec, object.name, bytes, lost);
+    return isEdited ? this.#report(object, reason) : new DamageError(object, reason);
+  }
+
+  /** Reports the deleted files of a segment. To every other check, they look like decay. */
+  reportDeleted(segment: VersionRange): void {
+    for (const error of this.#segments.findDeleted(segment)) this.#watcher.onEdit(error);
   }
 
   async #readEntries({ entries: file, lost }: SealedSegment): Promise<EncodedObject<EntriesDescriptor>> {
@@ -432,7 +448,7 @@ export class ContentVerifier implements ContentRule {
   }
 
   #report(damage: Damage, reason: string): DamageError {
-    const error = new DamageError(damage, reason);
+    const error = new DamageError({ ...damage, tampering: 'edited' }, reason);
     this.#watcher.onEdit(error);
     return error;
   }

@@ -4,6 +4,9 @@ import { describeVersions } from '../../../core/base/describe-versions.ts';
 import { QedError } from '../../../core/base/errors.ts';
 import { fieldOf } from '../../../core/base/json.ts';
 
+/** The changes to a file that neither a failing disk nor a crash explains. */
+export const TAMPERINGS = ['edited', 'deleted'] as const;
+
 export interface Damage {
   /** The name of the local file or of the object in the archive. */
   readonly name: string;
@@ -11,16 +14,18 @@ export interface Damage {
   /** The affected versions are within [first, end). */
   readonly first: number;
   readonly end: number;
+  /** What someone has done to the file. Undefined if the damage may be decay. */
+  readonly tampering?: (typeof TAMPERINGS)[number] | undefined;
 }
 
 export class DamageError extends QedError {
   readonly damage: Damage;
 
-  constructor({ name, kind, first, end }: Damage, reason: string) {
+  constructor({ name, kind, first, end, tampering }: Damage, reason: string) {
     super('block-damaged', `cannot read ${describeVersions(first, end - 1)} from ${name}: ${reason}`, {
       hint: 'Retry, or use another node or copy. Nodes repair their files from a peer or the archive.',
     });
-    this.damage = { name, kind, first, end };
+    this.damage = { name, kind, first, end, ...(tampering && { tampering }) };
   }
 }
 

@@ -104,6 +104,17 @@ export function diskFiles(disk: Disk, directory: string, openFilesMax = OPEN_FIL
           readers.clear();
         }
       }),
+    exists(name) {
+      // An open descriptor outlives the deletion of its file.
+      readers.delete(name);
+      try {
+        readerOf(name);
+        return true;
+      } catch (error) {
+        if (isUnreadable(error)) return fieldOf(error, 'code') !== 'ENOENT';
+        throw diskError(`open ${pathOf(name)}`, error);
+      }
+    },
     readSync(name, position, length) {
       try {
         return readerOf(name).readSync(position, length);

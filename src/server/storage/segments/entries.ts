@@ -250,6 +250,14 @@ export class Entries {
     ]);
   }
 
+  /** The first block of each unsealed file, with the versions of the whole file. */
+  firstBlocks(): Block<unknown>[] {
+    return Array.from(split(this.#sealed.end, this.#flushed, this.#sealed.segmentLength), ([first, end]) => ({
+      ...this.#unsealedBlock(first),
+      end,
+    }));
+  }
+
   /** Fixes the content of the next flush, and returns the function that writes it. */
   cut(): () => Promise<Written> {
     const first = this.#flushed;

@@ -15,10 +15,13 @@ import { PayloadLoader } from '../cold/payload-loader.ts';
 import { createColumnCache, type ColumnCache } from '../column-cache/column-cache.ts';
 import { columnFileId } from '../column-cache/column-file.ts';
 import type { ColumnJobs } from '../column-cache/jobs.ts';
+import { type DamageError } from '../sealed/damage.ts';
+import { type VersionRange } from '../sealed/object.ts';
 import { type Store, corrupt, putNumber } from '../store.ts';
 import { createWriteBuffer, type WriteBuffer } from '../write-buffer.ts';
 import { Changes } from './changes.ts';
 import { CHECKSUMS_ONLY, type ContentRule } from './content-rule.ts';
+import { findDeleted } from './deleted-files.ts';
 import { Entries } from './entries.ts';
 import { keyOf, ROW } from './layout.ts';
 import { PayloadFiles } from './payload-files.ts';
@@ -68,6 +71,8 @@ export interface Segments {
     readonly get: (key: Uint8Array) => Uint8Array | undefined;
     readonly entries: (from: number, to: number) => Uint8Array;
   };
+  /** Finds the files of these segments that the index names, and that someone has deleted. */
+  readonly findDeleted: (range: VersionRange) => DamageError[];
   /** Waits for work in flight and closes the files. Neither flushes nor closes the Store. */
   readonly close: () => Promise<void>;
 }
@@ -147,6 +152,7 @@ export async function openSegments({
     sealed: sealer,
     columns,
     history,
+    findDeleted: (range) => findDeleted({ files, sealed, entries, payloadFiles }, range),
     close,
   };
 }

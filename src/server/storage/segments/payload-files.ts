@@ -126,6 +126,16 @@ export class PayloadFiles {
     for (const bundle of bundlesOf(files)) yield* this.#bundle(bundle).filter(({ file }) => ids.has(file));
   }
 
+  /** The first block of each file that starts in the range, with the versions of the whole file. */
+  *firstBlocks(range: VersionRange): Generator<PayloadBlock> {
+    for (const file of this.all().filter(({ first }) => first >= range.first && first < range.end))
+      for (const block of this.blocksOf([file])) {
+        if (block.offset > 0) continue;
+        yield { ...block, first: file.first, end: file.end };
+        break;
+      }
+  }
+
   /** The caller holds the index lock until the commit. */
   async write(rows: Iterable<NewPayload>): Promise<Written> {
     const appended: Appended[] = [];

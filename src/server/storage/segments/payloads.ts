@@ -483,7 +483,11 @@ export class Payloads {
   #rejectEdited(versions: readonly number[]): void {
     for (const version of versions) {
       const block = this.quarantine.has(version) && this.blockOf(version);
-      if (block) throw new DamageError(block, `version ${version} was edited, and awaits its repair`);
+      if (block)
+        throw new DamageError(
+          { ...block, tampering: 'edited' },
+          `version ${version} was edited, and awaits its repair`,
+        );
     }
   }
 

@@ -50,6 +50,7 @@ export function storeFiles(store: Store): SegmentFiles {
         sizes.set(decodeUtf8(key.subarray(SIZES.length)) ?? '', readerOf(size).u64());
       return sizes;
     },
+    exists: (name) => sizeOf(name) > 0,
     readSync,
     read: (...range) => Promise.resolve(readSync(...range)),
     readShared: (...range) => Promise.resolve(readSync(...range)),

@@ -78,6 +78,8 @@ export interface SegmentFiles extends BlockCodec {
   readonly segmentLength?: number | undefined;
   /** The size of each file, by name. Must be the first call. */
   list(): Promise<Map<string, number>>;
+  /** True also for an unreadable file. Later reads use no descriptor from before this call. */
+  exists(name: string): boolean;
   /** Reads `length` bytes, or fewer at the end. Undefined if the file is missing or unreadable. */
   readSync(name: string, position: number, length: number): Uint8Array | undefined;
   read(name: string, position: number, length: number): Promise<Uint8Array | undefined>;

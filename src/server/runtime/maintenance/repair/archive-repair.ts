@@ -88,21 +88,31 @@ export function acceptedParts(contents: Contents | undefined): Part[] {
   return incompleteParts(contents).filter((part) => part.isLossAccepted);
 }
 
+/** Reads all the objects, so that decay in one hides no edit of another. */
+async function damageAmong(context: ArchiveContext, objects: readonly ArchivedObject[]): Promise<Damage[]> {
+  const { sealed, verifier } = context.state;
+  const { lost } = contentsOf(context);
+  const found: Damage[] = [];
+  for (const descriptor of objects) {
+    context.signal.throwIfAborted();
+    const bytes = (await context.store.get(descriptor.name))?.bytes;
+    if (!bytes) found.push(descriptor);
+    else if (!matchesRef(bytes, descriptor))
+      found.push(verifier.rejectObject(descriptor, bytes, lost).damage);
+    // A placeholder that the manifest does not list is a loss that nobody has accepted.
+    else if (gapsOf(sealed.codec, { descriptor, bytes }).some((gap) => aroundGaps(lost, gap).length > 0))
+      found.push(descriptor);
+  }
+  return found;
+}
+
 /** Reads a sealed segment from the archive, and returns the first damage. */
 export async function checkObjects(
   context: ArchiveContext,
   range: VersionRange,
 ): Promise<Damage | undefined> {
-  const { segments, lost } = contentsOf(context);
-  for (const descriptor of within(segments, range)[0]?.objects ?? []) {
-    context.signal.throwIfAborted();
-    const bytes = (await context.store.get(descriptor.name))?.bytes;
-    if (!bytes || !matchesRef(bytes, descriptor)) return descriptor;
-    const gaps = gapsOf(context.state.sealed.codec, { descriptor, bytes });
-    // A placeholder that the manifest does not list is a loss that nobody has accepted.
-    if (gaps.some((gap) => aroundGaps(lost, gap).length > 0)) return descriptor;
-  }
-  return undefined;
+  const [part] = within(contentsOf(context).segments, range);
+  return (await damageAmong(context, part?.objects ?? []))[0];
 }
 
 async function acceptedOnDisk({ state }: RepairContext, segment: SealedSegment): Promise<number> {
@@ -178,11 +188,14 @@ export async function snapshotAfterGaps(context: ArchiveContext): Promise<void> 
   await publishSnapshot(writer, state, { pollMs: SNAPSHOT_POLL_MS, signal });
 }
 
-/** Checks catalog pages, state snapshots and the tail. The leader can produce all of them again. */
-export async function repairDerived(context: ArchiveContext): Promise<boolean> {
+/**
+ * Checks catalog pages, state snapshots and the tail. The leader can produce all of them again.
+ * Returns the names of the damaged objects that it has replaced.
+ */
+export async function repairDerived(context: ArchiveContext): Promise<string[]> {
   const { writer, store, identity } = context;
   const { catalog, tail, snapshots } = await readManifest(store, identity.signer.verifier);
-  const tailObject = await firstDamaged(
+  const [tailObject] = await damageAmong(
     context,
     tail.flatMap(({ objects }) => objects),
   );
@@ -198,10 +211,18 @@ export async function repairDerived(context: ArchiveContext): Promise<boolean> {
     tail: tailObject ? latest.tail.map((part) => ({ ...part })) : latest.tail,
     snapshots: latest.snapshots.filter(({ parts }) => parts.every(({ name }) => name !== statePart?.name)),
   });
-  if (!tailObject && !page && !statePart) return false;
+  const damaged = [tailObject, page, statePart].flatMap((object) => object?.name ?? []);
+  if (damaged.length === 0) return [];
+  // A publication deletes the objects that it replaces, which is no damage.
+  const now = await readManifest(store, identity.signer.verifier);
+  const current = [
+    ...now.tail.flatMap(({ objects }) => objects),
+    ...now.catalog,
+    ...now.snapshots.flatMap(({ parts }) => parts),
+  ];
   await writer.update(() => Promise.resolve(edit));
   await writer.publish();
-  return true;
+  return damaged.filter((name) => current.some((object) => object.name === name));
 }
 
 /** Replaces the manifest, whatever its state. `onSegment` is told if one was uploaded again. */

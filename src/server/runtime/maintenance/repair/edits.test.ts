@@ -1,6 +1,6 @@
 // Someone edits the files of a real node, and corrects their checksums.
-import { readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
 import { memoryObjectStore } from '../../../../../testutils/fakes/memory-object-store.ts';
 import { replaceMethod } from '../../../../../testutils/fakes/replace-method.ts';
 import { archivedPayloads } from '../../../../../testutils/fixtures/archived-payloads.ts';
@@ -21,6 +21,7 @@ import { equalBytes } from '../../../../core/crypto/encoding.ts';
 import { nativeHash as hash } from '../../../../core/crypto/hash-node.ts';
 import { type Server } from '../../../api/server.ts';
 import { archiveFiles } from '../../../archive/open-archive.ts';
+import { statusOf } from '../../../api/node-status.ts';
 import { versionsFrom } from '../../../state/payloads.ts';
 import { Payloads } from '../../../storage/segments/payloads.ts';
 
@@ -153,8 +154,12 @@ it.each([
     await expect(a.node.reader.select([1], size - 1)).rejects.toMatchObject({ code: 'block-damaged' });
     const remedy: unknown = expect.stringContaining('qed archive repair');
     expect(await (await get(a, '/health')).json()).toMatchObject({
-      problems: [{ code: 'block-damaged', remedy }],
+      problems: [{ code: 'data-edited', message: 'someone has edited a file of the log', remedy }],
     });
+    const { warnings } = await statusOf(a.node, { software: '' });
+    expect(warnings.map((warning) => warning.message)).toEqual([
+      expect.stringMatching(/^someone has edited \d/),
+    ]);
     expect(await repair(a, { acceptDataLoss: true })).toMatchObject({ lost: 1 });
     expect(await read(a, [0, 1, 2])).toEqual(['event 0', undefined, 'event 2']);
     expect(await repair(a)).toMatchObject({ repaired: 0, lost: 0 });
@@ -185,3 +190,104 @@ it('keeps an archived payload that the node loses in the middle of an upload', (
     await until('the later event is archived', () => manifestIn(store)?.size === 4);
     expect([Math.max(...withheld), await archivedVictim(store), await hasVictim(a)]).toEqual([0, true, true]);
   }));
+
+it.each([
+  ['an open', 3, /payloads/],
+  ['a sealed', 300, /-\d+\.payloads$/],
+])(
+  'serves no edited event of %s segment by its version, and still knows why after a restart',
+  (_, size, names) =>
+    withTestCluster(async ({ path, start, stop }) => {
+      let a = await start('a', { segmentLength: 256 });
+      await fill(a, size);
+      if (size > 256) await untilSealed(join(path, 'a'));
+      const statusAt = async (version: number) => {
+        const url = `http://${a.addresses.httpAddr}/events/${version}`;
+        const response = await fetch(url, { headers: { 'api-key': OPERATOR_KEY } });
+        await response.arrayBuffer();
+        return response.status;
+      };
+      await edit(join(path, 'a'), START, names);
+      expect([await statusAt(1), await statusAt(2), await hasReportedEdit(a)]).toEqual([503, 200, true]);
+      await stop(a);
+      a = await start('a');
+      await until('the edit is known again', () => a.node.health.status().damage[0]?.tampering === 'edited');
+    }),
+);
+
+it.each([
+  ['sealed payloads', 'stopped', /-\d+\.payloads$/, 0, 255],
+  ['sealed payloads', 'running', /-\d+\.payloads$/, 0, 255],
+  ['open payloads', 'stopped', /^\d+\.payloads$/, 256, 299],
+  ['open payloads', 'running', /^\d+\.payloads$/, 256, 299],
+  ['open entries', 'stopped', /^\d+\.entries$/, 256, 299],
+])('reports and repairs the deleted file with the %s of a %s node', (_, condition, names, first, last) =>
+  withTestCluster(async ({ path, start, stop }) => {
+    const lines: string[] = [];
+    const store = memoryObjectStore();
+    const logger = loggerTo((line) => lines.push(line));
+    const options = { segmentLength: 256, archive: { store, everyMs: 20 }, logger };
+    let a = await start('a', options);
+    await fill(a, 300);
+    await until('the log is archived', () => manifestIn(store)?.size === 300);
+    await untilSealed(join(path, 'a'));
+    expect(await repair(a)).toMatchObject({ repaired: 0, tampered: [] });
+    if (condition === 'stopped') await stop(a);
+    const file = segmentFiles(join(path, 'a'), names).at(-1)!;
+    rmSync(file);
+    if (condition === 'stopped') a = await start('a', options);
+    await until('the node is ready', () => isReady(a));
+    expect(await repair(a)).not.toHaveProperty('error');
+    expect(await hasReportedEdit(a)).toBe(true);
+    const report = lines.find((line) => line.includes(`${basename(file)} was deleted`));
+    expect(report).toContain(`versions ${first} to ${last}`);
+    expect(await read(a, [2, 299])).toEqual(['event 2', 'event 299']);
+    expect(await repair(a)).toMatchObject({ repaired: 0, tampered: [] });
+  }),
+);
+
+it('reports a deleted file that a read has found, and names it in the status', () =>
+  withTestCluster(async ({ path, start, stop }) => {
+    let a = await start('a', { segmentLength: 256 });
+    await fill(a, 300);
+    await untilSealed(join(path, 'a'));
+    await stop(a);
+    rmSync(segmentFiles(join(path, 'a'), /-\d+\.payloads$/)[0]!);
+    a = await start('a');
+    await expect(read(a, [2])).rejects.toMatchObject({ code: 'block-damaged' });
+    await until('the deletion is reported', () => hasReportedEdit(a));
+    expect((await statusOf(a.node, { software: '' })).warnings).toMatchObject([{ code: 'data-deleted' }]);
+  }));
+
+it.each([
+  ['payloads', 'the tail', 3, START],
+  ['entries', 'the tail', 3, hash.digest(VICTIM)],
+  ['payloads', 'a segment', 300, START],
+])('reports edited %s in %s of the archive, and takes a flipped bit for decay', (kind, _, size, content) =>
+  withTestCluster(async ({ start }) => {
+    const lines: string[] = [];
+    const store = memoryObjectStore();
+    const logger = loggerTo((line) => lines.push(line));
+    const a = await start('a', { segmentLength: 256, archive: { store, everyMs: 20 }, logger });
+    await fill(a, size);
+    await until('the log is archived', () => manifestIn(store)?.size === size);
+    async function change(alter: (bytes: Uint8Array) => Uint8Array): Promise<string> {
+      const [name, bytes] = await found('one object has the content', () => {
+        const all = [...store.content].filter(
+          ([key, one]) => key.startsWith(kind) && editedCopy(one, content),
+        );
+        return all.length === 1 ? all[0] : undefined;
+      });
+      store.content.set(name, alter(bytes));
+      return name;
+    }
+    await change((bytes) => bytes.with(9, bytes[9]! ^ 1));
+    expect(await repair(a)).toMatchObject({ repaired: 1, tampered: [] });
+    expect(await hasReportedEdit(a)).toBe(false);
+    const name = await change((bytes) => editedCopy(bytes, content)!);
+    expect(await repair(a)).toMatchObject({ repaired: 1, tampered: [{ name, tampering: 'edited' }] });
+    expect([await hasReportedEdit(a), await archivedVictim(store)]).toEqual([true, true]);
+    expect(lines.find((line) => line.includes(`${name} was edited`))).toContain('can write to the archive');
+    expect(a.node.health.status().damage).toEqual([]);
+  }),
+);

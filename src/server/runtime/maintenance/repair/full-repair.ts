@@ -52,6 +52,10 @@ export interface RepairProgress {
   isManifestRebuilt: boolean;
   /** The location was empty, although the log had an archive. */
   isArchiveCreated: boolean;
+  /** The files and objects that someone has edited or deleted. */
+  tampered: readonly Damage[];
+  /** On a follower, the management address of the leader, which alone checks the archive. */
+  archiveLeftTo?: string;
 }
 
 interface Run {
@@ -61,17 +65,39 @@ interface Run {
 }
 
 const ATTEMPTS_MAX = 10;
+/** The log of the node names the others. */
+const TAMPERED_MAX = 100;
 const BACKOFF = { initialMs: 100, maxMs: 10_000 };
+
+interface Means {
+  readonly backup: ObjectStore | undefined;
+  readonly acceptDataLoss: boolean | undefined;
+}
 
 export async function repairAll(
   options: ScrubberOptions,
-  {
-    backup,
-    acceptDataLoss,
-  }: { readonly backup: ObjectStore | undefined; readonly acceptDataLoss: boolean | undefined },
+  means: Means,
   progress: RepairProgress,
 ): Promise<void> {
-  const { state, health, archive, engine } = options;
+  const { health } = options;
+  await repairEverywhere(options, means, progress).finally(() => noteTampering(options, progress));
+  for (const damage of health.status().damage) if (parseObjectName(damage.name)) health.clearDamage(damage);
+}
+
+/** Call it before clearing any damage, because a repair leaves no trace of an edit. */
+function noteTampering({ health }: ScrubberOptions, progress: RepairProgress): void {
+  const noted = new Set(progress.tampered.map(({ name }) => name));
+  const added = health.status().damage.filter(({ name, tampering }) => tampering && !noted.has(name));
+  progress.tampered = [...progress.tampered, ...added].slice(0, TAMPERED_MAX);
+}
+
+async function repairEverywhere(
+  options: ScrubberOptions,
+  means: Means,
+  progress: RepairProgress,
+): Promise<void> {
+  const { backup, acceptDataLoss } = means;
+  const { state, archive, engine } = options;
   const { sealed, entries } = state;
   const spare = backup ? await listObjects(backup) : [];
   if (backup && spare.length === 0)
@@ -84,14 +110,14 @@ export async function repairAll(
   const listed = [...(archive ? await listObjects(archive.store) : []), ...spare];
   const context = { ...options, onLoss, listed };
   const local = splitRange({ first: sealed.evictedEnd, end: entries.size }, sealed.segmentLength);
-  progress.total = local.length + (archive ? sealed.all().length : 0);
+  progress.total = local.length + (archive && engine.status().isLeader ? sealed.all().length : 0);
 
-  const errors = await repairEach(local, run, (segment) => repairSegment(context, segment, tally));
+  const errors = await repairEach(local, run, (segment) => repairSegment(context, segment, run));
   const archiveErrors = !archive
     ? []
     : engine.status().isLeader
       ? await repairArchive({ ...context, ...archive }, spare, run)
-      : [notLeader(options)];
+      : leaveArchive(options, means, progress);
   const { accepted, unaccepted } = await lossesOf(state);
   // After a large loss, the loop that also sets it pauses for long.
   options.metrics.withheldPayloads.set(unaccepted);
@@ -108,14 +134,13 @@ export async function repairAll(
     );
   errors.push(...archiveErrors);
   if (errors.length > 0) throw errors[0];
-  for (const damage of health.status().damage) if (parseObjectName(damage.name)) health.clearDamage(damage);
 }
 
 /** Returns whether the files of the segment have improved. */
 async function repairSegment(
   context: RepairContext & ScrubberOptions,
   segment: VersionRange,
-  tally: LossTally,
+  { progress, tally }: Run,
 ): Promise<boolean> {
   const { state, health, signal, onLoss } = context;
   const { sealed } = state;
@@ -128,6 +153,7 @@ async function repairSegment(
   const subject = damage ?? firstGap(sealed.at(segment.first));
   const refused = subject ? await refusedBy(retryBusy(context, () => repairFiles(context, subject))) : [];
   const isIntact = refused.length === 0;
+  noteTampering(context, progress);
   if (subject && isIntact) for (const one of [subject, ...known]) health.clearDamage(one);
   // Consent would also cover what was missing before, so that is sought and counted in any case.
   const refill = () => refillFromAnywhere(context, segment);
@@ -173,7 +199,11 @@ async function repairArchive(
   const errors = await repairEach(state.sealed.all(), run, (segment) =>
     retryBusy(context, () => repairObjects(context, segment)),
   );
-  await retryBusy(context, () => repairDerived(context));
+  const replaced = await retryBusy(context, () => repairDerived(context));
+  if (replaced.length > 0) {
+    context.logger.warn(`replaced the damaged ${replaced.join(', ')}`);
+    progress.repaired += 1;
+  }
   writer.requestSweep();
   return [...errors, ...(await finishArchive(context, progress))];
 }
@@ -253,13 +283,27 @@ function count(progress: RepairProgress, isRepaired: boolean): void {
   if (isRepaired) progress.repaired += 1;
 }
 
-function notLeader({ identity, engine }: ScrubberOptions): QedError {
+/**
+ * A follower's part ends with its own files. It returns an error only if the archive needed this
+ * repair too: no leader checks it, a read has found it damaged, or the request was also about it.
+ */
+function leaveArchive(
+  { identity, engine, health }: ScrubberOptions,
+  { backup, acceptDataLoss }: Means,
+  progress: RepairProgress,
+): QedError[] {
   const leader = engine.leader();
-  return new QedError(
-    'no-leader',
-    `the files of ${identity.nodeId} are intact now, but only the leader can repair the archive`,
-    {
-      hint: leader ? `Repeat the command with --mgmt-endpoint ${leader.mgmtAddr}.` : 'Run qed status.',
-    },
-  );
+  const damaged = health.status().damage.find(({ name }) => parseObjectName(name));
+  const incomplete = (reason: string) =>
+    new QedError(
+      'no-leader',
+      `the files of ${identity.nodeId} are intact now (segments repaired: ${progress.repaired}), but the archive was not checked: ${reason}`,
+      { hint: leader ? `Repeat the command with --mgmt-endpoint ${leader.mgmtAddr}.` : 'Run qed status.' },
+    );
+  if (!leader) return [incomplete('only a leader can do that, and there is none')];
+  if (damaged) return [incomplete(`only the leader can repair its damaged ${damaged.name}`)];
+  if (backup || acceptDataLoss)
+    return [incomplete(`only the leader can apply ${backup ? '--from' : '--accept-data-loss'} to it`)];
+  progress.archiveLeftTo = leader.mgmtAddr;
+  return [];
 }

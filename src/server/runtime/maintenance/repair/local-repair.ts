@@ -33,6 +33,7 @@ export function splitRange(range: VersionRange, step: number): VersionRange[] {
 export async function checkFiles(state: StateReader, range: VersionRange): Promise<Damage | undefined> {
   const { sealed, verifier } = state;
   const segment = sealed.at(range.first);
+  verifier.reportDeleted(range);
   const damage = await damageOf(async () => {
     if (!segment) await despiteDamage(splitRange(range, TILE_WIDTH), sealed.checkUnsealed);
     else if (segment.isLocal) await verifier.checkSegment(segment);
@@ -63,6 +64,8 @@ export async function repairFiles(context: RepairContext, damage: Damage): Promi
   const range = segmentOf(state, damage.first);
   const segment = state.sealed.at(range.first);
   if (segment?.isLocal === false) return false;
+  // A read may have found the damage, and cannot tell a deleted file from an unreadable one.
+  state.verifier.reportDeleted(range);
   const copies = await copiesOf(context, range);
   // A sealed segment has unsealed files too, for payloads that arrived late.
   if (

@@ -2,6 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { z } from 'zod';
 import { decodeJson } from '../../../../core/crypto/encoding.ts';
+import { TAMPERINGS } from '../../../storage/sealed/damage.ts';
 import { type VersionRange } from '../../../storage/sealed/object.ts';
 
 const version = z.int().nonnegative();
@@ -12,7 +13,13 @@ export const scrubState = z.object({
   local: cursor,
   archive: cursor,
   damage: z.array(
-    z.object({ name: z.string(), kind: z.enum(['entries', 'payloads']), first: version, end: version }),
+    z.object({
+      name: z.string(),
+      kind: z.enum(['entries', 'payloads']),
+      first: version,
+      end: version,
+      tampering: z.enum(TAMPERINGS).optional(),
+    }),
   ),
 });
 

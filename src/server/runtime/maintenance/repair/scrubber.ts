@@ -119,11 +119,11 @@ export class Scrubber {
     let isRepaired = false;
     if (!parseObjectName(damage.name)) isRepaired = await repairFiles(this.#options, damage);
     else if (writer) isRepaired = await repairObjects(writer, segmentOf(state, damage.first));
-    else if (leader) await call(leader, PEER_API.damaged, damage, { signal });
+    else if (leader) await call(leader, PEER_API.damaged, { name: damage.name }, { signal });
     else if (this.#options.archive) return;
     health.clearDamage(damage);
     if (!isRepaired) return;
-    logger.warn(`repaired the missing or corrupt ${damage.name}`);
+    logger.warn(`repaired the ${damage.tampering ?? 'missing or corrupt'} ${damage.name}`);
     this.#options.onRepaired();
   }
 
@@ -149,7 +149,11 @@ export class Scrubber {
   /** Once in each pass. */
   async #scrubDerived(context: ArchiveContext): Promise<void> {
     const { logger, signal, onRepaired } = this.#options;
-    if (await repairDerived(context)) onRepaired();
+    const replaced = await repairDerived(context);
+    if (replaced.length > 0) {
+      logger.warn(`replaced the damaged ${replaced.join(', ')}`);
+      onRepaired();
+    }
     const { repaired, corrupt } = await context.writer.repairCheckpoints(signal, context.store);
     if (repaired > 0) logger.warn(`replaced corrupt objects in checkpoints/: ${repaired}`);
     for (const name of corrupt) logger.error(`${name} is corrupt, and cannot be signed again`);

@@ -106,6 +106,7 @@ export function createRepairService(
         incomplete: [],
         isManifestRebuilt: false,
         isArchiveCreated: false,
+        tampered: [],
       };
       latest = { job, done: turns.run(() => repairInstead(request, job)) };
       return job;

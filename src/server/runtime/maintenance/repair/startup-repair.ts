@@ -106,7 +106,9 @@ async function repairEdits(segments: Segments, sources: StartupSources): Promise
       );
     if (!bundle) return false;
     const damage = { name: entries.fileOf(first), kind: 'entries', first, end } as const;
-    sources.onEdit(new DamageError(damage, 'the entries do not match the history tree'));
+    sources.onEdit(
+      new DamageError({ ...damage, tampering: 'edited' }, 'the entries do not match the history tree'),
+    );
     await sealed.repairUnsealed(first, bundle.entries, bundle.headers);
     isRepaired = true;
   }
@@ -118,6 +120,8 @@ async function repairEntries(segments: Segments, sources: StartupSources, damage
   const { sealed, entries } = segments;
   const segment = sealed.at(damage.first);
   if (damage.kind !== 'entries' || segment?.isLocal === false) return false;
+  for (const error of segments.findDeleted(segment ?? { first: sealed.end, end: entries.size }))
+    sources.onEdit(error);
   const copies = await copiesOf(segments, sources, segment);
   if (segment) return repairSealed(segments, copies, segment);
   // Repair all unsealed bundles, because each attempt to open the state may replay many entries.
