@@ -382,3 +382,22 @@ it('reports an open file that was deleted and then extended, and no unreadable o
   state.verifier.reportDeleted(all);
   expect(edits).toEqual([`cannot read versions 256 to 259 from ${name}: the file was deleted`]);
 });
+
+it('uploads no sealed file that is unreadable, or that lacks the hash of its descriptor', async () => {
+  const { state, edits } = await sealedLog();
+  const segment = segmentOf(state);
+  const file = segment.payloads[0]!;
+  const upload = (changed: typeof file) =>
+    collect(state.verifier.readSegment({ ...segment, payloads: [changed] }));
+  await expect(upload({ ...file, read: () => Promise.resolve(undefined) })).rejects.toThrow('it is missing');
+  const descriptor = { ...file.descriptor, sha256: new Uint8Array(32) };
+  await expect(upload({ ...file, descriptor })).rejects.toThrow('hash mismatch');
+  expect(edits).toEqual([]);
+});
+
+it('repeats the upload of a sealed segment whose payloads a refill has overtaken', async () => {
+  const { state, edits } = await sealedLog();
+  const outdated = { ...segmentOf(state), payloads: [] };
+  await expect(collect(state.verifier.readSegment(outdated))).rejects.toMatchObject({ code: 'busy' });
+  expect(edits).toEqual([]);
+});
