@@ -20,8 +20,9 @@ import {
 import { rareLabels } from './workload.ts';
 
 const CONNECTIONS = 4;
-const TURNS = 8;
-const TURN_PAGES_MAX = 300;
+/** Many short turns, because the speed of a machine drifts within seconds. */
+const TURNS = 42;
+const TURN_PAGES_MAX = 100;
 
 const { values } = parseArgs({
   options: {
@@ -49,8 +50,8 @@ async function compare(name: string, nodes: readonly Qed[], labelsOf: (turn: num
   const [own, other] = sides.map(
     ({ rates, cpuMs }) => `${median(rates).toFixed(0)}/s (${median(cpuMs).toFixed(1)} ms of CPU)`,
   );
-  const ratio = median(sides[0]!.rates.map((rate, turn) => rate / sides[1]!.rates[turn]!));
-  console.log(`${name}: ${own}, baseline ${other}, ratio ${ratio.toFixed(2)}`);
+  const ratios = sides[0]!.rates.map((rate, turn) => rate / sides[1]!.rates[turn]!);
+  console.log(`${name}: ${own}, baseline ${other}, ratio ${spread(ratios, 2)}`);
   return sides[0]!.cpuMs.map((ms, turn) => ms / sides[1]!.cpuMs[turn]!);
 }
 
