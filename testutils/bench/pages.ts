@@ -20,9 +20,10 @@ import {
 import { rareLabels } from './workload.ts';
 
 const CONNECTIONS = 4;
-/** Many short turns, because the speed of a machine drifts within seconds. */
-const TURNS = 42;
-const TURN_PAGES_MAX = 100;
+/** A log has few labels for unread pages, so each start reads them again with empty caches. */
+const STARTS = 8;
+const TURNS = 8;
+const TURN_PAGES_MAX = 300;
 
 const { values } = parseArgs({
   options: {
@@ -34,25 +35,47 @@ const { baseline, events } = z
   .object({ baseline: z.string(), events: z.coerce.number().int().min(50_000) })
   .parse(values);
 
-/** The first turn is not counted, because it warms up the code. Returns the ratios of CPU. */
-async function compare(name: string, nodes: readonly Qed[], labelsOf: (turn: number) => string[]) {
-  const sides = nodes.map((qed) => ({ qed, rates: [] as number[], cpuMs: [] as number[] }));
+/** The samples of this build, and of the baseline. */
+type Sides = readonly { readonly rates: number[]; readonly cpuMs: number[] }[];
+
+const noSamples = (): Sides => [0, 1].map(() => ({ rates: [], cpuMs: [] }));
+
+/** The first turn is not counted, because it warms up the code. */
+async function measure(nodes: readonly Qed[], sides: Sides, labelsOf: (turn: number) => string[]) {
   for (let turn = 0; turn < TURNS; turn++) {
-    for (const { qed, rates, cpuMs } of turn % 2 ? sides : sides.toReversed()) {
+    for (const at of turn % 2 ? [0, 1] : [1, 0]) {
+      const qed = nodes[at]!;
       const requests = labelsOf(turn).map((label) => qed.labelPage(label, PAGE_EVENTS));
       const cpu = cpuMsOf(qed.pid());
       const seconds = await sendAll(qed, CONNECTIONS, requests.values());
       if (turn === 0) continue;
-      rates.push(requests.length / seconds);
-      cpuMs.push((cpuMsOf(qed.pid()) - cpu) / requests.length);
+      sides[at]!.rates.push(requests.length / seconds);
+      sides[at]!.cpuMs.push((cpuMsOf(qed.pid()) - cpu) / requests.length);
     }
   }
+}
+
+const ratiosOf = ([own, other]: Sides, figure: 'rates' | 'cpuMs'): number[] =>
+  own![figure].map((one, turn) => one / other![figure][turn]!);
+
+function print(name: string, sides: Sides): void {
   const [own, other] = sides.map(
     ({ rates, cpuMs }) => `${median(rates).toFixed(0)}/s (${median(cpuMs).toFixed(1)} ms of CPU)`,
   );
-  const ratios = sides[0]!.rates.map((rate, turn) => rate / sides[1]!.rates[turn]!);
-  console.log(`${name}: ${own}, baseline ${other}, ratio ${spread(ratios, 2)}`);
-  return sides[0]!.cpuMs.map((ms, turn) => ms / sides[1]!.cpuMs[turn]!);
+  console.log(`${name}: ${own}, baseline ${other}, ratio ${spread(ratiosOf(sides, 'rates'), 2)}`);
+}
+
+/** A restart empties the caches. */
+async function restart(nodes: readonly Qed[]): Promise<void> {
+  await Promise.all(
+    nodes.map(async (qed) => {
+      await untilIdle(qed.pid());
+      await qed.stop('SIGTERM');
+      await qed.restart();
+      await assertFullPage(qed);
+      await untilIdle(qed.pid());
+    }),
+  );
 }
 
 await withProcesses(async (processes, directory) => {
@@ -60,28 +83,26 @@ await withProcesses(async (processes, directory) => {
   for (const options of [{}, { build: baseline }])
     nodes.push(await startQed(processes, join(directory, `log-${nodes.length}`), [], options));
   const requests = [...bulkRequests(nodes[0]!, events)];
-  for (const qed of nodes) {
-    await sendAll(qed, BULK_CONNECTIONS, requests.values());
-    await untilIdle(qed.pid());
-    // A restart empties the caches.
-    await qed.stop('SIGTERM');
-    await qed.restart();
-  }
-  for (const qed of nodes) {
-    await assertFullPage(qed);
-    await untilIdle(qed.pid());
-  }
+  for (const qed of nodes) await sendAll(qed, BULK_CONNECTIONS, requests.values());
   const size = await nodes[0]!.size();
   console.log(`${describeMachine()}, ${size.toLocaleString('en')} events`);
   const labels = rareLabels(size);
   const count = Math.min(TURN_PAGES_MAX, Math.floor(labels.length / TURNS));
   assert(count > 0, 'the log is too small');
-  const cpu = await compare('unread pages', nodes, (turn) => labels.slice(turn * count, (turn + 1) * count));
+  const unread = noSamples();
+  for (let start = 0; start < STARTS; start++) {
+    await restart(nodes);
+    await measure(nodes, unread, (turn) => labels.slice(turn * count, (turn + 1) * count));
+  }
+  print('unread pages', unread);
+  const cpu = ratiosOf(unread, 'cpuMs');
   report(
     `CPU of an unread page against the baseline: ${spread(cpu, 2)}`,
     'at most 1.15',
     median(cpu) <= 1.15,
   );
-  const repeated = Array.from({ length: TURN_PAGES_MAX }, (_, at) => labels[at % 20]!);
-  await compare('repeated pages', nodes, () => repeated);
+  const repeated = noSamples();
+  const repeatedLabels = Array.from({ length: TURN_PAGES_MAX }, (_, at) => labels[at % 20]!);
+  await measure(nodes, repeated, () => repeatedLabels);
+  print('repeated pages', repeated);
 });
