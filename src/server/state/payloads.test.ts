@@ -104,14 +104,14 @@ it("does not examine the payloads of a longer lifetime again for another tenant'
   expect(log.maintenance.isExpiryDue(START + 3 * HOUR)).toBe(true);
 });
 
-it('deletes the files that had expired before a longer lifetime, and keeps the others whole', async () => {
+it('deletes the payloads that had expired before a longer lifetime, also from a file that it covers in part', async () => {
   const log = await openState();
   await append(log, retentionRequest({ lifetimeMs: HOUR }));
   const later = START + HOUR / 2;
   for (const time of [START, later + 1, later + 3]) await append(log, payloadRequest([`${time}`]), time);
   await append(log, retentionRequest({ keepUntil: START + 9 * HOUR }), later + HOUR + 2);
   await log.maintenance.expire(START + 2 * HOUR);
-  expect(await storedVersions(log)).toEqual([2, 3]);
+  expect(await storedVersions(log)).toEqual([3]);
 });
 
 it('applies a hold that is logged while expiry is in progress', async () => {
