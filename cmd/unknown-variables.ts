@@ -17,15 +17,16 @@ export const OPTION_NAMES = words(`
   gateway-endpoint gossip-addr gossip-join-addr head header heads histogram hold host http-addr
   idempotency-key identity insecure join join-addr json k keep kill l label lifetime limit link
   list list-interval listen log log-access log-requests max-age max-faulty max-lag max-outage
-  memory metrics-addr mgmt-addr mgmt-endpoint minimum-age mirror-url more n name names-url node
-  node-id nodes none o oidc-audience oidc-group oidc-groups-claim oidc-issuer once order origin
-  out p path pause payloads payloads-as-of post preset print-schema private-key probe-interval
-  progress-file proof pub-urls public-addr public-only public-proofs qed-urls query quick raft-addr
-  raftpath range rate-limit reason refresh replay report resend resume revoke rounds rule save save-receipt
-  save-tlog-proof scope send-payloads shell show-events since sink sole-writer sort spool
-  spool-max stale start state-dir store-key store-payloads strict system target tenant tenant-key
-  tenant-rate-limit text time timeout tls-ca tls-cert tls-key to trace trust ttl until verbose
-  verify version vkey wait witness-addr witness-every witness-fail-open witness-policy y yes
+  memory metrics-addr mgmt-addr mgmt-endpoint minimum-age mirror-url more must-exist n name
+  names-url node node-id nodes none o oidc-audience oidc-group oidc-groups-claim oidc-issuer once
+  order origin out p path pause payloads payloads-as-of post preset print-schema private-key
+  probe-interval progress-file proof pub-urls public-addr public-only public-proofs qed-urls query
+  quick raft-addr raftpath range rate-limit reason refresh replay report resend resume revoke
+  rounds rule save save-receipt save-tlog-proof scope send-payloads shell show-events since sink
+  sole-writer sort spool spool-max stale start state-dir store-key store-payloads strict system
+  target tenant tenant-key tenant-rate-limit text time timeout tls-ca tls-cert tls-key to trace
+  trust ttl until verbose verify version vkey wait witness-addr witness-every witness-fail-open
+  witness-policy y yes
 `);
 
 /** The settings that qed reads: the options, and the variables that have no flag. */
