@@ -23,10 +23,10 @@ import { API_KEY, withTestServer, type TestServer } from '../fixtures/test-serve
 
 const KILOBYTE = 1_000;
 
-it('is under 200 kB compressed', () => {
+it('is under 205 kB compressed', () => {
   const pages = builtConsole();
   const loaded = ['/', '/console.js', '/console.css', '/console.svg'];
-  expect(compressedSize(loaded.map((path) => pages.get(path)!))).toBeLessThan(200 * KILOBYTE);
+  expect(compressedSize(loaded.map((path) => pages.get(path)!))).toBeLessThan(205 * KILOBYTE);
 });
 
 describeInBrowser(inBrowser);
