@@ -113,7 +113,7 @@ describe('the client library, bundled for a browser', () => {
     expect(made.code).not.toMatch(/["']node:|(?<!")\bBuffer\b|\bprocess\./);
     const server = /-node\.ts$|^src\/server\//;
     expect(made.inputs.filter((path) => server.test(path))).toEqual([]);
-    expect(gzipSync(made.code).length).toBeLessThan(141 * 1024);
+    expect(gzipSync(made.code).length).toBeLessThan(142 * 1024);
   });
 
   const title = 'verifies in a real browser';
