@@ -35,22 +35,23 @@ async function appendAndEdit(leader: Server, path: string): Promise<void> {
   );
 }
 
-it("succeeds with a follower's own files, and fails only if the archive needed the repair too", () =>
+it("repairs a follower's own files, and calls that incomplete, because the archive is unchecked", () =>
   withTestCluster(async ({ path, start }) => {
     const archive = { store: memoryObjectStore(), everyMs: 20 };
     const a = await start('a', { archive });
     const b = await start('b', { archive, ...joining(a) });
     const clean = await repair(b);
-    expect([clean.exitCode, clean.out.includes('ATTENTION')]).toEqual([0, false]);
+    expect([clean.exitCode, clean.out.includes('ATTENTION')]).toEqual([2, false]);
     expect(clean.out).toMatch(
       new RegExp(`Not checked: the archive.*--mgmt-endpoint ${a.addresses.mgmtAddr!}`),
     );
 
     await appendAndEdit(a, join(path, 'b'));
     const edited = await repair(b);
-    expect([edited.exitCode, edited.out]).toEqual([0, expect.stringContaining('Repaired: 1.')]);
+    expect([edited.exitCode, edited.out]).toEqual([2, expect.stringContaining('Repaired: 1.')]);
     expect(edited.out).toMatch(FINDING);
-    expect((await repair(a)).out).not.toContain('Not checked');
+    const onLeader = await repair(a);
+    expect([onLeader.exitCode, onLeader.out.includes('Not checked')]).toEqual([0, false]);
 
     const lossy = await repair(b, '--accept-data-loss');
     expect([lossy.exitCode, lossy.err]).toEqual([2, expect.stringContaining('the archive was not checked')]);

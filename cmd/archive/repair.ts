@@ -7,6 +7,7 @@ import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
 import { repairStatus } from '../../src/server/api/node-status.ts';
 import { mgmtOptions, parseResponse, printUnverified, EXIT_CODES_HELP } from '../cli/admin.ts';
 import { type Command } from '../cli/command.ts';
+import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { usage } from '../cli/flags.ts';
 import { mgmtTarget, sendAdminRequest } from '../client/admin-request.ts';
 import { describeGaps } from '../../src/server/storage/sealed/gaps.ts';
@@ -34,7 +35,7 @@ export const repair: Command<typeof options> = {
   epilogue:
     'The node uses whatever verifies: its files, its peers, listed objects, their old versions and the backup. ' +
     'It replaces a missing, corrupt or outdated manifest, and never restores erased or expired payloads. ' +
-    'A follower checks only its own files, and names the leader, which also checks the archive. ' +
+    'A follower checks only its own files. If the log has an archive, the command then exits with 2, and names the leader, which checks the archive. ' +
     'The repair continues if you interrupt this command.\n' +
     EXIT_CODES_HELP,
   examples: [['$0 archive repair --from s3://backups/audit', 'fill gaps from a backup']],
@@ -50,19 +51,8 @@ export const repair: Command<typeof options> = {
       context.progress(job.checked, job.total, 'segments');
       if (job.id !== id) throw new QedError('busy', 'another repair has started; see the log of the node');
     }
-    const {
-      error,
-      checked,
-      repaired,
-      checkpoints,
-      lost,
-      gaps,
-      incomplete,
-      isManifestRebuilt,
-      isArchiveCreated,
-      tampered,
-      archiveLeftTo,
-    } = job;
+    const { error, checked, repaired, checkpoints, lost, gaps, incomplete } = job;
+    const { isManifestRebuilt, isArchiveCreated, tampered, archiveLeftTo } = job;
     const findings = tampered.map(
       ({ name, first, end, tampering }) =>
         `ATTENTION: someone has ${tampering} ${name} (${describeVersions(first, end - 1)}).`,
@@ -90,7 +80,7 @@ export const repair: Command<typeof options> = {
       lines.push('Check --archive: if it is wrong, correct it and repair again to get them back.');
     if (archiveLeftTo !== undefined)
       lines.push(
-        `Not checked: the archive, which is the leader's part. To check it, pass --mgmt-endpoint ${archiveLeftTo}.`,
+        `Not checked: the archive, which only the leader can check. Repeat the command with --mgmt-endpoint ${archiveLeftTo}.`,
       );
     printUnverified(
       context,
@@ -109,5 +99,6 @@ export const repair: Command<typeof options> = {
       },
       lines.join('\n'),
     );
+    if (archiveLeftTo !== undefined) context.exit(EXIT_INCOMPLETE);
   },
 };
