@@ -423,3 +423,43 @@ it('is not ready if its key is rejected before the spool has ever had a range', 
     { proxy },
   );
 });
+
+it('is ready only once it has a range, and never at the public address', async () => {
+  const reply = (status: number, body: object) => ({
+    status,
+    headers: {},
+    bytes: Buffer.from(JSON.stringify(body)),
+  });
+  const refusal = reply(404, { code: 'not-found', message: 'the public address', hint: 'Use another.' });
+  let response: typeof refusal | undefined = reply(500, {});
+  const proxy =
+    (log: Transport): Transport =>
+    (...request) =>
+      response ? Promise.resolve(response) : log(...request);
+  await withGateway(
+    async (opened) => {
+      const { gateway, app } = opened;
+      async function readinessAfter(trouble: string): Promise<unknown> {
+        await until('delivery fails', () => gateway.status().trouble?.includes(trouble) === true);
+        return (await app.inject({ url: '/readyz' })).json();
+      }
+      const misdirected = {
+        status: 'not ready',
+        hint: expect.stringContaining('private address') as unknown,
+      };
+      expect(await statuses(app)).toEqual([200, 503, 503]);
+      expect(await readinessAfter('500')).toMatchObject({ status: 'not ready', code: 'unreachable' });
+      response = refusal;
+      await gateway.add('kept');
+      expect(await readinessAfter('the public address')).toMatchObject(misdirected);
+      response = undefined;
+      await delivered(opened);
+      response = reply(404, {});
+      await gateway.add('spooled');
+      expect(await readinessAfter('404')).toMatchObject({ status: 'ready' });
+      response = refusal;
+      expect(await readinessAfter('the public address')).toMatchObject(misdirected);
+    },
+    { proxy },
+  );
+});

@@ -63,10 +63,15 @@ export async function buildGatewayApi(gateway: Gateway, options: GatewayApiOptio
     const { trouble, failingSince } = gateway.status();
     const warning = trouble === null ? undefined : `cannot deliver events: ${trouble}`;
     const isFailing = failingSince !== null && Date.now() - failingSince >= graceMs;
-    const code = gateway.isKeyWrong() ? 'unauthorized' : isFailing ? 'unreachable' : undefined;
-    const error = gateway.readinessError() ?? (code && { code, message: warning });
+    const failure = (code: string) => ({ code, message: warning, hint: undefined });
+    const error =
+      gateway.readinessError() ??
+      (gateway.isKeyWrong() ? failure('unauthorized') : gateway.setupError()) ??
+      (isFailing ? failure('unreachable') : undefined);
     if (!error) return reply.send({ status: 'ready', warning });
-    return reply.code(503).send({ status: 'not ready', code: error.code, reason: error.message });
+    return reply
+      .code(503)
+      .send({ status: 'not ready', code: error.code, reason: error.message, hint: error.hint });
   }
 
   app.post('/events', { config }, async (request, reply) => {
@@ -105,7 +110,7 @@ export async function buildGatewayApi(gateway: Gateway, options: GatewayApiOptio
   });
   app.get('/status', open, () => gateway.status());
   livenessRoute(app);
-  // Applications must still be routed here while the log is unreachable.
+  // Applications must still be routed here during an outage of a log that has granted a range.
   app.get('/readyz', { config: PROBE }, (_request, reply) => sendHealth(reply, Infinity));
   app.get('/healthcheck', { config: PROBE }, (_request, reply) => sendHealth(reply, DELIVERY_GRACE_MS));
   metricsRoute(app, registry);

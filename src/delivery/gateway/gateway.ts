@@ -146,6 +146,11 @@ export interface Gateway {
   readonly readinessError: () => QedError | undefined;
   /** Whether the log rejects the API key, and the spool has never had a range. */
   readonly isKeyWrong: () => boolean;
+  /**
+   * Why nothing shows that events can ever be delivered; undefined if something does. The gateway
+   * still accepts events, and delivers them once its settings are right.
+   */
+  readonly setupError: () => QedError | undefined;
   /** Stops accepting events. Resolves when all are in the log and its archive, if any. */
   readonly drain: () => Promise<void>;
   /** Resolves when draining completes. */
@@ -250,6 +255,7 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
       !spool.state.isOurs &&
       !spool.state.follows &&
       hasCode(loop.currentFailure()?.error, 'unauthorized', 'forbidden'),
+    setupError: () => setupErrorOf(spool, loop.currentFailure()?.error),
     status: () => statusOf(disk, loop.currentFailure(), intake.isDraining()),
     drain,
     drained,
@@ -260,6 +266,20 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
       await spool.close();
     },
   };
+}
+
+/** A range that the log has granted shows that delivery can work, also during a later outage. */
+function setupErrorOf({ state }: Spool, failure: unknown): QedError | undefined {
+  // A 404 without a hint may come from a proxy whose node is down.
+  if (failure instanceof QedError && failure.code === 'not-found' && failure.hint !== undefined)
+    return new QedError('not-found', `cannot deliver events: ${failure.message}`, {
+      hint: 'A gateway needs the private address of a node, by default port 8800. Pass that as --to.',
+    });
+  if (state.isOurs || state.follows) return undefined;
+  if (failure === undefined) return new QedError('busy', 'the gateway is claiming its range');
+  return new QedError('unreachable', `cannot deliver events: ${reasonOf(failure)}`, {
+    hint: 'A new gateway is ready once the log has granted it a range. Check the log, --to, --trust and the API key.',
+  });
 }
 
 function statusOf(
