@@ -15,6 +15,7 @@ it.each([
   ['--database-url postgres://db', 'needs an API key'],
   [`--database-url postgres://db -k qed_bound-${'a'.repeat(37)}`, 'suffix is missing'],
   ['--database-url postgres://db -k key -e https://log.example.org', '--trust must be given'],
+  ['--database-url postgres://db/shop -k key', 'End DATABASE_URL with ?sslmode=verify-full'],
   ['--database-url postgres://db -k key --trust missing.txt', 'missing.txt'],
 ])('does not start with %s', async (flags, reason) => {
   expect((await runQed(['relay', ...flags.split(' ')])).err).toContain(reason);

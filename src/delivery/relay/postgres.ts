@@ -1,7 +1,8 @@
 // The outbox in PostgreSQL. Each call is one statement without session state, so it also works
 // through a connection pooler in transaction mode.
+import { isIPv4 } from 'node:net';
 import pg from 'pg';
-import { reasonOf } from '../../core/base/errors.ts';
+import { reasonOf, usage } from '../../core/base/errors.ts';
 import { fieldOf } from '../../core/base/json.ts';
 import { MEMBERSHIPS_MAX } from '../../core/protocol/proofs/multiproof.ts';
 import {
@@ -50,7 +51,9 @@ const BACKLOG = `
 
 const TRUST_CA = "Add sslrootcert=FILE to DATABASE_URL, with the certificate of the database's CA.";
 
-/** Remedies by SQLSTATE, or by the code of a TLS error. */
+const WITHOUT_TLS = 'If the database has no TLS, and the network is private, use sslmode=disable.';
+
+/** Remedies by SQLSTATE, by the code of a TLS error, or by the message of an error without one. */
 const HINTS: Readonly<Record<string, string>> = {
   '42P01': 'Create it: qed relay --print-schema | psql "$DATABASE_URL"',
   '42501': "Grant the relay's user USAGE on the schema qed, and SELECT, UPDATE and DELETE on qed.outbox.",
@@ -59,12 +62,44 @@ const HINTS: Readonly<Record<string, string>> = {
   SELF_SIGNED_CERT_IN_CHAIN: TRUST_CA,
   UNABLE_TO_GET_ISSUER_CERT_LOCALLY: TRUST_CA,
   UNABLE_TO_VERIFY_LEAF_SIGNATURE: TRUST_CA,
+  ERR_TLS_CERT_ALTNAME_INVALID: "In DATABASE_URL, use a host name that the database's certificate has.",
+  'The server does not support SSL connections': `Switch on TLS in PostgreSQL. ${WITHOUT_TLS}`,
 };
 
 type ClaimedRow = Omit<OutboxRow, 'position'> & { readonly position: LogPosition | null };
 
+/**
+ * Refuses to read events from another machine without verified TLS, unless the URL has an sslmode
+ * that asks for that. PGSSLMODE cannot waive TLS, because it may be meant for another program.
+ */
+function checkEncryption(url: string): void {
+  const { host, ssl } = driverSettings(url);
+  const isLocal = host.startsWith('/') || host === 'localhost' || host === '::1' || isLoopbackIp(host);
+  const isVerified = Boolean(ssl) && fieldOf(ssl, 'rejectUnauthorized') !== false;
+  // The driver takes the last of several values, and ignores an empty one.
+  const mode = new URLSearchParams(/^[^?#]*\?([^#]*)/.exec(url)?.[1]).getAll('sslmode').at(-1);
+  if (isLocal || isVerified || mode) return;
+  throw usage('the database is on another machine, and its URL does not ask for verified TLS', {
+    hint: `End DATABASE_URL with ${url.includes('?') ? '&' : '?'}sslmode=verify-full. ${WITHOUT_TLS}`,
+  });
+}
+
+const isLoopbackIp = (host: string): boolean => isIPv4(host) && host.startsWith('127.');
+
+/** What the driver makes of the URL, with its `?host=`, and of PGHOST and PGSSLMODE. */
+function driverSettings(url: string): { readonly host: string; readonly ssl: unknown } {
+  try {
+    return new pg.Client(url);
+  } catch (cause) {
+    throw usage(`cannot use the database URL: ${reasonOf(cause)}`, {
+      hint: 'Check DATABASE_URL, and that the relay can read the files that it names, such as sslrootcert.',
+    });
+  }
+}
+
 /** Connects on demand. Any error discards the connection, so the next call finds a new primary. */
 export function openPostgresOutbox(url: string): Outbox {
+  checkEncryption(url);
   const pool = new pg.Pool({
     connectionString: url,
     fallback_application_name: 'qed relay',
@@ -80,7 +115,8 @@ export function openPostgresOutbox(url: string): Outbox {
       return (await pool.query<Row>(text, values)).rows;
     } catch (cause) {
       const hint =
-        HINTS[String(fieldOf(cause, 'code'))] ?? 'Check DATABASE_URL, and that PostgreSQL is running.';
+        HINTS[String(fieldOf(cause, 'code') ?? fieldOf(cause, 'message'))] ??
+        'Check DATABASE_URL, and that PostgreSQL is running.';
       throw new OutboxError('store-failed', `cannot use the table qed.outbox: ${reasonOf(cause)}`, {
         hint,
         cause,

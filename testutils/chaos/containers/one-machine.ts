@@ -63,7 +63,7 @@ const application = createServer((_, response) => response.end('{"feeds":[]}'));
 Object.assign(process.env, store.env, {
   AWS_ENDPOINT_URL: expose(store.env['AWS_ENDPOINT_URL']!),
   AWS_ALLOW_HTTP: 'true',
-  DATABASE_URL: expose(database.url),
+  DATABASE_URL: `${expose(database.url)}?sslmode=disable`,
 });
 let recorded = 0;
 
