@@ -56,10 +56,6 @@ x-ready: &ready
 # ask /livez instead, so that `up --wait` does not wait for those.
 x-probe: &probe { <<: *ready, test: [CMD, node, /qed/dist/bin/health-probe.js, /livez], start_period: 2m }
 
-x-client: &client
-  QED_TRUST: /etc/qed/trust/trust.txt
-  QED_ENDPOINT: http://node:8800
-
 # The files of settings are optional here, because the command that writes them runs from this file too.
 services:
   node:
@@ -127,10 +123,16 @@ services:
   relay:
     <<: *qed
     profiles: [relay]
-    command: relay --no-discover --metrics-addr :18400
+    entrypoint: *shell
+    # relay.env names the public address, so that the relay on a copy of this machine delivers to the
+    # real log. Never give that host name an alias here. Without it, the relay uses the private address.
+    command:
+      - >-
+        export QED_ENDPOINT="$${QED_ENDPOINT:-http://node:8800}";
+        exec qed relay --no-discover --metrics-addr :18400
     healthcheck: *probe
     env_file: [{ path: '/etc/${COMPOSE_PROJECT_NAME}/relay.env', required: false }]
-    environment: *client
+    environment: { QED_TRUST: /etc/qed/trust/trust.txt }
     volumes: [*trust, *ca]
 
   feed:
@@ -139,7 +141,7 @@ services:
     command: feed --no-discover --state-dir /data --metrics-addr :18500
     healthcheck: *probe
     env_file: [{ path: '/etc/${COMPOSE_PROJECT_NAME}/feed.env', required: false }]
-    environment: *client
+    environment: { QED_TRUST: /etc/qed/trust/trust.txt, QED_ENDPOINT: 'http://node:8800' }
     ports: ['${PRIVATE_IP:-127.0.0.1}:${FEED_PORT:-18500}:18500']
     volumes: ['feed:/data', *trust, *ca]
 

@@ -4,6 +4,7 @@
 // Only its owner can open the folder. Compose and systemd hand each service its own files.
 import { createHash, generateKeyPairSync, randomBytes, type KeyObject } from 'node:crypto';
 import { chownSync } from 'node:fs';
+import { isIP } from 'node:net';
 import { publicKeyOf } from '../../src/core/crypto/ed25519-node.ts';
 import { formatPrivateKey } from '../../src/core/crypto/keys.ts';
 import { createVerifier, formatVkey, LOG_KEY, type Verifier } from '../../src/core/crypto/vkey.ts';
@@ -40,7 +41,11 @@ export const PUBLIC_MODE = 0o644;
 const IMAGE_USER = 1000;
 
 /** The least that each part needs. Backups and audits read the bucket, and so need no API key. */
-const SCOPES = { admin: 'admin', application: 'application', relay: 'append,read', feed: 'read' } as const;
+const SCOPES = { admin: 'admin', application: 'application', relay: 'application', feed: 'read' } as const;
+
+const RELAY_COMMENT =
+  "The relay, here or beside your application. Add DATABASE_URL='postgres://…?sslmode=verify-full'. " +
+  'Without QED_ENDPOINT, it uses the private address of this machine.';
 
 export type Variables = Readonly<Record<string, string | undefined>>;
 
@@ -79,8 +84,8 @@ export interface SigningKey {
 /** All files of a new deployment, with new secrets. */
 export function newDeployment(settings: DeploymentSettings): readonly FolderFile[] {
   const { folder, domain, archive, reader, log, passphrase } = settings;
-  const application = formatApiKey({ scopes: [SCOPES.application] }, randomBytes(KEY_RANDOM_BYTES));
-  const keys = { admin: secret(), application, relay: secret(), feed: secret() };
+  // The relay has an API key of its own, so that a backlog cannot use up the application's limits.
+  const keys = { admin: secret(), application: applicationKey(), relay: applicationKey(), feed: secret() };
   const [feedSecret, healthSecret] = [secret(), secret()];
   const hashes = (Object.keys(SCOPES) as (keyof typeof SCOPES)[]).map(
     (name) => `${name} ${SCOPES[name]} ${createHash('sha256').update(keys[name]).digest('hex')}\n`,
@@ -116,7 +121,9 @@ export function newDeployment(settings: DeploymentSettings): readonly FolderFile
       ...reader,
     }),
     settingsFile('audit.env', 'The weekly audit.', reader),
-    settingsFile('relay.env', "The relay. To use it, add DATABASE_URL='postgres://…'.", {
+    settingsFile('relay.env', RELAY_COMMENT, {
+      // The relay on a copy of this machine then delivers to the real log, and not to the copy.
+      QED_ENDPOINT: isTrial(publicAddress) ? undefined : publicAddress,
       QED_API_KEY: keys.relay,
     }),
     settingsFile('feed.env', "The customers' feeds. To use them, add QED_LIST='https://…'.", {
@@ -136,6 +143,13 @@ export function newDeployment(settings: DeploymentSettings): readonly FolderFile
       QED_TRUST: `${folder}/${TRUST_FILE}`,
     }),
   ];
+}
+
+/** True for a host that has no public certificate, so that the relay could not verify the proxy. */
+function isTrial(publicAddress: string): boolean {
+  const { hostname } = new URL(publicAddress);
+  const isReserved = /\.(?:localhost|local|internal|home\.arpa)$/.test(hostname);
+  return isReserved || !hostname.includes('.') || isIP(hostname) !== 0;
 }
 
 function keysOfNewLog(log: SigningKey, passphrase: string | undefined): readonly FolderFile[] {
@@ -199,6 +213,7 @@ export function giveToImageUser(path: string): void {
   if (process.geteuid?.() === 0) chownSync(path, IMAGE_USER, IMAGE_USER);
 }
 
+const applicationKey = (): string => formatApiKey({ scopes: ['application'] }, randomBytes(KEY_RANDOM_BYTES));
 const secret = (): string => randomBytes(32).toString('hex');
 
 /** Single quotes mean the same to Compose, systemd and a shell, unless a value needs escapes. */

@@ -31,7 +31,7 @@ it('gives each part only its own secrets, with the least scopes', () =>
     expect(settingsOf(folder, 'archive')['AWS_CA_BUNDLE']).toBe(bundle);
     const files = filesIn(folder);
     const holders = (secret = '') => Object.keys(files).filter((name) => files[name]!.includes(secret));
-    const scopes = { admin: 'admin', application: 'application', relay: 'append,read', feed: 'read' };
+    const scopes = { admin: 'admin', application: 'application', relay: 'application', feed: 'read' };
     for (const [part, scope] of Object.entries(scopes)) {
       const key = settingsOf(folder, part)['QED_API_KEY']!;
       expect(holders(key)).toEqual([`${part}.env`]);
@@ -60,6 +60,20 @@ it('gives the application the public address, and a key that clients recognise a
     expect(isApplicationKey(QED_API_KEY)).toBe(true);
     expect(Object.keys(others)).toEqual(['QED_FEED_SECRET']);
   }));
+
+it.each([
+  ['audit.example.org', 'https://audit.example.org'],
+  ['localhost:8443', undefined],
+  ['audit.localhost', undefined],
+  ['audit.internal', undefined],
+  ['10.0.0.5', undefined],
+])('for the domain %s, gives the relay the endpoint %s', (domain, endpoint) =>
+  withFolder(async (folder) => {
+    await generate(folder, { domain });
+    const { QED_ENDPOINT, QED_API_KEY } = settingsOf(folder, 'relay');
+    expect([QED_ENDPOINT, isApplicationKey(QED_API_KEY)]).toEqual([endpoint, true]);
+  }),
+);
 
 it('closes a folder that Docker has created, and keeps only the public files readable', () =>
   withFolder(async (folder) => {

@@ -117,7 +117,9 @@ export const deploymentCommand: Command<typeof options> = {
     out(
       `Created the keys and settings in ${folder}. ${trust ? `Run ${recovery}, start` : 'Start'} the services, and then:`,
     );
-    out(`  1. Give your application the files application.env and ${TRUST_FILE}.`);
+    out(
+      `  1. Give your application the files application.env and ${TRUST_FILE}. Its relay gets relay.env and that trust file.`,
+    );
     out(`  2. Copy the folder to a safe place off this machine, and delete ${join(folder, OFFLINE)} here.`);
     out('  3. Have an uptime monitor poll this URL, and the same with backup, audit, relay and feed:');
     out(`     https://${domain}/health/${proxy['HEALTH_SECRET']}/node`);

@@ -137,7 +137,7 @@ export function deploymentSteps(
 ): string[] {
   return [
     'Restart the services: docker compose up --detach --wait --force-recreate, or systemctl restart qed.target',
-    `Give your application ${join(folder, TRUST_FILE)}, and restart it. Its API key still works.`,
+    `Give your application ${join(folder, TRUST_FILE)}, and restart it. Its API key still works. Do the same for a relay that runs beside it.`,
     `The next standby key is in ${join(folder, OFFLINE)}. Save ${folder} off this machine again, and delete that subfolder here. Your earlier copy is out of date.`,
     ...(mayHaveLost
       ? [

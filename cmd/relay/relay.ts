@@ -21,11 +21,14 @@ const options = {
     default: false,
     describe: 'Print the SQL that creates the outbox and qed.audit(), and exit',
   },
-  'database-url': { type: 'string', describe: 'PostgreSQL connection URL; prefer DATABASE_URL' },
+  'database-url': {
+    type: 'string',
+    describe: 'PostgreSQL connection URL, with sslmode unless it is local; prefer DATABASE_URL',
+  },
   endpoint: connectionOptions.endpoint,
   'api-key': {
     ...connectionOptions['api-key'],
-    describe: 'API key with the scopes append and read; prefer QED_API_KEY',
+    describe: 'API key of its own, with the scope application; prefer QED_API_KEY',
   },
   discover: connectionOptions.discover,
   'tls-ca': { ...connectionOptions['tls-ca'], describe: 'CA certificates for the nodes, PEM' },
@@ -44,7 +47,7 @@ export const relayCommand: Command<typeof options> = {
   options,
   examples: [
     ['$0 relay --print-schema | psql "$DATABASE_URL"', 'set up the database'],
-    ['$0 relay -e https://log.example.org --trust trust.txt', 'deliver from DATABASE_URL'],
+    ['$0 relay -e https://audit.example.org --trust trust.txt', 'deliver from DATABASE_URL'],
   ],
   hasVerdict: false,
   async run(flags, context) {
@@ -100,7 +103,7 @@ function readDatabaseUrl(url = ''): string {
 function readApiKey(apiKey: string | undefined): string {
   if (apiKey === undefined)
     throw usage('the relay needs an API key, because its events have tenants', {
-      hint: 'Set QED_API_KEY to an API key of the log with the scopes append and read.',
+      hint: 'Set QED_API_KEY to an API key of its own, such as one from qed key create relay --scope application.',
     });
   readWholeCredential(apiKey, undefined);
   return apiKey;

@@ -33,7 +33,7 @@ secrets:
   apiKeys: qed-api-keys
   # With feed.enabled: QED_API_KEY with the scope read, QED_FEED_SECRET, and optionally feeds.json.
   feed: qed-feed
-  # With relay.enabled: QED_API_KEY with the scopes append and read, and DATABASE_URL.
+  # With relay.enabled: QED_API_KEY with the scope application, and DATABASE_URL with an sslmode.
   relay: qed-relay
   # Set to true if the signing key is encrypted. Its secret then also needs the entry `passphrase`.
   logKeyEncrypted: false

@@ -154,7 +154,7 @@ services:
   relay:
     <<: *agent
     profiles: [relay]
-    # DATABASE_URL, and a QED_API_KEY with the scopes append and read.
+    # DATABASE_URL with an sslmode, and a QED_API_KEY with the scope application.
     env_file: [{ path: .env.relay, required: false }]
     command: >-
       relay --metrics-addr :18400 --trust /trust/trust.txt

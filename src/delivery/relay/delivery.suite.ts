@@ -88,6 +88,23 @@ function normalDelivery(): void {
     expect(await deliver()).toMatchObject({ claimed: 1, appended: 1 });
   });
 
+  it('delivers once with the scope application, although its API key is replaced', async () => {
+    let size = 0;
+    await openLog({ api: { archivedSize: () => size } });
+    const withNewKey = async (name: string) =>
+      logClient((await admin().createApiKey(name, { scopes: ['application'] })).key);
+    outbox.commit('acme', 'a', 'b');
+    outbox.commit('globex', 'c');
+    const restore = outbox.backUp();
+    expect(await deliver(await withNewKey('relay'))).toMatchObject({ appended: 3, failure: undefined });
+    expect(await outbox.backlog()).toEqual({ ...EMPTY, retained: 3 });
+    restore();
+    size = api.node.reader.version! + 1;
+    expect(await deliver(await withNewKey('relay-2'))).toMatchObject({ claimed: 3, appended: 0 });
+    expect(await outbox.backlog()).toEqual(EMPTY);
+    expect([await actionsIn(admin()), await actionsIn(admin(), 'globex')]).toEqual([['a', 'b'], ['c']]);
+  });
+
   it('keeps a row until it is archived, and delivers it again if the log loses it', async () => {
     let size = 0;
     await openLog({ api: { archivedSize: () => size } });

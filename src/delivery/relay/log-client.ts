@@ -1,6 +1,7 @@
 // The relay's client for the log, under one version of the trust file.
 import { z } from 'zod';
 import { QedError } from '../../core/base/errors.ts';
+import { isApplicationKey } from '../../core/protocol/api-key.ts';
 import { addWithReport } from '../../client/append/append.ts';
 import { createCoalescer } from '../../client/append/coalesce.ts';
 import { type IndexReport } from '../../client/append/send.ts';
@@ -13,6 +14,7 @@ import { type Transport } from '../../client/transport/transport.ts';
 import { rememberValid } from '../../core/crypto/ed25519.ts';
 import { nativeVerify } from '../../core/crypto/ed25519-node.ts';
 import { nativeHash } from '../../core/crypto/hash-node.ts';
+import { APPLY_SETTINGS } from '../../server/http-toolkit/apply-settings.ts';
 import { lookUp, type Lookup } from './lookup.ts';
 import { type LogPosition, type OutboxRow } from './outbox.ts';
 
@@ -43,6 +45,10 @@ const REQUEST_MS = 10_000;
 /** Less than the shortest Retry-After. */
 const RETRY_MS = 900;
 
+const USE_PRIVATE_ADDRESS =
+  "If this relay is on the log's own machine, and that machine cannot reach its public address, " +
+  `delete QED_ENDPOINT from /etc/qed/relay.env to use the private one. ${APPLY_SETTINGS}`;
+
 const nodeInfo = z.object({ vkey: z.string() });
 const archiveStatus = z.object({ archivedSize: z.int().nullable() });
 
@@ -52,11 +58,28 @@ function payloadsNotStored(): QedError {
   });
 }
 
+/**
+ * Adds the remedy for a machine that cannot reach its own public address. An error without a cause
+ * is a response, so the address was reached.
+ */
+function withPrivateAddressHint(error: unknown, { endpoints, apiKey }: Connection): unknown {
+  const mayBePublic = isApplicationKey(apiKey) && endpoints.every((url) => url.startsWith('https:'));
+  if (!mayBePublic || !(error instanceof QedError) || error.code !== 'unreachable' || !error.cause)
+    return error;
+  return new QedError(error.code, error.message, {
+    hint: [error.hint, USE_PRIVATE_ADDRESS].join(' ').trim(),
+    cause: error.cause,
+  });
+}
+
 /** Returns a check that a node responds. It yields the unverified vkey. */
 export function createNodeCheck(connection: Connection): () => Promise<string> {
   const session = openSession({ ...connection, trust: 'none', readFrom: 'leader', timeoutMs: REQUEST_MS });
   return async () => {
-    const { data } = nodeInfo.safeParse(await session.caller.callJson(get('/info'), deadline(session)));
+    const json = await session.caller.callJson(get('/info'), deadline(session)).catch((error: unknown) => {
+      throw withPrivateAddressHint(error, connection);
+    });
+    const { data } = nodeInfo.safeParse(json);
     if (!data) throw new QedError('server-failed', 'invalid response from the log for /info');
     return data.vkey;
   };

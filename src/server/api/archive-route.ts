@@ -22,6 +22,8 @@ export function archiveRoute(app: App, { archivedSize }: ArchiveProgress): void 
         tags: ['node'],
         operationId: 'getArchiveStatus',
         summary: 'Get the number of archived entries',
+        description:
+          'A relay keeps its copy of an event until this size exceeds the version of that event. The public address serves this route too.',
         response: { 200: archiveStatus },
       },
     },

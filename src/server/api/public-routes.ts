@@ -46,6 +46,8 @@ export const PUBLIC_ROUTES: ReadonlySet<string> = new Set([
   'POST /events/bulk/digests',
   'POST /events/multi',
   'POST /tokens',
+  // For a relay, which deletes its copy of an event once the event is archived.
+  'GET /archive',
   // With the application's key: a tenant's lifetime.
   'POST /retention',
 ]);

@@ -37,6 +37,7 @@ const PUBLIC: Readonly<Record<string, keyof typeof SERVED>> = {
   'POST /proofs/incremental': 'none',
   'GET /snapshots': 'viewer',
   'GET /snapshots/:version': 'viewer',
+  'GET /archive': 'viewer',
   'GET /search': 'viewer',
   'POST /search': 'viewer',
   'GET /search/stats': 'viewer',

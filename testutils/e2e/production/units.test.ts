@@ -43,6 +43,7 @@ function unitCommand(name: string): string {
 /** Omits what must differ: directories, the interface to listen on, and the syntax of variables. */
 function comparable(command: string): string {
   return command
+    .replace(/^export QED_ENDPOINT=\S+ /, '')
     .replaceAll(
       /^exec qed |:\?[a-z ]+|["${}]|127\.0\.0\.1| --(http|mgmt)-addr :\d+|%d\/|\/etc\/qed\/node\//g,
       '',
@@ -130,6 +131,13 @@ it("the proxy sends only the health URL to the node's private listener, which al
 
 it.each(names.filter((name) => name !== 'proxy'))('up --wait notices within 5 s that %s is ready', (name) => {
   expect(services[name]!.healthcheck?.interval).toBe('5s');
+});
+
+it('the relay finds the address in relay.env through ordinary DNS, or else uses the private one', () => {
+  const { command, environment } = services['relay']!;
+  expect(environment).not.toHaveProperty('QED_ENDPOINT');
+  expect(command).toContain('export QED_ENDPOINT="$${QED_ENDPOINT:-http://node:8800}";');
+  expect(COMPOSE_FILE).not.toMatch(/\b(?:aliases|extra_hosts|links|hostname):/);
 });
 
 it('a command starts while the node is stopped', () => {
