@@ -51,14 +51,10 @@ func parseTrustFile(text string) (*trust, error) {
 	if !utf8.ValidString(text) || utf8.RuneCountInString(text) > policyCharsMax || strings.ContainsFunc(text, isControl) {
 		return nil, badTrust("it is too long, or not valid text")
 	}
-	// A truncated file could require fewer cosignatures than intended.
-	text, isWhole := strings.CutSuffix(text, "\n")
-	if !isWhole {
-		return nil, badTrust("missing final newline")
-	}
 	draft := trustParser{names: map[string]*quorum{}, isMember: map[string]bool{}}
+	var words []string
 	for i, line := range strings.Split(text, "\n") {
-		words := strings.FieldsFunc(line, func(char rune) bool { return char == ' ' || char == '\t' })
+		words = strings.FieldsFunc(line, func(char rune) bool { return char == ' ' || char == '\t' })
 		if len(words) == 0 || strings.HasPrefix(words[0], "#") {
 			continue
 		}
@@ -69,7 +65,27 @@ func parseTrustFile(text string) (*trust, error) {
 	if !draft.hasQuorum || draft.log == nil {
 		return nil, badTrust("it needs a log line and a quorum line")
 	}
+	// After a final newline, the last line has no words.
+	if draft.mayBeCut(words) {
+		return nil, withHint(badTrust("missing final newline"), "The file may be truncated. If it is complete, add a final newline.")
+	}
 	return draft.checked()
+}
+
+// mayBeCut reports whether a valid last line could be the start of a stricter one. Any other line
+// may lack its newline, which environment variables often lose.
+func (d *trustParser) mayBeCut(words []string) bool {
+	if len(words) == 0 {
+		return false
+	}
+	if words[0] == "quorum" {
+		for name := range d.names {
+			if name != words[1] && strings.HasPrefix(name, words[1]) {
+				return true
+			}
+		}
+	}
+	return words[0] == "past" && words[len(words)-1] != "revoked"
 }
 
 func badTrust(format string, arguments ...any) error {

@@ -263,7 +263,7 @@ func TestPolicies(t *testing.T) {
 	}
 	bad := []string{
 		"",
-		"quorum none",
+		"witness nonesuch " + witness + "\nquorum none",
 		"\n",
 		"quorum w\n",
 		"quorum none\nquorum none\n",

@@ -6,7 +6,7 @@ import { type QedError } from '../core/base/errors.ts';
 import { formatVkey } from '../core/crypto/vkey.ts';
 import { parseSignedSnapshot } from '../core/protocol/proofs/proof.ts';
 import { openSnapshot } from '../core/verify/snapshot-head.ts';
-import { continueTrust, keysOf, parseTrust } from '../core/verify/trust.ts';
+import { continueTrust, keysOf, parseTrust, toTrustRoot } from '../core/verify/trust.ts';
 import { createClient } from './client.ts';
 import { type Transport } from './transport/transport.ts';
 import { checkUnchanged, type HeadStore } from '../core/verify/live/verified-head.ts';
@@ -50,8 +50,8 @@ describe('vectors', () => {
   const vectors = readVectorFile('trust');
 
   it.each(vectors.parse)('parse: $why', ({ trust, vkeys, code }) => {
-    expect(codeOf(() => parseTrust(trust))).toBe(code ?? 'accepted');
-    expect(code ? [] : keysOf(parseTrust(trust)).map(formatVkey)).toEqual(vkeys);
+    expect(codeOf(() => toTrustRoot(trust))).toBe(code ?? 'accepted');
+    expect(code ? [] : keysOf(toTrustRoot(trust)).map(formatVkey)).toEqual(vkeys);
   });
 
   it.each(vectors.saved)('saved: $why', ({ trust, signedSnapshot, code }) => {

@@ -134,8 +134,6 @@ def read_trust(text: str) -> Trust:
         return Trust(parse_vkey(text.strip()))
     is_text = not re.search("[\0-\x08\x0b-\x1f\x7f\ud800-\udfff]", text)
     _need(is_text and len(text) <= CHARS_MAX, "it is too long, or not valid text")
-    # A truncated file could require fewer cosignatures than intended.
-    _need(text.endswith("\n"), "missing final newline")
     parser = _Parser()
     for number, line in enumerate(text.split("\n"), 1):
         words = re.findall("[^ \t]+", line)
@@ -144,6 +142,8 @@ def read_trust(text: str) -> Trust:
                 parser.take(words[0], words[1:])
             except QedError as error:
                 raise QedError("option-malformed", f"line {number}: {error.message}") from None
+    # After a final newline, the last line has no words.
+    _need(not parser.may_be_cut(words), "missing final newline: the file may be truncated")
     return parser.finish()
 
 
@@ -185,6 +185,18 @@ class _Parser:
                 self.quorum = words[0]
             case _:
                 raise _malformed(f"{keyword[:80]!r} is unknown, repeated or has wrong arguments")
+
+    def may_be_cut(self, words: list[str]) -> bool:
+        """Whether a valid last line could be the start of a stricter one.
+
+        Any other line may lack its newline, which environment variables often lose.
+        """
+        match words:
+            case ["quorum", quorum]:
+                return any(name != quorum and name.startswith(quorum) for name in self.names)
+            case ["past", *_, last]:
+                return last != "revoked"
+        return False
 
     def finish(self) -> Trust:
         if self.log is None or self.quorum is None:

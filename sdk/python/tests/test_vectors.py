@@ -362,7 +362,7 @@ class ExampleTest(unittest.TestCase):
         read_trust(f"log {log}\nwitness w\t{witness}\ngroup g any w\ngroup h all g\nquorum h\n")
         bad = [
             "",
-            "quorum none",
+            f"witness nonesuch {witness}\nquorum none",
             "\n",
             "quorum w\n",
             "quorum none\nquorum none\n",

@@ -37,7 +37,7 @@ export type TrustInput = string | TrustRoot | Trust;
 /** Validates and copies what a caller of the SDK has passed. */
 export function toTrustRoot(input: TrustInput): TrustRoot {
   if (typeof input === 'string') {
-    if (!looksLikePath(input)) return parseTrust(input);
+    if (!looksLikePath(input)) return parseTrust(restoreNewline(input));
     throw new QedError(
       'option-malformed',
       'trust looks like a path, but must be a vkey or the text of a trust file',
@@ -49,6 +49,20 @@ export function toTrustRoot(input: TrustInput): TrustRoot {
   if (!Array.isArray(fieldOf(input, 'past'))) return trustKey(checkTrust(input).log, input.policy);
   const { next, past, ...current } = input as TrustRoot;
   return checked({ ...checkTrust(current), policy: current.policy, next, past: [...past] });
+}
+
+/**
+ * Adds the last newline, which environment variables often lose, unless the last line could be the
+ * start of a stricter one (spec.md, "Trust files"). The parser then rejects the text.
+ */
+function restoreNewline(text: string): string {
+  const lines = text.split('\n').map((line): readonly string[] => line.match(/[^ \t]+/g) ?? []);
+  const [keyword, name = '', ...rest] = lines.at(-1)!;
+  const definesLonger = ([kind, other = '']: readonly string[]): boolean =>
+    (kind === 'witness' || kind === 'group') && other !== name && other.startsWith(name);
+  const mayBeCut =
+    keyword === 'past' ? !rest.includes('revoked') : keyword === 'quorum' && lines.some(definesLonger);
+  return mayBeCut || text.endsWith('\n') ? text : `${text}\n`;
 }
 
 /** Every vkey has plus signs, and so has every trust file. */
