@@ -8,13 +8,45 @@ import (
 
 // The names are in the form that foldName returns. See "Masked values" in the specification.
 var (
-	secretNames = []string{
-		"password", "passwordhash", "passworddigest", "currentpassword", "newpassword", "oldpassword",
-		"secret", "clientsecret", "apikey", "accesstoken", "refreshtoken", "privatekey",
-		"authorization", "cookie",
+	passwordNames = []string{
+		"password", "passwordhash", "passworddigest", "passwordsalt", "passwordconfirmation",
+		"passwordchallenge", "password1", "password2", "confirmpassword", "currentpassword",
+		"encryptedpassword", "oldpassword", "newpassword", "newpasswordconfirmation",
+		"newpassword1", "newpassword2",
 	}
-	sideNames = []string{"from", "to", "old", "new"}
+	secretNames = []string{
+		"secret", "clientsecret", "apikey", "apitoken", "accesstoken", "refreshtoken",
+		"authtoken", "privatekey", "authenticitytoken", "secretkeybase", "authenticationtoken",
+		"confirmationtoken", "invitationtoken", "resetpasswordtoken", "unlocktoken",
+		"remembertoken", "plaintexttoken", "twofactorsecret", "twofactorrecoverycodes",
+		"secretkey", "csrftoken", "csrfmiddlewaretoken", "authorization", "proxyauthorization",
+		"cookie", "setcookie", "xapikey", "xauthtoken", "xcsrftoken", "xxsrftoken",
+		"httpauthorization", "httpproxyauthorization", "httpcookie", "httpxapikey",
+		"httpxauthtoken", "httpxcsrftoken", "httpxxsrftoken", "phpauthpw",
+	}
+	valueNames = []string{"from", "to", "old", "new", "before", "after", "value"}
 )
+
+// secrecy says how much of a value is masked.
+type secrecy int
+
+const (
+	maskNothing secrecy = iota
+	// maskValue spares the members of an object, except those in valueNames.
+	maskValue
+	// maskAll applies below the name of a password.
+	maskAll
+)
+
+func (parent secrecy) ofMember(name string) secrecy {
+	switch name = foldName(name); {
+	case parent == maskAll || slices.Contains(passwordNames, name):
+		return maskAll
+	case slices.Contains(secretNames, name) || parent == maskValue && slices.Contains(valueNames, name):
+		return maskValue
+	}
+	return maskNothing
+}
 
 const eventBytesMax = 1 << 20
 
@@ -33,15 +65,16 @@ func maskedJSON(fields map[string]any) (string, error) {
 	if _, err := canonicalJSON(fields, 0); err != nil {
 		return "", err
 	}
-	text, err := canonicalJSON(redacted.mask(fields, false), 0)
+	text, err := canonicalJSON(redacted.mask(fields, maskNothing), 0)
 	if len(text) > eventBytesMax {
-		return canonicalJSON(shortest.mask(fields, false), 0)
+		return canonicalJSON(shortest.mask(fields, maskNothing), 0)
 	}
 	return text, err
 }
 
 // mask returns a copy of a result of parseJSON.
-func (r replacement) mask(value any, isSecret bool) any {
+func (r replacement) mask(value any, level secrecy) any {
+	isSecret := level != maskNothing
 	switch value := value.(type) {
 	case string:
 		if isSecret {
@@ -54,7 +87,7 @@ func (r replacement) mask(value any, isSecret bool) any {
 	case []any:
 		items := make([]any, len(value))
 		for i, item := range value {
-			items[i] = r.mask(item, isSecret)
+			items[i] = r.mask(item, level)
 		}
 		return items
 	case map[string]any:
@@ -64,9 +97,7 @@ func (r replacement) mask(value any, isSecret bool) any {
 		}
 		fields := make(map[string]any, len(value))
 		for name, field := range value {
-			folded := foldName(name)
-			isSide := isSecret && slices.Contains(sideNames, folded)
-			fields[name] = r.mask(field, isSide || slices.Contains(secretNames, folded))
+			fields[name] = r.mask(field, level.ofMember(name))
 		}
 		return fields
 	}

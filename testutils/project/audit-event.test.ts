@@ -2,7 +2,9 @@
 // them lacks is rejected there, which in SQL aborts the application's transaction.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { foldName, SECRET_NAMES } from '../../src/core/protocol/mask-secrets.ts';
+import { auditFields } from '../../src/core/protocol/audit-event.ts';
+import { foldName, PASSWORD_NAMES, SECRET_NAMES, VALUE_NAMES } from '../../src/core/protocol/mask-secrets.ts';
+import { largeRecords } from '../vectors/large-record.ts';
 import { ROOT } from './sources.ts';
 
 /** The names within the first part of a file that matches `part`, in one spelling and order. */
@@ -61,11 +63,25 @@ it.each([
   expect(missing).toEqual([]);
 });
 
-it('lists the same secret names in every SDK, and in the guide', () => {
-  const expected = SECRET_NAMES.map(foldName).sort();
+it.each([
+  ['a password', 'password', PASSWORD_NAMES],
+  ['another secret', 'secret', SECRET_NAMES],
+  ['a value', 'value', VALUE_NAMES],
+])('lists the same names of %s in every SDK, and in the specification', (row, list, names) => {
+  const expected = names.map(foldName).sort();
   expect({
-    go: namesIn('sdk/go/mask.go', /secretNames = (.*?)\}/s, QUOTED),
-    python: namesIn(`${PYTHON}/masking.py`, /_SECRET_NAMES = (.*?)\}/s, QUOTED),
-    guide: namesIn(GUIDE, /### Secrets are masked\n\n.*\n(.*)/, QUOTED),
-  }).toEqual({ go: expected, python: expected, guide: expected });
+    go: namesIn('sdk/go/mask.go', new RegExp(`${list}Names = (.*?)\\}`, 's'), QUOTED),
+    python: namesIn(`${PYTHON}/masking.py`, new RegExp(`_${list}_NAMES = (.*?)\\}`, 'si'), QUOTED),
+    spec: namesIn('docs/reference/spec.md', new RegExp(`^\\| ${row} \\|(.*)`, 'm'), QUOTED),
+  }).toEqual({ go: expected, python: expected, spec: expected });
+});
+
+it('gives the same payload if an event is masked twice, as by a client and then a node', () => {
+  const { records } = JSON.parse(readFileSync(join(ROOT, 'testutils/vectors/sdk.json'), 'utf8')) as {
+    records: { payload: string }[];
+  };
+  for (const { payload } of [...records, ...largeRecords()]) {
+    const { salt: _salt, ...masked } = JSON.parse(payload) as { salt: string };
+    expect(auditFields(masked, 0)).toEqual(masked);
+  }
 });

@@ -4,10 +4,19 @@
 // event cannot be logged, and no secret reaches the table. Both are tested with the same vectors.
 import { CANONICAL_DEPTH_MAX } from '../../core/crypto/canonical.ts';
 import { EVENT_BYTES_MAX } from '../../core/protocol/limits.ts';
-import { foldName, REDACTED, SECRET_NAMES, SIDE_NAMES } from '../../core/protocol/mask-secrets.ts';
+import {
+  foldName,
+  PASSWORD_NAMES,
+  REDACTED,
+  SECRET_NAMES,
+  VALUE_NAMES,
+} from '../../core/protocol/mask-secrets.ts';
 import { TENANT_NAME_BYTES_MAX } from '../../core/protocol/tenant.ts';
 
+const PASSWORDS = PASSWORD_NAMES.map(foldName);
 const SECRETS = SECRET_NAMES.map(foldName);
+/** The condition for the object as which Node encodes bytes. */
+const IS_BUFFER = `node -> 'type' = '"Buffer"' AND jsonb_typeof(node -> 'data') = 'array'`;
 
 export const SCHEMA = `-- The outbox of qed relay, for PostgreSQL 13 or later. It is safe to apply this again.
 CREATE SCHEMA IF NOT EXISTS qed;
@@ -85,23 +94,37 @@ CREATE OR REPLACE FUNCTION qed.fold_name(name text) RETURNS text LANGUAGE sql IM
   SELECT translate(name, 'ABCDEFGHIJKLMNOPQRSTUVWXYZ_-', 'abcdefghijklmnopqrstuvwxyz')
 $$;
 
--- Replaces the strings and numbers under the name of a secret. "masks" has the replacement for
--- each of the two types.
-CREATE OR REPLACE FUNCTION qed.mask(node jsonb, is_secret boolean, masks jsonb) RETURNS jsonb LANGUAGE plpgsql AS $$
+-- Replaces every string and number in a value. "masks" has the replacement for each of the two
+-- types.
+CREATE OR REPLACE FUNCTION qed.mask_all(node jsonb, masks jsonb) RETURNS jsonb LANGUAGE plpgsql AS $$
 BEGIN
-  -- Node encodes bytes as such an object.
-  IF is_secret AND node -> 'type' = '"Buffer"' AND jsonb_typeof(node -> 'data') = 'array' THEN
+  IF ${IS_BUFFER} THEN
     RETURN masks -> 'string';
   ELSIF jsonb_typeof(node) = 'object' THEN
-    RETURN (SELECT coalesce(jsonb_object_agg(key, qed.mask(value,
-      qed.fold_name(key) = ANY ('{${SECRETS.join(',')}}')
-        OR is_secret AND qed.fold_name(key) = ANY ('{${SIDE_NAMES.join(',')}}'), masks)), '{}')
-      FROM jsonb_each(node));
+    RETURN (SELECT coalesce(jsonb_object_agg(key, qed.mask_all(value, masks)), '{}') FROM jsonb_each(node));
+  ELSIF jsonb_typeof(node) = 'array' THEN
+    RETURN (SELECT coalesce(jsonb_agg(qed.mask_all(value, masks) ORDER BY ordinality), '[]')
+      FROM jsonb_array_elements(node) WITH ORDINALITY);
+  END IF;
+  RETURN coalesce(masks -> jsonb_typeof(node), node);
+END $$;
+
+-- Replaces everything below the name of a password, and the values of the other secrets.
+CREATE OR REPLACE FUNCTION qed.mask(node jsonb, is_secret boolean, masks jsonb) RETURNS jsonb LANGUAGE plpgsql AS $$
+BEGIN
+  IF is_secret AND ${IS_BUFFER} THEN
+    RETURN masks -> 'string';
+  ELSIF jsonb_typeof(node) = 'object' THEN
+    RETURN (SELECT coalesce(jsonb_object_agg(key, CASE
+        WHEN name = ANY ('{${PASSWORDS.join(',')}}') THEN qed.mask_all(value, masks)
+        ELSE qed.mask(value, name = ANY ('{${SECRETS.join(',')}}')
+          OR is_secret AND name = ANY ('{${VALUE_NAMES.join(',')}}'), masks) END), '{}')
+      FROM jsonb_each(node), qed.fold_name(key) AS name);
   ELSIF jsonb_typeof(node) = 'array' THEN
     RETURN (SELECT coalesce(jsonb_agg(qed.mask(value, is_secret, masks) ORDER BY ordinality), '[]')
       FROM jsonb_array_elements(node) WITH ORDINALITY);
   END IF;
-  RETURN CASE WHEN is_secret THEN coalesce(masks -> jsonb_typeof(node), node) ELSE node END;
+  RETURN CASE WHEN is_secret THEN qed.mask_all(node, masks) ELSE node END;
 END $$;
 
 -- Records an event if the transaction commits. It runs as its owner, so callers need no access to
@@ -146,7 +169,7 @@ BEGIN
       ELSE qed.read_time(event ->> 'occurredAt') END);
   payload := fields;
   -- Most events have no secret, and searching the text costs less than visiting every value.
-  IF qed.fold_name(payload) ~ '"(?:${SECRETS.join('|')})":' THEN
+  IF qed.fold_name(payload) ~ '"(?:${[...PASSWORDS, ...SECRETS].join('|')})":' THEN
     payload := qed.mask(fields, false, '{"string": "${REDACTED}", "number": "${REDACTED}"}');
     -- The shortest string and number cannot enlarge the event.
     IF length(convert_to(payload, 'UTF8')) > ${EVENT_BYTES_MAX} THEN
@@ -159,4 +182,4 @@ BEGIN
   INSERT INTO qed.outbox (tenant, salt, payload, created_at, due) VALUES (tenant, salt, payload, called_at, called_at);
 END $$;
 
-REVOKE ALL ON FUNCTION qed.audit, qed.fold_name, qed.mask, qed.read_fields, qed.read_time, qed.reject FROM PUBLIC;`;
+REVOKE ALL ON FUNCTION qed.audit, qed.fold_name, qed.mask, qed.mask_all, qed.read_fields, qed.read_time, qed.reject FROM PUBLIC;`;
