@@ -22,7 +22,7 @@ func main() {
 	// Record who did what. The idempotency key makes the call safe to repeat.
 	recorded := must(log.Record(ctx,
 		qed.AuditEvent{Action: "invoice.paid", Actor: qed.Entity{ID: "usr_81"}},
-		qed.WithIdempotencyKey("tour/paid"),
+		qed.WithIdempotencyKey("acme/tour/paid"),
 	))
 	fmt.Println("recorded:", recorded.Version, recorded.Verdict().Status)
 
@@ -30,7 +30,7 @@ func main() {
 	added := must(log.AddBulk(ctx, []qed.Event{
 		{Payload: []byte("invoice 7 sent"), Labels: []string{"invoice:7"}},
 		{Payload: []byte("invoice 8 sent"), Labels: []string{"invoice:8"}},
-	}, qed.WithIdempotencyKey("tour/sent")))
+	}, qed.WithIdempotencyKey("acme/tour/sent")))
 	first, last := added[0].Version, added[1].Version
 	fmt.Println("added:", first, last)
 

@@ -13,14 +13,14 @@ const log = createClient({
 // Record who did what. The idempotency key makes the call safe to repeat.
 const recorded = await log.record(
   { action: 'invoice.paid', actor: { id: 'usr_81' } },
-  { idempotencyKey: 'tour/paid' },
+  { idempotencyKey: 'acme/tour/paid' },
 );
 console.log('recorded:', recorded.version, recorded.verdict.status);
 
 // Append several payloads atomically, each with its labels.
 const added = await log.addBulk(['invoice 7 sent', 'invoice 8 sent'], {
   labels: [['invoice:7'], ['invoice:8']],
-  idempotencyKey: 'tour/sent',
+  idempotencyKey: 'acme/tour/sent',
 });
 const [first, last] = added.versions;
 console.log('added:', first, last);

@@ -16,14 +16,14 @@ log = Client(
 recorded = log.record(
     action="invoice.paid",
     actor={"id": "usr_81"},
-    idempotency_key="tour/paid",
+    idempotency_key="acme/tour/paid",
 )
 print("recorded:", recorded.version, recorded.verdict.status)
 
 # Append several payloads atomically, each with its labels.
 added = log.add_bulk(
     [Event("invoice 7 sent", labels=["invoice:7"]), Event("invoice 8 sent", labels=["invoice:8"])],
-    idempotency_key="tour/sent",
+    idempotency_key="acme/tour/sent",
 )
 first, last = added[0].version, added[1].version
 print("added:", first, last)

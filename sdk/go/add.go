@@ -47,8 +47,8 @@ func WithTenant(tenant Tenant) AddOption {
 	return func(options *addOptions) { options.tenant = tenant }
 }
 
-// WithIdempotencyKey sets a key such as shop/order-4711. Retries with the same key and credential
-// within ten minutes are deduplicated. The default is random.
+// WithIdempotencyKey sets a key such as acme/order-4711. Retries with the same key and credential
+// within ten minutes are deduplicated, so include the tenant in the key. The default is random.
 func WithIdempotencyKey(key string) AddOption {
 	return func(options *addOptions) { options.key, options.hasKey = key, true }
 }

@@ -32,7 +32,7 @@ func ExampleClient_Record() {
 		Action:  "order.refunded",
 		Actor:   qed.Entity{ID: "usr_81"},
 		Targets: []qed.Entity{{Type: "order", ID: "4711"}},
-	}, qed.WithIdempotencyKey("refund/4711"))
+	}, qed.WithIdempotencyKey("acme/refund/4711"))
 	if err != nil {
 		log.Fatal(err)
 	}

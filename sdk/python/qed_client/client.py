@@ -311,8 +311,8 @@ class Client:
     ) -> Added:
         """Appends an event exactly once, with up to 15 labels such as `user:alice`.
 
-        Calls with the same `idempotency_key`, such as `order-4711`, and the same credential within
-        ten minutes return the original event. The default is random.
+        Calls with the same `idempotency_key`, such as `acme/order-4711`, and the same credential
+        within ten minutes return the original event, so include the tenant. The default is random.
 
         >>> added = log.add("invoice 7 sent", labels=["invoice:7"])
         >>> log.event(added.version).payload

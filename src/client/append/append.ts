@@ -36,8 +36,8 @@ export const COALESCED_BYTES_MAX = 16 * 1024;
 
 export interface AddOptions {
   /**
-   * 16 bytes, or a string such as `shop/order-4711`. Requests with the same key and events are
-   * logged once. Keys are scoped to the credential. Default: random.
+   * 16 bytes, or a string such as `acme/order-4711`. Requests with the same key and events are
+   * logged once. Keys are scoped to the credential, so include the tenant. Default: random.
    */
   readonly idempotencyKey?: Uint8Array | string | undefined;
   /** Up to 15 labels, such as `user:alice`, for use with `findByLabel`. */

@@ -14,8 +14,9 @@ import { type Added, type IndexReport } from './send.ts';
 
 export interface RecordOptions {
   /**
-   * A key such as `order-4711/refund`. Calls with the same key, event and credential within ten
-   * minutes log the event once, also from another process. Default: each call logs a new event.
+   * A key that includes the tenant, such as `acme/order-4711/refund`. Calls with the same key,
+   * event and credential within ten minutes log the event once, also from another process.
+   * Default: each call logs a new event.
    */
   readonly idempotencyKey?: AddOptions['idempotencyKey'];
 }

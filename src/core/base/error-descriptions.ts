@@ -127,7 +127,7 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'media-unsupported': 'The route does not support that content type. See GET /openapi.json.',
   'not-found': 'No resource matches that path and method. The API and the management API use separate ports.',
   'key-reused':
-    'The idempotency key was already used for different events. Nothing was appended; use a new key.',
+    'The idempotency key was already used for different events. Nothing was appended; use a new key that includes the tenant.',
   'digest-present':
     'The append has `ifAbsent`, and the log already has its digest. Nothing was appended; request a membership proof.',
   'range-taken':

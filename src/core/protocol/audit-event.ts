@@ -116,6 +116,10 @@ function invalid(reason: string): QedError {
   return new QedError('bad-request', `cannot record the event: ${reason}`);
 }
 
+/** The remedy if an idempotency key was used for other events, at a node or a gateway. */
+export const KEY_REUSED_HINT =
+  'Use a new idempotency key for each event, and change nothing in a retry. Include the tenant, as in acme/invoice-1002, because all tenants of an API key share its idempotency keys.';
+
 /**
  * Checks a retry that gave no `occurredAt`. Throws unless the first attempt may have used the
  * default too: its `occurredAt` must be close to the `time` at which it was logged.

@@ -30,6 +30,7 @@ import {
 } from '../../core/crypto/encoding.ts';
 import { DIGEST_BYTES, type Hash } from '../../core/crypto/hash.ts';
 import { QedError } from '../../core/base/errors.ts';
+import { KEY_REUSED_HINT } from '../../core/protocol/audit-event.ts';
 import { rowKey, rowsOf } from '../../server/storage/numbered-rows.ts';
 import { put, type Store, type Write } from '../../server/storage/store.ts';
 
@@ -348,7 +349,9 @@ export class Spool {
 
 function receiptOf({ kind, versionFirst: offset, count }: Outcome): Receipt {
   if (kind !== 'conflict') return { offset, count };
-  throw new QedError('key-reused', 'the idempotency key was already used for different events');
+  throw new QedError('key-reused', 'the idempotency key was already used for different events', {
+    hint: KEY_REUSED_HINT,
+  });
 }
 
 function newState(secret: Uint8Array): SpoolState {

@@ -44,7 +44,7 @@ export const keyHeader = z.object({
     .string()
     .optional()
     .describe(
-      '1 to 200 bytes, such as a business id or 32 random hex digits; retries with the same key are logged once',
+      '1 to 200 bytes, such as acme/invoice-1002, which includes the tenant, or 32 random hex digits; retries with the same key are logged once',
     ),
 });
 const headers = receiptHeaders.extend(keyHeader.shape);

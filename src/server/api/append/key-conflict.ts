@@ -12,6 +12,7 @@
 import { type FastifyRequest } from 'fastify';
 import { QedError, type OriginalValues } from '../../../core/base/errors.ts';
 import { decodeJson, encodeUtf8, equalBytes } from '../../../core/crypto/encoding.ts';
+import { KEY_REUSED_HINT } from '../../../core/protocol/audit-event.ts';
 import { OPEN_OBJECT, QUOTE, scanItems, scanValue } from '../../ingest/json-extent.ts';
 import { runAtOnce } from '../../ingest/steps.ts';
 import { RequestBudget } from '../../ingest/request-budget.ts';
@@ -21,7 +22,7 @@ import { type Events, type Outcome } from '../../state/request.ts';
 
 export function keyReused(original?: OriginalValues): QedError {
   return new QedError('key-reused', 'the idempotency key was already used for different events', {
-    hint: 'Use a new idempotency key for each event, and change nothing in a retry.',
+    hint: KEY_REUSED_HINT,
     original,
   });
 }

@@ -32,7 +32,7 @@ const multiBody = z
   })
   .meta({
     id: 'Appends',
-    examples: [{ requests: [{ idempotencyKey: 'order-1', event: { event: 'paid' } }] }],
+    examples: [{ requests: [{ idempotencyKey: 'acme/order-1', event: { event: 'paid' } }] }],
   });
 
 export function multiAppendRoute(app: App, { reader, writer }: Node, access: () => Access): void {
