@@ -99,12 +99,13 @@ const lastVisits = new Map();
 // The viewer's five routes. Restrict them to the customer's administrators.
 app.post('/api/:customer/audit/link', async (request) => {
   const { log, admin } = customerOf(request);
-  // The visit is recorded first, so that nobody gets a link without an event.
+  // The link is created first, so that a failed attempt logs no visit. It is returned last, so that
+  // nobody gets a link without an event.
+  const { link } = await log.createViewerToken();
   if (Date.now() - (lastVisits.get(admin) ?? 0) > VISIT_MS) {
     await log.record({ action: 'trail.viewed', actor: { id: admin } });
     lastVisits.set(admin, Date.now());
   }
-  const { link } = await log.createViewerToken();
   return { link };
 });
 

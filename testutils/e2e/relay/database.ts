@@ -10,9 +10,9 @@ export type Database = Readonly<Record<'owner' | 'app' | 'relay', string>>;
 
 export const describeWithPostgres = describeUnless(!findPostgres() && 'PostgreSQL is not installed');
 
-/** The first code block after a heading of the guide. */
-export function recipe(heading: string): string {
-  const guide = readFileSync(new URL('../../../docs/guides/postgres.md', import.meta.url), 'utf8');
+/** The first code block after a heading of a guide. */
+export function recipe(heading: string, page = 'postgres'): string {
+  const guide = readFileSync(new URL(`../../../docs/guides/${page}.md`, import.meta.url), 'utf8');
   return /^```\w+\n(.*?)^```$/ms.exec(guide.split(`# ${heading}\n`)[1]!)![1]!;
 }
 

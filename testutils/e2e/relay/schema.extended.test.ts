@@ -264,7 +264,7 @@ function recipes(): void {
   beforeEach(() => {
     psql(
       database.owner,
-      `DROP TABLE IF EXISTS invoices; CREATE TABLE invoices (id text, tenant text, paid boolean);
+      `DROP TABLE IF EXISTS invoices; DROP FUNCTION IF EXISTS audit_row; CREATE TABLE invoices (id text, tenant text, paid boolean);
       GRANT ALL ON invoices TO app`,
     );
   });
@@ -312,4 +312,75 @@ function recipes(): void {
       { action: 'invoices.delete', actor: { id: 'db:app' }, targets: [{ id: 'inv_1' }] },
     ]);
   });
+
+  const trails = (): string[] =>
+    psql(
+      database.owner,
+      `SELECT tenant || ' ' || (payload::json ->> 'action') FROM qed.outbox ORDER BY 1; TRUNCATE qed.outbox`,
+    ).split('\n');
+
+  it('a row trigger logs a moved row for both tenants, and a row without a tenant', () => {
+    psql(database.owner, recipe('A row trigger'));
+    for (const [statement, ...expected] of [
+      [`INSERT INTO invoices VALUES ('inv_1', 'acme')`, 'acme invoices.insert'],
+      [`UPDATE invoices SET tenant = 'globex'`, 'acme invoices.update', 'globex invoices.update'],
+      ['UPDATE invoices SET tenant = NULL', 'globex invoices.update', 'no-tenant invoices.update'],
+      ['UPDATE invoices SET paid = true', 'no-tenant invoices.update'],
+      ['DELETE FROM invoices', 'no-tenant invoices.delete'],
+      [`INSERT INTO invoices VALUES ('inv_2', '')`, 'no-tenant invoices.insert'],
+    ]) {
+      psql(database.app, statement!);
+      expect(trails()).toEqual(expected);
+    }
+  });
+
+  it('a row trigger logs a user without the grant, and lends that user no privilege', () => {
+    psql(
+      database.owner,
+      `${recipe('A row trigger')} GRANT INSERT ON invoices TO relay;
+      CREATE FUNCTION public.lower(text) RETURNS text LANGUAGE sql AS $$ SELECT 'hijacked' $$`,
+    );
+    psql(
+      database.relay,
+      `SET search_path = public, pg_catalog; INSERT INTO invoices VALUES ('inv_1', 'acme')`,
+    );
+    psql(database.owner, 'DROP FUNCTION public.lower');
+    expect(events()).toMatchObject([{ action: 'invoices.insert', actor: { id: 'db:relay' } }]);
+    const forge = `CREATE TEMP TABLE forged (id text, tenant text);
+      CREATE TRIGGER audit AFTER INSERT ON forged FOR EACH ROW EXECUTE FUNCTION audit_row()`;
+    expect(() => psql(database.relay, forge)).toThrow('permission denied for function');
+  });
+
+  itUnless(spawnSync('python3', ['-c', 'import psycopg']).status !== 0 && 'psycopg is not installed')(
+    'the helper that fails a test which changes data without an event',
+    () => {
+      psql(database.owner, 'CREATE TABLE sessions (id text); GRANT ALL ON sessions TO app');
+      const change = `INSERT INTO invoices VALUES ('inv_1');`;
+      const event = auditSql('acme', 'a');
+      const requests = [
+        change + event,
+        'TABLE invoices',
+        `INSERT INTO sessions VALUES ('s')`,
+        change,
+        `${change} COMMIT`,
+      ];
+      // The event before each request is a fixture's, which must not count.
+      const input = `import psycopg
+${recipe('Fail a test that changes data without an event', 'what-to-record')}
+db = psycopg.connect("${database.app}")
+for request in ${JSON.stringify(requests)}:
+    db.execute(${JSON.stringify(event)})
+    try:
+        with audited(db): db.execute(request)
+        print("passed")
+    except AssertionError as error: print(error)`;
+      expect(execFileSync('python3', { input, encoding: 'utf8' }).trim().split('\n')).toEqual([
+        'passed',
+        'passed',
+        'passed',
+        "changed without an event: {'public.invoices'}",
+        'needs one transaction, and track_counts',
+      ]);
+    },
+  );
 }
