@@ -82,7 +82,7 @@ export const foldName = (name: string): string =>
 const PASSWORDS = new Set(PASSWORD_NAMES.map(foldName));
 const SECRETS = new Set(SECRET_NAMES.map(foldName));
 
-/** How much of a value is masked: `secret` spares most members of an object, and `password` none. */
+/** How much of a value is masked: `secret` spares most members of an object, `password` none. */
 type Secrecy = 'plain' | 'secret' | 'password';
 
 type Replace = (secret: string | number) => string | number;

@@ -12,7 +12,7 @@ import { createKey } from '../../fixtures/logged-keys.ts';
 import { openTestApi, type TestApi } from '../../fixtures/test-node.ts';
 import { ROOT } from '../../project/sources.ts';
 
-/** Runs the first code block after a heading. `scope` supplies what it imports or takes as given. */
+/** Runs the first code block after a heading. `scope` has what the code imports or assumes. */
 function run(page: string, heading: string, scope: object, ending = ''): Promise<unknown> {
   const text = readFileSync(join(ROOT, `docs/guides/${page}.md`), 'utf8').split(`# ${heading}\n`)[1]!;
   const code = /```js\n(.*?)```/s.exec(text)![1]!.replace(/^ *import .*|^export /gm, '');
