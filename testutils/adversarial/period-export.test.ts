@@ -7,6 +7,7 @@ import { verifyFile, type Client, type FileRequest, type SearchOptions } from '.
 import { type FindOptions } from '../../src/client/find.ts';
 import { formatVkey } from '../../src/core/crypto/vkey.ts';
 import { PRESETS } from '../../src/server/administration/label-rules/presets.ts';
+import { exportVerifiable } from '../../src/web/explorer/export/exports.ts';
 import { describeFile } from '../../src/web/verifier/verify-file.ts';
 import { eventTable } from '../../src/web/verifier/event-table.ts';
 import { administrators, clientOf, postAs } from '../fixtures/api-client.ts';
@@ -94,6 +95,13 @@ it('stays complete after an erasure', async () => {
   const { status, checked } = await save(QUERY, { tenant, ...PERIOD });
   expect(status).toMatchObject({ matches: 1, unknown: 1, saved: 'completeness' });
   expect(checked.verdict.payloads).toMatchObject({ present: 1, erased: 1 });
+
+  const [since, until] = [Date.parse(PERIOD.since), Date.parse(PERIOD.until) + 86_399_999];
+  const query = { text: QUERY, tenant, since, until, time: 'event' } as const;
+  const { count } = await exportVerifiable(client, { query, columns: [] });
+  const { title, scope } = describeFile(checked, client.trust!, {});
+  expect([count, title]).toEqual([2, expect.stringMatching(/^2 events/)]);
+  expect(Object.fromEntries(scope)['Counted']).toMatch(/whole UTC days.*erased and expired/);
 });
 
 describe('with a match from before the rules', () => {

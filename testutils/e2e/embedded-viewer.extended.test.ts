@@ -185,9 +185,9 @@ describeInBrowser((browserPath) => {
     await frame.getByText('Alice Ng').waitFor();
     await frame.locator('[data-payload=erased]', { hasText: 'changed a role' }).waitFor();
     expect(await activityCells(frame)).toEqual([
-      ...['Alice Ng usr_1', 'changed a role role.changed', 'Bob Okafor usr_2'],
+      ...['Alice Ng usr_1', 'changed a role', 'Bob Okafor usr_2'],
       ...['constructor', 'User login', ''],
-      ...['Erased', 'changed a role role.changedOutcome unknown', ''],
+      ...['Erased', 'changed a roleOutcome unknown', ''],
     ]);
     expect(await frame.evaluate('JSON.stringify(received)')).not.toContain('Erin');
 
@@ -205,7 +205,7 @@ describeInBrowser((browserPath) => {
     await box.fill('actor.id=usr_9');
     await box.press('Enter');
     await waitForVerdict(frame, 'verified', /^1 event for actor.id=usr_9/);
-    expect(await activityCells(frame)).toEqual(['Erased', 'changed a role role.changedOutcome unknown', '']);
+    expect(await activityCells(frame)).toEqual(['Erased', 'changed a roleOutcome unknown', '']);
     await box.fill('Ali');
     await box.press('Enter');
     await waitForVerdict(frame, 'verified', /^0 events for Ali/);
@@ -626,7 +626,7 @@ describeInBrowser((browserPath) => {
     await frame.getByText('WWW').waitFor();
     expect((await activityCells(frame)).slice(0, 3)).toEqual([
       `${MARKUP} usr_1`,
-      `${MARKUP} role.changed`,
+      MARKUP,
       `\\u202eBob ${'W'.repeat(95)}… usr_2`,
     ]);
     const hidden = `[...document.querySelectorAll('.identifier')].filter((id) => id.scrollWidth > id.clientWidth ||

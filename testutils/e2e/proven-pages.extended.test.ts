@@ -75,7 +75,7 @@ describeInBrowser((browserPath) => {
 
   async function open(): Promise<void> {
     await page.goto(links.acme);
-    await waitForText(page, 'Verified: the newest 100 of 5,000');
+    await waitForText(page, 'Verified: all 100 loaded so far');
   }
 
   /** The node answers another chain query than it was asked, with valid proofs. */
@@ -99,7 +99,7 @@ describeInBrowser((browserPath) => {
       [],
     ]);
     await scrollToEnd();
-    await waitForText(page, /^Verified: the newest [2-9]\d\d of 5,000$/);
+    await waitForText(page, /^Verified: all [2-9]\d\d loaded so far$/);
   });
 
   it('loads one page for one scroll, although the page arrives before the next frame', async () => {
@@ -111,15 +111,15 @@ describeInBrowser((browserPath) => {
       globalThis.setTimeout = (run, ms, ...rest) => after(run, ms > 0 && ms <= 100 ? 8000 : ms, ...rest);
     }`);
     await scrollToEnd();
-    await waitForText(page, /^Verified: the newest (?!100 )/);
+    await waitForText(page, /^Verified: all (?!100 )/);
     // The viewer polls once a second, which leaves time for a surplus page.
     for (let i = 0; i < 4; i++) await page.waitForResponse('**/snapshots/latest*');
     expect(
       await page
-        .getByText(/^Verified: the newest/)
+        .getByText(/^Verified: all/)
         .first()
         .textContent(),
-    ).toContain('newest 600 of');
+    ).toContain('all 600 loaded');
   });
 
   it('loads more of very large events only on request', async () => {
@@ -177,7 +177,9 @@ describeInBrowser((browserPath) => {
     );
     await choosePerson();
     await waitForText(page, '777 events (count not verified)');
-    await waitForText(page, /^Verified: the newest 100$/);
+    await waitForText(page, /^Verified: all 100 loaded so far$/);
+    await page.getByRole('button', { name: 'Check all events' }).click();
+    await waitForVerdict(page, 'verified', /^2,500 events/);
   });
 
   it('cannot verify once a further page lacks a payload', async () => {

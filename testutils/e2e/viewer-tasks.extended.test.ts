@@ -176,6 +176,45 @@ describeInBrowser((browserPath) => {
     expect(await frame.locator('.detail .badge').allInnerTexts()).toEqual(['Not verified']);
   });
 
+  it("does not take the node's word that a linked event does not exist", async () => {
+    const { version } = trail.events[0]!;
+    await page.route('**/proofs/**', (route) =>
+      route.request().postData()?.includes(`"to":${version}`)
+        ? route.fulfill({ status: 404, json: { code: 'version-unknown', message: 'not found' } })
+        : route.fallback(),
+    );
+    const frame = await open(`filter: { event: '${version}' }`);
+    await frame.getByText('This event could not be checked').waitFor();
+    expect(await frame.locator('.detail').innerText()).not.toContain('not found');
+  });
+
+  it('hides people and actions from the menus, and shows them by name', async () => {
+    const frame = await open(`filter: { query: 'context.ip=${IP}' }`, /^4 events/);
+    const click = (name: string | RegExp) =>
+      frame.locator('.query').getByRole('button', { name }).last().click();
+    for (const name of ['Person', 'All except…', ASSISTANT.name]) await click(name);
+    await waitForVerdict(frame, 'verified', /^3 events/);
+    for (const name of [/^Action/, 'All except…', 'Team remove member']) await click(name);
+    await waitForVerdict(frame, 'verified', /^2 events/);
+    expect(await frame.getByRole('combobox').inputValue()).toBe(`context.ip=${IP}`);
+    await click(`Person: All except ${ASSISTANT.name}`);
+    expect(await findA11yViolations(page, ['light'], frame)).toEqual([]);
+    await click(ASSISTANT.name);
+    await waitForVerdict(frame, 'verified', /^3 events/);
+  });
+
+  it("shows the host's titles, and the logged action in the opened event", async () => {
+    const frame = await open(`actions: { 'settings.update': 'changed the settings' },
+      fields: { allowedRanges: 'Networks', 'context.ip': 'Address' }, actorTypes: { agent: 'Robot' }`);
+    await rowOf(frame, versions.list).getByText('Networks').waitFor();
+    const row = rowOf(frame, versions.delegated);
+    await row.getByText('Robot').waitFor();
+    expect(await row.innerText()).toMatch(/changed the settings.*Address:/s);
+    expect(await row.innerText()).not.toContain('settings.update');
+    await row.locator('.open').click();
+    await frame.locator('.detail').getByText('settings.update').waitFor();
+  });
+
   it('turns red if the proof of a linked event fails', async () => {
     const { version } = trail.events[0]!;
     await editEvents(page, (row) => [row.version === version ? { ...row, event: 'e30=' } : row]);

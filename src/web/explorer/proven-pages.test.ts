@@ -84,11 +84,11 @@ it.each([
 });
 
 it.each([
-  ['', '3,000 events | Verified | the newest 100 of 3,000'],
-  ['q=action=step1', '1,000 events | Verified | the newest 100 of 1,000'],
-  [PERSON, '1,200 events (count not verified) | Verified | the newest 100'],
-  ['since=2001-01-01', '3,000 events (count not verified) | Verified | the newest 100'],
-  ['q=common', '2,994 events (count not verified) | Verified | the newest 100'],
+  ['', '3,000 events | Verified | all 100 loaded so far'],
+  ['q=action=step1', '1,000 events | Verified | all 100 loaded so far'],
+  [PERSON, '1,200 events (count not verified) | Verified | all 100 loaded so far'],
+  ['since=2001-01-01', '3,000 events (count not verified) | Verified | all 100 loaded so far'],
+  ['q=common', '2,994 events (count not verified) | Verified | all 100 loaded so far'],
 ])('proves the first page of "%s", and reads little else', async (view, expected) => {
   const { line, bytes } = await open(view);
   expect(line()).toBe(expected);
@@ -98,7 +98,7 @@ it.each([
 it.each(['', 'q=end=yes', 'q=common action=step1'])('proves a page of "%s" across tenants', async (view) => {
   const { line, bytes, results } = await open(view, null);
   expect([line(), results().isChartedByNode]).toEqual([
-    expect.stringMatching(/Verified \| the newest 100$/),
+    expect.stringMatching(/Verified \| all 100 loaded so far$/),
     true,
   ]);
   expect(bytes()).toBeLessThan(800_000);
@@ -116,7 +116,7 @@ it('extends the badge with each page, until it covers everything', async () => {
   const { send, line, numbers, scrollToEnd, statuses } = await open(PERSON);
   await send({ type: 'move', move: 'older' });
   expect(numbers().length).toBeGreaterThan(200);
-  expect(line()).toContain(`the newest ${numbers().length}`);
+  expect(line()).toContain(`all ${numbers().length} loaded so far`);
   await scrollToEnd();
   expect(numbers()).toEqual(newestFirst((i) => i % 4 === 1 || i % 5 === 1));
   expect([line(), statuses]).toEqual(['1,200 events | Verified', ['pending', 'verified']]);
@@ -140,7 +140,7 @@ it.each([
 
 it("continues with the node's rows, as partial, where a further page is too costly to prove", async () => {
   const { line, numbers, scrollToEnd, complete } = await open('q=end=yes');
-  expect(line()).toContain('Verified | the newest 100');
+  expect(line()).toContain('Verified | all 100 loaded so far');
   await scrollToEnd();
   expect(numbers()).toEqual(newestFirst((i) => eventAt(i).end === 'yes'));
   expect(line()).toBe('130 events (count not verified) | Partly verified');
@@ -184,7 +184,7 @@ it('adds live events to the rows, the badge and the total', async () => {
   await client.add(eventAt(1), { tenant: 'acme' });
   for (const { send } of pages) await send({ type: 'follow', head: await head(), isLive: true });
   expect(pages.map(({ line }) => line())).toEqual([
-    '3,001 events | Verified | the newest 101 of 3,001',
-    '1,201 events (count not verified) | Verified | the newest 101',
+    '3,001 events | Verified | all 101 loaded so far',
+    '1,201 events (count not verified) | Verified | all 101 loaded so far',
   ]);
 });

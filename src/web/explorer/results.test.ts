@@ -126,13 +126,13 @@ it('claims only what is proven', () => {
   expect(summarize(query, results, undefined, true, 0)).toEqual({
     status: 'partial',
     title: 'At least 10 events for a b',
-    text: 'the newest 4 verified, none missing in all tenants from version 20 up to 00:00:05 UTC, range by event time, 2 events with missing data could not be searched',
+    text: 'the newest 4 verified, none missing in all tenants from version 20 up to 00:00:05 UTC, range by event time, 2 events with erased, expired or unavailable data could not be searched',
   });
   expect(plainVerdict('partial', results, undefined, false)).toMatchObject({
     answer: 'At least 10 events',
     badge: 'Partly verified',
     unchecked: 'These events are authentic. The rest have not been checked yet.',
-    caveats: ['2 events with erased or missing details could not be searched.'],
+    caveats: ['2 events could not be searched, because their details are erased, expired or unavailable.'],
   });
   expect(plainVerdict('partial', results, undefined, true).caveats).toHaveLength(1);
   expect(summarize(query, results, new QedError('unreachable', ''), true, 0).status).toBe('incomplete');

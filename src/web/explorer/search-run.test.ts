@@ -142,7 +142,9 @@ it('counts what the node cannot search, and accepts erased events that match by 
   await erase(3, 4);
   const { run, summary, scrollToEnd, complete } = await open('q=result=d&sort=desc');
   expect(summary().title).toBe('3 events for result=d');
-  expect(summary().text).toMatch(/; 2 events with missing data could not be searched$/);
+  expect(summary().text).toMatch(
+    /; 2 events with erased, expired or unavailable data could not be searched$/,
+  );
   await scrollToEnd();
   expect(await complete()).toMatchObject({ status: 'verified', title: '4 events for result=d' });
   expect(run.state.remark).toBeUndefined();

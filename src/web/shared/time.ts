@@ -53,6 +53,7 @@ export const describeLogged = (version: number, time: number): string =>
 
 const STYLES = {
   date: { dateStyle: 'medium' },
+  month: { year: 'numeric', month: 'long' },
   time: { timeStyle: 'short' },
   full: { dateStyle: 'medium', timeStyle: 'long' },
 } as const;

@@ -1,7 +1,7 @@
 // States which events a verified query file covers, and which it does not.
 import { ruleNameOf } from '../../core/protocol/label-rules/derive.ts';
 import { BY_INDEX } from '../../core/verify/index-reliance.ts';
-import { describeUncovered, type SavedLabel } from '../../core/verify/queries/label.ts';
+import { describeSurplus, describeUncovered, type SavedLabel } from '../../core/verify/queries/label.ts';
 import { describeQuery, hasTenant } from '../../core/verify/queries/label-run.ts';
 import { describePeriod } from '../../core/verify/queries/period.ts';
 import { type FileContent } from '../../core/verify/saved/file.ts';
@@ -93,10 +93,12 @@ export function scopeOf(content: FileContent, request: FileRequest): readonly Fa
   const { from, to, snapshot } = content;
   const versions = from > to ? 'None' : `${formatNumber(from)} to ${formatNumber(to)}`;
   const uncovered = content.kind === 'label' ? describeUncovered(content) : undefined;
+  const surplus = content.kind === 'label' ? describeSurplus(content) : undefined;
   return [
     ...(content.kind === 'label'
       ? selectionFacts(content, request)
       : [['Query', 'Every entry of the log'] as const]),
+    ...(surplus === undefined ? [] : [['Counted', surplus] as const]),
     [VERSIONS_COVERED, versions],
     ...(uncovered === undefined ? [] : [['Not covered', uncovered] as const]),
     ['Log as of', `${instant(snapshot.time)}. Later events are not covered.`],

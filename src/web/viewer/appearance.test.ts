@@ -26,6 +26,11 @@ it.each([
   });
 });
 
+it("derives dark panels from the host's background", () => {
+  expect(parseAppearance({ background: '#1a1033' }).style['--dark-raised']).toContain('#1a1033');
+  expect(parseAppearance({ background: '#f4f1ea' }).style['--dark-raised']).toBe('');
+});
+
 it('bounds the title and reveals its control characters', () => {
   expect(parseAppearance({ title: `\u202e${'x'.repeat(500)}` }).title).toBe(`\\u202e${'x'.repeat(79)}`);
   expect(parseAppearance({ title: ' ' }).title).toBeUndefined();

@@ -33,6 +33,7 @@ export function parseAppearance({ title = '', accent, background, theme }: Appea
   const ground = parseColor(background);
   const groundIf = (suits: (value: number) => boolean) =>
     ground && suits(luminance(ground)) ? `#${encodeHex(ground)}` : '';
+  const dark = groundIf((value) => value <= DARK_GROUND_MAX);
   return {
     title: revealControls(title.trim().slice(0, TITLE_CHARS)) || undefined,
     style: {
@@ -40,7 +41,10 @@ export function parseAppearance({ title = '', accent, background, theme }: Appea
       '--accent': rgb ? readableAccent(rgb) : '',
       '--tint': rgb ? 'color-mix(in srgb, var(--accent) 8%, var(--raised))' : '',
       '--light-ground': groundIf((value) => value >= LIGHT_GROUND_MIN),
-      '--dark-ground': groundIf((value) => value <= DARK_GROUND_MAX),
+      '--dark-ground': dark,
+      // Panels are darker than the host's background, because lighter ones would lose contrast.
+      '--dark-raised': dark && `color-mix(in srgb, ${dark} 80%, black)`,
+      '--dark-line': dark && `color-mix(in srgb, ${dark} 85%, white)`,
     },
   };
 }

@@ -129,8 +129,8 @@ describeInBrowser((browserPath) => {
         'verified',
         /^2 events.*UTC\+09:00; completeness relies on the log's index$/,
       );
-      const viewed = ['viewed the trail trail.viewed', ''];
-      const shared = ['shared a document document.shared', 'Q3 forecast doc_3'];
+      const viewed = ['viewed the trail', ''];
+      const shared = ['shared a document', 'Q3 forecast doc_3'];
       expect(await cellsWith('Alice Ng')).toEqual([
         'Alice Ng usr_81',
         ...shared,
@@ -147,7 +147,7 @@ describeInBrowser((browserPath) => {
       await press(page, 'Delete user');
       await waitForVerdict(frame, 'verified', /^3 events/);
       expect(await cellsWith('Dana Weiss')).toEqual([
-        ...['Dana Weiss usr_80', 'deleted a user user.deleted', 'usr_81'],
+        ...['Dana Weiss usr_80', 'deleted a user', 'usr_81'],
         ...['usr_81', ...shared],
         ...['Dana Weiss usr_80', ...viewed],
       ]);

@@ -136,6 +136,15 @@ export function describeUncovered({ rules }: Pick<SavedLabel, 'rules'>): string 
   return `Matching events without these labels: those logged while ${describeRules(rules)} ${were} not in force, or with a value that ${they} could not index. To see when rules were in force, run qed rules show.`;
 }
 
+/** Says why a period's file can have more events than a search. Undefined without a period. */
+export function describeSurplus({ period, payloads }: SavedLabel): string | undefined {
+  if (!period) return undefined;
+  const days =
+    'The file covers whole UTC days, so it can have more events than a list or CSV file of a period in local time.';
+  if (payloads.erased + payloads.expired === 0) return days;
+  return `${days} The file also counts erased and expired events, which a list leaves out if their time is unknown.`;
+}
+
 /**
  * The message for a file with only a part of the result. Anyone can narrow the bounds or the limit
  * of a file, and cut off the pages beyond them.

@@ -21,6 +21,9 @@ export interface EventProof {
   readonly text: string;
 }
 
+/** The log has proven that the scope lacks the event. A node's 404 has the same code, unproven. */
+export class ProvenAbsence extends QedError {}
+
 /** `kind` is undefined if the event is not among the loaded rows. */
 export async function proveEvent(
   client: ReadClient,
@@ -41,8 +44,12 @@ export async function proveEvent(
   );
   let event: Match | undefined;
   for await (event of search);
-  if (!event) throw new QedError('version-unknown', `event ${version} is not in this scope`);
   const read = search.status;
+  if (!event) {
+    throw read.verified
+      ? new ProvenAbsence('version-unknown', `event ${version} is not in this scope`)
+      : new QedError('version-unknown', `cannot check whether event ${version} is in this scope`);
+  }
   let text = '';
   for await (const part of search.save()) text += part;
   const { content } = await verifyFile(text, { allowIncomplete: true }, client.trust!);

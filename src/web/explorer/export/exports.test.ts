@@ -122,6 +122,14 @@ it("has the host's names for every row, never as formulas, or says that some are
   expect([named.lacksNames, unnamed.lacksNames]).toEqual([false, true]);
 });
 
+it.each([
+  ['Jürgen', 'events-Jürgen.csv'],
+  ['田'.repeat(80), `events-${'田'.repeat(24)}.csv`],
+])('keeps the letters of %j in the name of a file, within its limit', async (text, name) => {
+  const [client] = jobOf('');
+  expect((await exportCsv(client, { query: { ...VIEWER, text }, columns: [] })).name).toBe(name);
+});
+
 it('names a file after the typed words, and marks it if not all names were searched', async () => {
   const [client] = jobOf('');
   const query = { ...VIEWER, text: 'Ann OR actor.id=u1', typedText: 'Ann', nameGap: GAPS.ambiguous };

@@ -4,6 +4,7 @@ import { QedError } from '../../../core/base/errors.ts';
 import { hasPassed } from '../../../core/base/verdict.ts';
 import { type ClientVerdict } from '../../../core/verify/checks.ts';
 import { type ReadClient } from '../../../client/client.ts';
+import { verifyFile } from '../../../client/verify-file.ts';
 import { CSV_TIMES, formatCsvRow } from '../../../core/search/csv.ts';
 import { parseQuery } from '../../../core/search/parse.ts';
 import { labelClauses } from '../../../core/search/plan.ts';
@@ -30,6 +31,8 @@ export interface ExportFile {
   readonly name: string;
   readonly parts: readonly string[];
   readonly status: SearchStatus;
+  /** The number of events in the file, which can exceed the matches of `status`. */
+  readonly count: number;
   /** True if the file covers the `widenedPeriod` of its query. */
   readonly isWidened?: boolean;
   /** True if the host failed to supply names. */
@@ -38,6 +41,9 @@ export interface ExportFile {
 
 /** A file is held in memory until its verdict is known. */
 const FILE_CHARS_MAX = 256 * 1024 * 1024;
+
+/** File systems limit a name in bytes, and the tenant and the dates need room too. */
+const SUBJECT_BYTES_MAX = 80;
 
 export function checkSize(chars: number): void {
   if (chars <= FILE_CHARS_MAX) return;
@@ -64,7 +70,9 @@ function nameOf(
 ): string {
   const subject = ['events', typedText || []].flat().join('-');
   const mark = hasPassed(status) && nameGap === undefined ? '' : 'INCOMPLETE-';
-  return `${mark}${subject.replace(/\W+/g, '-').slice(0, 80)}.${extension}`;
+  const words = subject.replace(/[^\p{L}\p{M}\p{N}_]+/gu, '-');
+  const { read } = new TextEncoder().encodeInto(words, new Uint8Array(SUBJECT_BYTES_MAX));
+  return `${mark}${words.slice(0, read)}.${extension}`;
 }
 
 /** Why an export is incomplete. */
@@ -134,6 +142,7 @@ export function csvFile(
     // Without a byte order mark, Excel does not read the file as UTF-8.
     parts: ['\uFEFF', ...top.map(formatCsvRow), ...lines],
     status,
+    count: lines.length,
   };
 }
 
@@ -176,5 +185,20 @@ async function saveSearch(client: ReadClient, query: ExplorerQuery, control: Con
   for await (const page of search.save()) pages.add(page);
   control.signal?.throwIfAborted();
   const { status } = search;
-  return { name: nameOf(query, status.verdict, 'qed.ndjson'), parts: pages.all, status };
+  const count = await countSaved(client, pages.all, status);
+  return { name: nameOf(query, status.verdict, 'qed.ndjson'), parts: pages.all, status, count };
+}
+
+/**
+ * The number of events that a verifier finds in a file. A proof of completeness also has the events
+ * that may match but have no payload, and those that were logged during the export.
+ */
+async function countSaved(
+  { trust }: ReadClient,
+  parts: readonly string[],
+  { saved, verdict, matches }: SearchStatus,
+): Promise<number> {
+  if (saved !== 'completeness' || !trust || !hasPassed(verdict.status)) return matches;
+  const { content } = await verifyFile(parts, { allowIncomplete: true }, trust);
+  return 'eventCount' in content ? content.eventCount : matches;
 }

@@ -21,8 +21,7 @@ export const FIXED_TEXTS = [
   '{count} events',
   'At least {count} events',
   '(count not verified)',
-  'the newest {shown}',
-  'the newest {shown} of {total}',
+  'all {shown} loaded so far',
   '{name}: {value}',
   '{verdict}. What this relies on',
   'Technical details',
@@ -62,7 +61,7 @@ export const FIXED_TEXTS = [
   // What a search covers
   'Notes',
   'Notes on the person',
-  '{count} events with erased or missing details could not be searched.',
+  '{count} events could not be searched, because their details are erased, expired or unavailable.',
   'The check covers what this person did, and what was done to them. Not all events were indexed for actions on their behalf.',
   'Search for those actions',
   'Use the time of recording',
@@ -75,7 +74,14 @@ export const FIXED_TEXTS = [
   'Searched only the recorded text, not for a person or target by name.',
   'What the search includes',
   'Took “{words}” to include',
+  'Took “{words}” to exclude',
   'Others may have the same name.',
+  'Only the first word after the minus sign is excluded. To exclude a whole name, put the name in quotes.',
+  'An excluded word matches no name, so only events with that text are hidden.',
+  'An excluded name fits several people or targets, and all are hidden. To hide one person, choose “All except…”.',
+  'All except…',
+  'All except {names}',
+  'Choose what to hide.',
   'Not all names could be looked up. Refresh to try again.',
   'There are too many names to look them all up. Choose a shorter period, or click a name in a row.',
   'Too many names have these words to search for them all. Put the whole name in quotes.',
@@ -99,6 +105,7 @@ export const FIXED_TEXTS = [
   'Expired',
   'Withheld',
   'Details are not available',
+  'Recorded on {day}',
   'on behalf of {person}',
   '{count} targets in all',
   '({count} more)',
@@ -141,6 +148,8 @@ export const FIXED_TEXTS = [
   'The whole event is under Proof.',
   'This event was not found',
   'The link may belong to another audit trail.',
+  'This event could not be checked',
+  'The server sent neither the event nor a proof that the event does not exist. Refresh to try again.',
   'This event may be outside the current filter.',
   'They were erased on {day}.',
   'Reason: {reason}',
@@ -157,13 +166,14 @@ export const FIXED_TEXTS = [
   'To prove that no event is missing, the verifiable file is widened to whole UTC days: {since} to {until} in your time.',
   'Verifying: {count} events so far.',
   'Exported {count} events',
+  'The file covers whole UTC days, so it can have more events than the list and the CSV file.',
+  'The file includes {count} erased or expired events that may match. The list and the CSV file leave them out.',
   'Nothing was exported.',
   'This export is incomplete',
   'Save it, marked as incomplete',
   'The file cannot prove that no event is missing.',
   'A wider period did not help, so it has only the one that you chose.',
   'Some names could not be loaded. Export again to include them.',
-  '{count} events with missing data could not be searched.',
   // Warnings
   'This link is incomplete or malformed',
   'This link does not allow this query',
@@ -210,15 +220,15 @@ export type Text = (typeof LABELS)[number] | (typeof FIXED_TEXTS)[number];
 export const SINGULARS: Partial<Record<Text, string>> = {
   '{count} events': '{count} event',
   'At least {count} events': 'At least {count} event',
-  '{count} events with erased or missing details could not be searched.':
-    '{count} event with erased or missing details could not be searched.',
+  '{count} events could not be searched, because their details are erased, expired or unavailable.':
+    '{count} event could not be searched, because its details are erased, expired or unavailable.',
   '{count} older events have expired. Choose a period to look further back.':
     '{count} older event has expired. Choose a period to look further back.',
   'List {count} events': 'List {count} event',
   'Verifying: {count} events so far.': 'Verifying: {count} event so far.',
   'Exported {count} events': 'Exported {count} event',
-  '{count} events with missing data could not be searched.':
-    '{count} event with missing data could not be searched.',
+  'The file includes {count} erased or expired events that may match. The list and the CSV file leave them out.':
+    'The file includes {count} erased or expired event that may match. The list and the CSV file leave it out.',
   'Saved {count} events, as the server shows them now.': 'Saved {count} event, as the server shows them now.',
 };
 

@@ -40,12 +40,18 @@ export async function suggestByName(names: Names, query: string): Promise<readon
   return [...people, ...actions];
 }
 
-/** Splits off the phrase at the end of a query, or else the words after its last syntax. */
+/**
+ * Splits off the phrase at the end of a query, or else the words after its last syntax. A minus
+ * sign before the words applies to them all, because they may be one name.
+ */
 function splitLastWords(query: string): { readonly before: string; readonly words: string } {
   if (query.split('"').length % 2 === 0) return { before: query, words: '' };
-  const phrase = /(?<=^|\s)"([^"\\]*)"\s*$/.exec(query);
+  const phrase = /(?<=(?:^|\s)-?)"([^"\\]*)"\s*$/.exec(query);
   if (phrase) return { before: query.slice(0, phrase.index), words: phrase[1]! };
   const tokens = [...query.matchAll(/\S+/g)];
-  const start = tokens[tokens.findLastIndex(([token]) => SYNTAX.test(token)) + 1]?.index ?? query.length;
+  const last = tokens.findLastIndex(([token]) => SYNTAX.test(token));
+  const syntax = tokens[last];
+  const isExcludedWord = syntax?.[0].startsWith('-') && !SYNTAX.test(syntax[0].slice(1));
+  const start = syntax && isExcludedWord ? syntax.index + 1 : (tokens[last + 1]?.index ?? query.length);
   return { before: query.slice(0, start), words: query.slice(start).trim() };
 }

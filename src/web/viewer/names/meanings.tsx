@@ -45,10 +45,12 @@ function MeaningsOfWords({
   const names = useNames();
   const [showsAll, setShowsAll] = useState(false);
   const shown = showsAll ? meanings : meanings.slice(0, SHOWN_MAX);
+  const words = <bdi>{revealControls(typed)}</bdi>;
+  const isExcluded = meanings.every((one) => one.isExcluded);
   const hidden = meanings.length - shown.length;
   return (
     <li>
-      <span>{tParts('Took “{words}” to include', { words: <bdi>{revealControls(typed)}</bdi> })}</span>
+      <span>{tParts(isExcluded ? 'Took “{words}” to exclude' : 'Took “{words}” to include', { words })}</span>
       {shown.map(({ value, caption, isParty }) => (
         <>
           {' '}

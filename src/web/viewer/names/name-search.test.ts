@@ -1,6 +1,7 @@
 import { type Question } from '../../../client/viewer/messages.ts';
 import { parseQuery, termsOf } from '../../../core/search/parse.ts';
 import { GAPS, hasWords, searchNames, VALUES_MAX } from './name-search.ts';
+import { DOUBTS } from './exclusions.ts';
 import { Names } from './names.ts';
 
 /** A host that names only what it is asked for. It gives no answer about `failing`. */
@@ -33,6 +34,29 @@ it.each([
   expect(await searchNames(typed, LISTED, hostWith(KNOWN))).toMatchObject({ text, gap: undefined });
 });
 
+it.each([
+  ['-Ann Lee', `NOT ("Ann Lee" OR ${ANN})`],
+  ['not ann lee paid', `NOT ("ann lee" OR ${ANN}) paid`],
+  ['paid -cancelled a bill', 'paid NOT ("cancelled a bill" OR action=invoice.void)'],
+  ['-Ann rent', `NOT (Ann OR ${ANN}) (rent OR ${RENT})`],
+  ['-Deploy bot', 'NOT "Deploy bot"'],
+])('excludes the whole name in %j', async (typed, text) => {
+  const listed = { ...LISTED, 'actor.name': counts('Deploy bot') };
+  expect(await searchNames(typed, listed, hostWith(KNOWN))).toMatchObject({ text, doubt: undefined });
+});
+
+it.each([
+  ['-Deploy bot', DOUBTS.split],
+  ['-Lee Ann', DOUBTS.split],
+  ['-Deploy', DOUBTS.nobody],
+  ['-Ann', DOUBTS.several],
+  ['-Ann Roy', undefined],
+  ['-u1', undefined],
+])('doubts whether %j hides what the reader meant', async (typed, doubt) => {
+  const listed = { 'actor.id': counts('u1', 'u2') };
+  expect((await searchNames(typed, listed, hostWith({ ...KNOWN, u2: 'Ann Roy' }))).doubt).toBe(doubt);
+});
+
 it('looks up nothing for a query without words, or an invalid one', () => {
   expect(['', 'actor.id=u1', 'a (', '-a'].map(hasWords)).toEqual([false, false, false, true]);
 });
@@ -46,9 +70,15 @@ it('finds a name that it has seen, although the node omits it', async () => {
 it('says what it has taken each word for, best match first', async () => {
   const { meanings } = await searchNames('-ann cancel* March rent', LISTED, hostWith(KNOWN));
   expect(meanings).toEqual([
-    { words: 'March rent', value: 'i2', caption: 'March rent', isParty: true },
-    { words: 'ann', value: 'u1', caption: 'Ann Lee', isParty: true },
-    { words: 'cancel*', value: 'invoice.void', caption: 'cancelled a bill', isParty: false },
+    { words: 'March rent', value: 'i2', caption: 'March rent', isParty: true, isExcluded: false },
+    { words: 'ann', value: 'u1', caption: 'Ann Lee', isParty: true, isExcluded: true },
+    {
+      words: 'cancel*',
+      value: 'invoice.void',
+      caption: 'cancelled a bill',
+      isParty: false,
+      isExcluded: false,
+    },
   ]);
 });
 

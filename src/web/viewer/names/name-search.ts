@@ -15,11 +15,14 @@ import { formatQuery } from '../../../core/search/print.ts';
 import { readQuery } from '../../explorer/query-text.ts';
 import { ACTION_FIELDS, ACTOR_FIELDS, inWords, PERSON_FIELDS } from '../../shared/activity/activity.ts';
 import { CHANGES_FIELD } from '../../shared/activity/changes.ts';
+import { excludedWords, readExclusions, type Doubt } from './exclusions.ts';
 import { type Names } from './names.ts';
 
 const PARTY_FIELDS = [...new Set([...ACTOR_FIELDS, ...PERSON_FIELDS])];
 /** The fields whose values a row shows by a name or title. */
 export const NAMED_FIELDS = [...PARTY_FIELDS, ...ACTION_FIELDS];
+/** The field with the names that events themselves give their actors. */
+export const LOGGED_NAME_FIELD = 'actor.name';
 /** How many of the most frequent values of each field are looked up. */
 export const VALUES_MAX = 1_000;
 
@@ -43,6 +46,8 @@ export interface Meaning {
   readonly caption: string;
   /** True for a person or target, and false for an action. */
   readonly isParty: boolean;
+  /** True if the words hide the events of this value. */
+  readonly isExcluded: boolean;
 }
 
 export interface NameSearch {
@@ -52,6 +57,7 @@ export interface NameSearch {
   readonly meanings: readonly Meaning[];
   /** One of `GAPS`. The absence of a gap does not prove that every name was found. */
   readonly gap: (typeof GAPS)[keyof typeof GAPS] | undefined;
+  readonly doubt?: Doubt | undefined;
 }
 
 /** A value of a field, and what a row shows for it. */
@@ -90,10 +96,17 @@ export async function searchNames(
     ...ACTION_FIELDS.flatMap(valuesOf),
     ...[...titles.keys()].map((value) => ({ name: 'action', value })),
   ];
-  const extended = extendQuery(withChanges(text), [
+  const shown = [
     ...distinct(parties).map((one) => ({ ...one, caption: captions.get(one.value) ?? '' })),
     ...distinct(actions).map((one) => ({ ...one, caption: titles.get(one.value) ?? inWords(one.value) })),
+  ];
+  const { query, doubt } = readExclusions(parseQuery(text), [
+    ...shown.map((one) => ({ ...one, isParty: !ACTION_FIELDS.includes(one.name) })),
+    ...valuesOf(LOGGED_NAME_FIELD).map(({ value }) => ({ value, caption: value, isParty: false })),
   ]);
+  const joined = formatQuery(query);
+  const isJoined = joined !== formatQuery(parseQuery(text)) && !readQuery(joined).problem;
+  const extended = { ...extendQuery(withChanges(isJoined ? joined : text), shown), doubt };
 
   if (!listed || directory?.isComplete === false) return { ...extended, gap: GAPS.unavailable };
   const isCut = (names ? NAMED_FIELDS : ACTION_FIELDS).some((name) => valuesOf(name).length === VALUES_MAX);
@@ -125,6 +138,7 @@ function distinct(fields: readonly Field[]): readonly Field[] {
 function extendQuery(text: string, shown: readonly Shown[]): NameSearch {
   const query = parseQuery(text);
   const words = wordsOf(query);
+  const excluded = excludedWords(query);
   const matches = shown.map(({ name, value, caption }) => ({
     caption,
     term: { type: 'equals', field: name, value } as const,
@@ -144,8 +158,9 @@ function extendQuery(text: string, shown: readonly Shown[]): NameSearch {
     const { field, value } = term;
     const typed = [...new Set(matched.map(({ literals }) => literals.join('*')))].join(' ');
     const isParty = !ACTION_FIELDS.includes(field);
+    const isExcluded = matched.some((word) => excluded.includes(word));
     // An identifier is searched in several fields, but listed once.
-    meanings.set(JSON.stringify([isParty, value]), { words: typed, value, caption, isParty });
+    meanings.set(JSON.stringify([isParty, value]), { words: typed, value, caption, isParty, isExcluded });
   }
   const gap = room < 0 ? GAPS.ambiguous : undefined;
   if (alternatives.size === 0) return { text, meanings: [], gap };

@@ -1,4 +1,4 @@
-// The names of identifiers and the titles of actions, from the page that embeds the viewer.
+// The names of identifiers, and the titles of actions, fields and kinds of actors, from the host.
 // Names and titles are unproven, and kept apart from the events: no proof contains them.
 import { itemsOf } from '../../../core/base/json.ts';
 import { IDS_MAX, type Caption, type Question } from '../../../client/viewer/messages.ts';
@@ -14,7 +14,7 @@ import { findActors, mayNameActors, readActors, type ListedActors, type Remains 
 
 const CAPTION_CHARS = 100;
 const PEOPLE_MAX = 20;
-const ACTIONS_MAX = 2_000;
+const TITLES_MAX = 2_000;
 /**
  * Maximum number of cached names: far more than a page shows, so that a visible name is not evicted
  * repeatedly.
@@ -37,6 +37,9 @@ export interface NamesOptions {
   readonly onChange: () => void;
   readonly sleep: (ms: number) => Promise<void>;
 }
+
+/** What else than actions a host can give titles. */
+type Vocabulary = 'fields' | 'actorTypes';
 
 export interface Directory {
   readonly names: ReadonlyMap<string, string>;
@@ -64,6 +67,8 @@ export class Names {
   #titles: ReadonlyMap<string, string> | undefined;
   /** The actions, by the hex digest of their label. */
   #actionsByDigest: ReadonlyMap<string, string> = new Map();
+  /** The titles of each vocabulary. Empty while they are awaited, and unset after a failure. */
+  readonly #vocabularies = new Map<Vocabulary, ReadonlyMap<string, string> | undefined>();
   /** The host's actors. Undefined until an erased row is read, and empty while they are awaited. */
   #actors: ListedActors | undefined;
 
@@ -122,6 +127,16 @@ export class Names {
     return (this.#titles = new Map());
   }
 
+  /** The title of a field, by its whole path or by its name in the details or the changes. */
+  fieldTitleOf(path: string): string | undefined {
+    const titles = this.#titlesOf('fields');
+    return titles?.get(path) ?? titles?.get(path.replace(/^(?:context|metadata(?:\.changes)?)\./, ''));
+  }
+
+  actorTypeTitleOf(type: string): string | undefined {
+    return this.#titlesOf('actorTypes')?.get(type);
+  }
+
   /** The action of an erased or expired event, if the host lists it. */
   actionOf({ labelDigests = [] }: Pick<LoggedEvent, 'labelDigests'>): string | undefined {
     if (this.titles().size === 0) return undefined;
@@ -158,7 +173,7 @@ export class Names {
     if (this.#hasAnswered && !hasFailed) this.#remember(missing.filter(isAskable), names);
     return {
       names: new Map([...known, ...names]),
-      titles: readCaptions(actions, ACTIONS_MAX),
+      titles: readCaptions(actions, TITLES_MAX),
       isComplete: actions !== undefined && !hasFailed,
     };
   }
@@ -195,9 +210,20 @@ export class Names {
   }
 
   async #askForTitles(): Promise<void> {
-    this.#titles = await this.#ask({ about: 'actions' }, ACTIONS_MAX);
+    this.#titles = await this.#ask({ about: 'actions' }, TITLES_MAX);
     const digestOf = (action: string) => this.#digestOf(`action:${action}`);
     this.#actionsByDigest = new Map([...(this.#titles ?? [])].map(([action]) => [digestOf(action), action]));
+    this.#options.onChange();
+  }
+
+  #titlesOf(about: Vocabulary): ReadonlyMap<string, string> | undefined {
+    if (!this.#vocabularies.get(about) && this.hasHost()) void this.#askForVocabulary(about);
+    return this.#vocabularies.get(about);
+  }
+
+  async #askForVocabulary(about: Vocabulary): Promise<void> {
+    this.#vocabularies.set(about, new Map());
+    this.#vocabularies.set(about, await this.#ask({ about }, TITLES_MAX));
     this.#options.onChange();
   }
 

@@ -16,6 +16,7 @@ import {
   type PanelProps,
 } from '../../explorer/detail/detail-panel.tsx';
 import { revealControls } from '../../../client/display/reveal-controls.ts';
+import { ProvenAbsence } from '../../explorer/detail/event-proof.ts';
 import { Payload } from '../../explorer/detail/payload.tsx';
 import { Surrounding } from '../../explorer/detail/surrounding.tsx';
 import { type Field } from '../../../client/display/message.ts';
@@ -36,7 +37,8 @@ const LATE_MS = 60_000;
 export function ActivityPanel(props: PanelProps) {
   const { utc, query } = useExplorer();
   const { event, proof, error } = useProof(props);
-  const isUnknown = error?.code === 'version-unknown';
+  const isAbsent = error instanceof ProvenAbsence;
+  const isUnknown = error?.code === 'version-unknown' || error?.code === 'not-found';
   const isFiltered = query.text !== '' || hasRange(query);
   const isListed = props.rows.some(({ version }) => version === props.version);
   return (
@@ -45,7 +47,16 @@ export function ActivityPanel(props: PanelProps) {
       badge={<EventBadge proof={proof} error={error} />}
       error={isUnknown ? undefined : error}
     >
-      {isUnknown && (
+      {isUnknown && !isAbsent && (
+        <Note tone="warn" title={t('This event could not be checked')}>
+          <p>
+            {t(
+              'The server sent neither the event nor a proof that the event does not exist. Refresh to try again.',
+            )}
+          </p>
+        </Note>
+      )}
+      {isAbsent && (
         <Note tone="warn" title={t('This event was not found')}>
           <p>{t('The link may belong to another audit trail.')}</p>
         </Note>
@@ -159,13 +170,14 @@ function whyMissing({ payloadStatus, erasure, expiresAt = 0 }: Match, utc: boole
 }
 
 function Fields({ title, fields }: { readonly title: string; readonly fields: readonly Field[] }) {
+  const names = useNames();
   if (fields.length === 0) return null;
   return (
     <>
       <h3>{title}</h3>
       <dl>
         {fields.slice(0, FIELDS_MAX).map((field) => [
-          <dt title={revealControls(field.name)}>{fieldLabel(field.name)}</dt>,
+          <dt title={revealControls(field.name)}>{fieldLabel(field.name, names)}</dt>,
           <dd class="event">
             <ValueLink field={field}>
               {field.name === 'outcome' ? tCode(`outcome:${field.value}`) : undefined}

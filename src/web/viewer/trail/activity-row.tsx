@@ -5,6 +5,9 @@ import { MISSING } from '../../shared/content.tsx';
 import { useExplorer } from '../../explorer/context.tsx';
 import { MessageLine } from '../../explorer/fields/message-line.tsx';
 import { messageOf, type Field } from '../../../client/display/message.ts';
+import { revealControls } from '../../../client/display/reveal-controls.ts';
+import { type Names } from '../names/names.ts';
+import { recordedDayOf } from './periods.ts';
 import { Marked } from '../../explorer/fields/value.tsx';
 import { Named, useNames } from '../names/named.tsx';
 import { OpenButton, type CellsProps } from '../../explorer/table.tsx';
@@ -13,6 +16,7 @@ import {
   inWords,
   isUserAgent,
   labelOf,
+  TARGET_FIELD,
   type Activity,
   type Party,
 } from '../../shared/activity/activity.ts';
@@ -52,11 +56,18 @@ function PartyName({ party, isWhole = false }: PartyProps) {
   const own = displayName && (
     <Marked name={name.replace(/id$/, 'name')} value={displayName} chars={VALUE_CHARS} />
   );
+  const titled =
+    type && (name !== TARGET_FIELD || isProgram(party)) ? names?.actorTypeTitleOf(type) : undefined;
+  const kind = titled ?? (isProgram(party) && inWords(type));
   const end = names?.shortIdOf(value) ?? shortId(value);
   const short = highlight(value, name).length > 0 ? <mark>{end}</mark> : end;
   return (
     <>
-      {isProgram(party) && <span class="program">{inWords(type)} </span>}
+      {kind && (
+        <span class="program" title={revealControls(type)}>
+          {kind}{' '}
+        </span>
+      )}
       <Named caption={hosted} fallback={own} brief={isWhole ? undefined : keepsId(party) && short}>
         <Marked name={name} value={value} chars={isWhole ? Infinity : VALUE_CHARS} />
       </Named>
@@ -79,7 +90,7 @@ function OnBehalfOf({ party }: { readonly party: Party }) {
   );
 }
 
-/** The host's title is not verified, so the logged action stays beside it. */
+/** The host's title is not verified, so the opened event has the logged action beside it. */
 export function ActionName({
   action,
   isWhole = false,
@@ -90,14 +101,13 @@ export function ActionName({
   const { highlight } = useExplorer();
   const hosted = useNames()?.titles().get(action.value);
   const words = inWords(action.value.slice(0, VALUE_CHARS));
-  const showsLogged = isWhole || hosted !== undefined;
-  const isMatch = !showsLogged && highlight(action.value, action.name).length > 0;
+  const isMatch = !isWhole && highlight(action.value, action.name).length > 0;
   const isReworded = words.toLowerCase() !== action.value.toLowerCase();
   return (
     <Named
       caption={hosted}
       fallback={isReworded && (isMatch ? <mark>{words}</mark> : words)}
-      brief={showsLogged ? undefined : false}
+      brief={isWhole ? undefined : false}
     >
       <Marked {...action} chars={VALUE_CHARS} />
     </Named>
@@ -131,10 +141,11 @@ function Description({ event }: { readonly event: Match }) {
   );
 }
 
-/** What the reader's language calls a field. Other names than ours stay as they were logged. */
-export function fieldLabel(name: string): string {
+/** What the host or the reader's language calls a field. No host can reword the outcome. */
+export function fieldLabel(name: string, names: Names | undefined): string {
   const label = labelOf(name);
-  return label === 'IP address' || label === 'Device' || label === 'Outcome' ? t(label) : label;
+  if (label === 'Outcome') return t(label);
+  return names?.fieldTitleOf(name) ?? (label === 'IP address' || label === 'Device' ? t(label) : label);
 }
 
 /** An event's own time is in its payload. Without that, the time is that of recording. */
@@ -151,6 +162,7 @@ export const ActivityHead = () => (
 
 export function ActivityCells({ event, tabIndex }: CellsProps) {
   const { utc, highlight } = useExplorer();
+  const names = useNames();
   const activity = useActivity(event);
   const { actor, onBehalfOf, action, targets, otherOutcome, origin, changes, details } = activity;
   const { version, eventTime, payloadStatus } = event;
@@ -166,6 +178,7 @@ export function ActivityCells({ event, tabIndex }: CellsProps) {
   const date = formatLocal(eventTime, 'date', utc);
   const time = formatLocal(eventTime, 'time', utc);
   const mark = timeMarkOf(event);
+  const recordedDay = recordedDayOf(event, utc);
   return (
     <>
       <td class="when">
@@ -203,6 +216,7 @@ export function ActivityCells({ event, tabIndex }: CellsProps) {
         </td>
       )}
       <td class="extra">
+        {recordedDay && <p class="late ellipsis">{t('Recorded on {day}', { day: recordedDay })}</p>}
         {changes.slice(0, DETAILS_MAX).map((change, i) => (
           <p key={i} class="change ellipsis">
             <ChangeText change={change} chars={VALUE_CHARS} />
@@ -214,7 +228,7 @@ export function ActivityCells({ event, tabIndex }: CellsProps) {
         {action &&
           extra.map((field, i) => (
             <p key={i} class="ellipsis">
-              <bdi>{fieldLabel(field.name)}</bdi>: <Marked {...field} chars={VALUE_CHARS} />
+              <bdi>{fieldLabel(field.name, names)}</bdi>: <Marked {...field} chars={VALUE_CHARS} />
             </p>
           ))}
       </td>

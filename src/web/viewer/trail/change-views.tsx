@@ -2,7 +2,16 @@
 import { type ComponentChildren } from 'preact';
 import { FIELDS_MAX } from '../../explorer/detail/detail-panel.tsx';
 import { Marked } from '../../explorer/fields/value.tsx';
-import { formatSide, isReordered, listEditOf, pathOf, type Change } from '../../shared/activity/changes.ts';
+import { revealControls } from '../../../client/display/reveal-controls.ts';
+import { useNames } from '../names/named.tsx';
+import {
+  CHANGES_FIELD,
+  formatSide,
+  isReordered,
+  listEditOf,
+  pathOf,
+  type Change,
+} from '../../shared/activity/changes.ts';
 import { ValueLink } from './pivot.tsx';
 import { t } from '../../shared/texts/texts.ts';
 
@@ -16,6 +25,13 @@ const WHOLE_LIST_MAX = 10;
 /** An item that only one side of a list has. */
 function Edited({ side, children }: { readonly side: Side; readonly children: ComponentChildren }) {
   return side === 'to' ? <ins>+&nbsp;{children}</ins> : <del>−&nbsp;{children}</del>;
+}
+
+/** The host's title of a changed field, or else its logged name. */
+function FieldName({ change, chars }: { readonly change: Change; readonly chars?: number }) {
+  const title = useNames()?.fieldTitleOf(`${CHANGES_FIELD}.${change.field}`);
+  if (title === undefined) return <Marked value={change.field} {...(chars && { chars })} />;
+  return <bdi title={revealControls(change.field)}>{title}</bdi>;
 }
 
 export function ChangeText({ change, chars }: { readonly change: Change; readonly chars: number }) {
@@ -44,7 +60,7 @@ export function ChangeText({ change, chars }: { readonly change: Change; readonl
   }
   return (
     <>
-      <Marked value={change.field} chars={chars} />:{outcome()}
+      <FieldName change={change} chars={chars} />:{outcome()}
     </>
   );
 }
@@ -77,7 +93,7 @@ function ChangeRow({ change }: { readonly change: Change }) {
   return (
     <tr>
       <th scope="row">
-        <Marked value={change.field} />
+        <FieldName change={change} />
         {edit && isReordered(edit) && <i class="quiet"> {t('reordered')}</i>}
       </th>
       <SideCell change={change} side="from" edited={edit?.removed} />

@@ -11,9 +11,11 @@ export function checkLinkOf({ unfinished, results, setPaused }: Exploration) {
   const { state, kind, read, total, remainingMs } = unfinished;
   const isRunning = state === 'running';
   const isLong = isRunning && kind !== undefined && total > LIMITS.step;
-  // Verified rows need no further check, but one that is running can be stopped.
-  const isShown = results?.listing === 'newest' ? isLong && kind === 'complete' : isLong || !isRunning;
-  if (!isShown) return undefined;
+  const hasProvenRows = results?.listing === 'newest';
+  // Proven rows with a proven count need no further check, but one that is running can be stopped.
+  const canStart = !isRunning && !(hasProvenRows && results.countedBy === 'chain');
+  const canStop = isLong && (!hasProvenRows || kind === 'complete');
+  if (!canStart && !canStop) return undefined;
   const start = kind === 'quick' ? t('Continue') : t('Check all events');
   const duration =
     kind === 'quick' ? undefined : t('Takes about {duration}', { duration: formatEstimate(remainingMs) });

@@ -22,8 +22,8 @@ const SAMPLE_EVENTS = 100;
 const FREQUENT_MAX = 300;
 const LISTED_MAX = 100;
 const WORDS = {
-  person: { title: 'Person', any: 'Anyone', find: 'Find a person' },
-  action: { title: 'Action', any: 'Any action', find: 'Find an action' },
+  person: { title: 'Person', any: 'Anyone', find: 'Find a person', except: 'exceptPeople' },
+  action: { title: 'Action', any: 'Any action', find: 'Find an action', except: 'exceptActions' },
 } as const;
 
 interface ChoiceMenuProps {
@@ -35,22 +35,32 @@ interface ChoiceMenuProps {
 export function ChoiceMenu({ subject, filters, rows }: ChoiceMenuProps) {
   const { search } = useExplorer();
   const names = useNames();
-  // Keeps the name of a person for whom the search finds no rows.
-  const [picked, setPicked] = useState<Party>();
+  // Keeps the names of people for whom the search finds no rows, such as the excluded ones.
+  const [picked, setPicked] = useState<readonly Party[]>([]);
   const inRows = useMemo(() => choicesIn(rows?.slice(0, SAMPLE_EVENTS) ?? [], subject), [rows?.[0]]);
+  const { title, except } = WORDS[subject];
+  const withName = (field: Party) =>
+    [...picked, ...inRows].find(({ value }) => value === field.value) ?? field;
   const filter = filters[subject];
-  const chosen = filter && ([picked, ...inRows].find((one) => one?.value === filter.value) ?? filter);
+  const chosen = filter && withName(filter);
+  const excluded = (filters[except] ?? []).map(withName);
+  const hidden = excluded.map((one) => titleOf(one, subject, names)).join(', ');
+  const shown = [
+    chosen && titleOf(chosen, subject, names),
+    hidden && t('All except {names}', { names: hidden }),
+  ];
   return (
-    <Menu title={t(WORDS[subject].title)} value={chosen && titleOf(chosen, subject, names)}>
+    <Menu title={t(title)} value={shown.filter(Boolean).join('; ') || undefined}>
       {(close) => (
         <ChoiceList
           subject={subject}
           inRows={inRows}
           chosen={chosen}
-          onChoose={(choice) => {
+          excluded={excluded}
+          onChoose={(choice, others = []) => {
             close();
-            setPicked(choice);
-            search({ text: formatFilters({ ...filters, [subject]: choice }) });
+            setPicked(choice ? [choice] : others);
+            search({ text: formatFilters({ ...filters, [subject]: choice, [except]: others }) });
           }}
         />
       )}
@@ -183,12 +193,24 @@ interface ChoiceListProps {
   readonly subject: Subject;
   readonly inRows: readonly Party[];
   readonly chosen: Party | undefined;
-  readonly onChoose: (choice: Party | undefined) => void;
+  readonly excluded: readonly Party[];
+  readonly onChoose: (choice: Party | undefined, excluded?: readonly Party[]) => void;
 }
 
-function ChoiceList({ subject, inRows, chosen, onChoose }: ChoiceListProps) {
+function ChoiceList({ subject, inRows, chosen, excluded, onChoose }: ChoiceListProps) {
+  const [isExcluding, setExcluding] = useState(excluded.length > 0);
   const [typed, setTyped] = useState('');
-  const { choices, isLoading, error } = useChoices(subject, typed, inRows);
+  const { choices, isLoading, error } = useChoices(subject, typed, [...inRows, ...excluded]);
+  const isExcluded = ({ value }: Party) => excluded.some((one) => one.value === value);
+  function pick(choice: Party): void {
+    if (!isExcluding) onChoose(choice);
+    else if (isExcluded(choice))
+      onChoose(
+        undefined,
+        excluded.filter(({ value }) => value !== choice.value),
+      );
+    else onChoose(undefined, [...excluded, choice]);
+  }
   const input = useRef<HTMLInputElement>(null);
   useLayoutEffect(() => {
     // On a touch screen, the keyboard would cover the list.
@@ -197,14 +219,24 @@ function ChoiceList({ subject, inRows, chosen, onChoose }: ChoiceListProps) {
   const { any, find } = WORDS[subject];
   if (error?.kind === 'verification') return <ErrorNotice error={error} />;
   return (
-    <form onSubmit={onSubmit(() => typed && choices[0] && onChoose(choices[0]))}>
+    <form onSubmit={onSubmit(() => typed && choices[0] && pick(choices[0]))}>
       <input
         ref={input}
         aria-label={t(find)}
         placeholder={t(find)}
         onInput={({ currentTarget }) => setTyped(currentTarget.value.trim())}
       />
-      {typed === '' && <Item title={t(any)} isChosen={!chosen} onClick={() => onChoose(undefined)} />}
+      {typed === '' && (
+        <Item title={t(any)} isChosen={!chosen && !isExcluding} onClick={() => onChoose(undefined)} />
+      )}
+      <button
+        type="button"
+        class="item choice except"
+        aria-pressed={isExcluding}
+        onClick={() => setExcluding(!isExcluding)}
+      >
+        {t('All except…')} {isExcluding && <span class="quiet">{t('Choose what to hide.')}</span>}
+      </button>
       {choices.slice(0, LISTED_MAX).map((one) => (
         <Item
           key={`${one.name}=${one.value}`}
@@ -217,8 +249,8 @@ function ChoiceList({ subject, inRows, chosen, onChoose }: ChoiceListProps) {
                 )
               : revealControls(one.value)
           }
-          isChosen={one.value === chosen?.value}
-          onClick={() => onChoose(one)}
+          isChosen={isExcluding ? isExcluded(one) : one.value === chosen?.value}
+          onClick={() => pick(one)}
         />
       ))}
       <p class="quiet" role="status">

@@ -18,6 +18,9 @@ export interface Filters {
   readonly person?: Field | undefined;
   readonly action?: Field | undefined;
   readonly target?: Field | undefined;
+  /** The people whose events are hidden, in every role. */
+  readonly exceptPeople?: readonly Field[] | undefined;
+  readonly exceptActions?: readonly Field[] | undefined;
   /** The outcome field, if only failures are wanted. */
   readonly failuresIn?: string | undefined;
   /** The rest of the query, for the search box. */
@@ -39,9 +42,15 @@ export function historyOf(party: Party): string {
   return formatFilters(person ? { person, text: '' } : { target: party, text: '' });
 }
 
-export function formatFilters({ person, action, target, failuresIn, text }: Filters): string {
+export function formatFilters(filters: Filters): string {
+  const { person, action, target, exceptPeople = [], exceptActions = [], failuresIn, text } = filters;
   const exact = [action, target].flatMap((field) => (field ? fieldTerm(field.name, field.value) : []));
   const terms = person ? [personTerm(person), ...exact] : exact;
+  const hidden = [
+    ...exceptPeople.map(personTerm),
+    ...exceptActions.map(({ name, value }) => fieldTerm(name, value)),
+  ];
+  terms.push(...hidden.map((term) => `NOT ${term}`));
   if (failuresIn) terms.push(failureTerm(failuresIn));
   const needsGroup = terms.length > 0 && !readQuery(text).problem && parseQuery(text).type === 'or';
   return [...terms, needsGroup ? `(${text})` : text].join(' ').trim();
@@ -53,23 +62,34 @@ export function formatFilters({ person, action, target, failuresIn, text }: Filt
  */
 export function parseFilters(text: string): Filters {
   if (readQuery(text).problem) return { text };
-  const found: { person?: Field; action?: Field; target?: Field; failuresIn?: string } = {};
+  const found: { -readonly [Name in Exclude<keyof Filters, 'text'>]?: Filters[Name] } = {};
   const rest: Query[] = [];
   for (const operand of operandsOf(text)) {
     const person = personOf(operand);
     const action = valueOf(operand, ACTION_FIELDS);
     const target = valueOf(operand, [TARGET_FIELD]);
+    const exceptPerson = operand.type === 'not' && personOf(operand.operand);
+    const exceptAction = operand.type === 'not' && valueOf(operand.operand, ACTION_FIELDS);
     const term = formatQuery({ type: 'and', operands: [operand] });
     const failuresIn = OUTCOME_FIELDS.find((name) => failureTerm(name) === term);
     if (person && !found.person) found.person = person;
     else if (action && !found.action) found.action = action;
     else if (target && !found.target) found.target = target;
     else if (failuresIn && !found.failuresIn) found.failuresIn = failuresIn;
+    else if (exceptPerson) found.exceptPeople = [...(found.exceptPeople ?? []), exceptPerson];
+    else if (exceptAction) found.exceptActions = [...(found.exceptActions ?? []), exceptAction];
     else rest.push(operand);
   }
   if (Object.keys(found).length === 0) return { text };
   const remainder = rest.length > 1 ? ({ type: 'and', operands: rest } as const) : rest[0];
   return { ...found, text: remainder ? formatQuery(remainder) : '' };
+}
+
+/** Adds what was typed to the menus' filters. A typed exclusion keeps the earlier ones. */
+export function withTyped(filters: Filters, text: string): Filters {
+  const typed = parseFilters(text);
+  const both = (name: 'exceptPeople' | 'exceptActions') => [...(filters[name] ?? []), ...(typed[name] ?? [])];
+  return { ...filters, ...typed, exceptPeople: both('exceptPeople'), exceptActions: both('exceptActions') };
 }
 
 /** The conditions that a valid query requires together. */

@@ -8,6 +8,21 @@ export type Period = Pick<ExplorerQuery, 'since' | 'until'>;
 /** The day of a time as a date input has it, such as "2026-03-01". */
 export const dayOf = (time: number, utc: boolean): string => formatTimestamp(time, utc).slice(0, 10);
 
+/** Maximum delay that is ordinary, as for an event that is sent just after midnight. */
+const ON_TIME_MS = 3_600_000;
+
+/**
+ * The day on which a late event was recorded, if that is not the day that its row shows. Rows are
+ * in the order of recording, so such a row would look wrongly sorted.
+ */
+export function recordedDayOf(
+  { time, eventTime }: { readonly time: number; readonly eventTime: number },
+  utc: boolean,
+): string | undefined {
+  const isLate = time - eventTime > ON_TIME_MS && dayOf(time, utc) !== dayOf(eventTime, utc);
+  return isLate ? formatLocal(time, 'date', utc) : undefined;
+}
+
 /** The period that includes both days, given in either order. An empty day leaves its end open. */
 export function periodOfDays(first: string, last: string, utc: boolean): Period {
   if (last !== '' && last < first) return periodOfDays(last, first, utc);
@@ -43,8 +58,19 @@ export function presetsAt(now: number, utc: boolean): readonly (readonly [title:
   ];
 }
 
-/** Describes a period by its days. Empty if the period has no bounds. */
+/** The name of the month that is exactly this period, if there is one. */
+function monthOf({ since, until }: Period, utc: boolean): string | undefined {
+  if (since === undefined || until === undefined) return undefined;
+  const [before, first, last, after] = [since - 1, since, until, until + 1].map((time) =>
+    formatLocal(time, 'month', utc),
+  );
+  return before !== first && first === last && last !== after ? first : undefined;
+}
+
+/** Describes a period by its month or its days. Empty if the period has no bounds. */
 export function describeDays({ since, until }: Period, utc: boolean): string {
+  const month = monthOf({ since, until }, utc);
+  if (month !== undefined) return month;
   const [first = '', last = ''] = [since, until].map((time) =>
     time === undefined ? '' : formatLocal(time, 'date', utc),
   );

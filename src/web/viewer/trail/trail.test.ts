@@ -6,8 +6,8 @@ import { auditFields } from '../../../core/protocol/audit-event.ts';
 import { activityOf, labelOf, OUTCOME_FIELDS, outcomeFieldOf } from '../../shared/activity/activity.ts';
 import { changesOf, formatChange, listEditOf } from '../../shared/activity/changes.ts';
 import { choicesIn, listChoices } from './choices.ts';
-import { formatFilters, historyOf, parseFilters } from './filters.ts';
-import { dayOf, periodOfDays, presetsAt } from './periods.ts';
+import { formatFilters, historyOf, parseFilters, withTyped } from './filters.ts';
+import { dayOf, describeDays, periodOfDays, presetsAt, recordedDayOf } from './periods.ts';
 
 function eventOf(json: object, labels: readonly string[] = []): Match {
   const text = JSON.stringify(json);
@@ -162,10 +162,35 @@ it.each(['', 'a b', 'a OR b'])('restores the menus beside %j, whatever their val
   }
 });
 
-it.each(['actor.id=a', 'actor.id=a OR targets.id=b', 'user=a OR b', '-action=a', 'action=a ('])(
+it.each(['actor.id=a', 'actor.id=a OR targets.id=b', 'user=a OR b', '-actor.id=a', 'action=a ('])(
   'leaves %j in the search box, because no menu means the same',
   (text) => expect(parseFilters(text)).toStrictEqual({ text }),
 );
+
+it('keeps excluded people and actions in their menus, apart from the search box', () => {
+  const exceptPeople = ['bot', 'x") OR ("'].map((value) => ({ name: 'actor.id', value }));
+  const filters = { exceptPeople, exceptActions: [{ name: 'action', value: 'a' }], text: 'a OR b' };
+  expect(parseFilters(formatFilters(filters))).toEqual(filters);
+  expect(withTyped(filters, '-action=b').exceptActions).toHaveLength(2);
+});
+
+it.each([
+  ['2026-03-01T10:00Z', '2026-03-23T10:00Z', true],
+  ['2026-03-01T20:00Z', '2026-03-02T06:00Z', true],
+  ['2026-03-01T23:59Z', '2026-03-02T00:01Z', false],
+  ['2026-03-01T01:00Z', '2026-03-01T23:00Z', false],
+])('marks an event of %s that was recorded at %s: %s', (stated, recorded, isMarked) => {
+  const event = { eventTime: Date.parse(stated), time: Date.parse(recorded) };
+  expect(recordedDayOf(event, true) !== undefined).toBe(isMarked);
+});
+
+it('calls only a whole month by its name', () => {
+  const describe = (first: string, last: string) => describeDays(periodOfDays(first, last, true), true);
+  expect(describe('2026-03-01', '2026-03-31')).toBe('March 2026');
+  expect(describe('2026-03-02', '2026-03-31')).toContain('–');
+  expect(describe('2026-03-01', '2026-03-30')).toContain('–');
+  expect(describe('2026-03-01', '2026-04-30')).toContain('–');
+});
 
 it.each([true, false])('makes periods of whole days (UTC: %s)', (utc) => {
   const sunday = periodOfDays('2026-01-04', '2026-01-04', utc);

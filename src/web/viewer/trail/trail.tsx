@@ -25,7 +25,7 @@ import { ON_BEHALF_FIELD } from '../../shared/activity/activity.ts';
 import { checkLinkOf } from './check-link.tsx';
 import { foldExpired } from './expired.ts';
 import { ChoiceMenu, OutcomeMenu, PeriodMenu, TargetFilter, UnindexedRoleNote } from './filter-menus.tsx';
-import { formatFilters, parseFilters } from './filters.ts';
+import { formatFilters, parseFilters, withTyped } from './filters.ts';
 import { NoRows } from './no-rows.tsx';
 import { BackButton, PivotContext, usePivots } from './pivot.tsx';
 import { TrailExport } from './trail-export.tsx';
@@ -49,7 +49,7 @@ export function Trail(props: ExplorationProps) {
 
   function submit(typed: string): void {
     if (readQuery(typed).problem) setRefused({ query, text: typed });
-    else exploration.submit(formatFilters({ ...filters, ...parseFilters(typed) }));
+    else exploration.submit(formatFilters(withTyped(filters, typed)));
   }
 
   if (error?.code === 'unauthorized') return <>{props.renderDenied(error)}</>;
@@ -88,6 +88,7 @@ export function Trail(props: ExplorationProps) {
                     <AboutVerdict isFirstVisit={exploration.isFirstVisit} />
                   </>
                 }
+                doubt={question.doubt}
                 checkLink={checkLinkOf(exploration)}
               >
                 <Actions {...exploration}>{canExport(exploration) && <TrailExport />}</Actions>

@@ -5,7 +5,16 @@ import { openSession } from '../../../client/client.ts';
 import { useQuestion, type Question } from '../../explorer/exploration.tsx';
 import { type LogClients } from '../../explorer/open-clients.tsx';
 import { asQedError, useQuery } from '../../shared/hooks.tsx';
-import { hasWords, NAMED_FIELDS, searchNames, VALUES_MAX, type Meaning } from '../names/name-search.ts';
+import {
+  hasWords,
+  LOGGED_NAME_FIELD,
+  NAMED_FIELDS,
+  searchNames,
+  VALUES_MAX,
+  type Meaning,
+} from '../names/name-search.ts';
+import { parseQuery } from '../../../core/search/parse.ts';
+import { excludedWords, type Doubt } from '../names/exclusions.ts';
 import { type Names } from '../names/names.ts';
 import { type ExplorerQuery } from '../../explorer/query.ts';
 import { hasPerson, narrowPerson } from './person-search.ts';
@@ -13,6 +22,7 @@ import { hasPerson, narrowPerson } from './person-search.ts';
 export interface ViewerQuestion extends Question {
   /** What the query has taken its words for. Undefined unless names were looked up. */
   readonly meanings: readonly Meaning[] | undefined;
+  readonly doubt: Doubt | undefined;
 }
 
 /** A retry repeats the lookup, and asks the host for its names again. */
@@ -34,12 +44,18 @@ export function useViewerQuery(
       return undefined;
     }
     const request = { query: { ...typed, text: '' }, by: NAMED_FIELDS, top: VALUES_MAX };
-    const [narrowed, stats] = await Promise.all([
+    const excludes = needsNames && excludedWords(parseQuery(typed.text)).length > 0;
+    const [narrowed, stats, logged] = await Promise.all([
       narrowPerson(openSession(options), typed, signal).catch(unlessFailed),
       needsNames ? runJob('readStats', request, { signal }).catch(unlessFailed) : undefined,
+      excludes
+        ? runJob('readStats', { ...request, by: [LOGGED_NAME_FIELD] }, { signal }).catch(unlessFailed)
+        : undefined,
     ]);
     const text = narrowed ?? typed.text;
-    const named = needsNames ? await searchNames(text, stats?.by, host) : undefined;
+    const named = needsNames
+      ? await searchNames(text, stats && { ...logged?.by, ...stats.by }, host)
+      : undefined;
     const query: ExplorerQuery = {
       ...typed,
       text: named?.text ?? text,
@@ -47,13 +63,14 @@ export function useViewerQuery(
       nameGap: named?.gap,
       omitsUnindexedRole: narrowed !== undefined,
     };
-    return { query, meanings: named?.meanings };
+    return { query, meanings: named?.meanings, doubt: named?.doubt };
   }
   const { value, error } = useQuery(load, [typed, host]);
   return {
     typed,
     query: value?.query ?? typed,
     meanings: value?.meanings,
+    doubt: value?.doubt,
     isPending: isNeeded && !value,
     error,
     attempt,
