@@ -129,6 +129,7 @@ describe('with a match from before the rules', () => {
         ...flags.map(([name, value]) => `--${name}=${value}`),
       ]);
       expect(out).toContain('Events: 1\nComplete for: events that carry these labels, in ');
+      expect(out).toContain('Counted: The file covers whole UTC days');
       expect(out).toMatch(/Not covered: .* were not in force.*qed rules show/);
     } finally {
       rmSync(directory, { recursive: true });

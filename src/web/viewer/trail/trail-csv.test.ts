@@ -35,6 +35,8 @@ async function exportWith(actors: readonly string[] | undefined) {
     names: [[USERS.alice.id, 'Alice Ng']],
     people: [],
     labels: [],
+    fields: [],
+    actorTypes: [],
   };
   const names = new Names({
     ask: ({ about }) => Promise.resolve(answers[about]),
