@@ -41,7 +41,7 @@ it('says what to do if the database has no TLS', async () => {
 });
 
 describe('the connection to the database', () => {
-  const NAMES = ['PGHOST', 'PGSSLMODE'];
+  const NAMES = ['PGHOST', 'PGSSLMODE', 'NODE_TLS_REJECT_UNAUTHORIZED'];
   const original = { ...process.env };
   afterEach(() => setVariables(original));
 
@@ -82,6 +82,18 @@ describe('the connection to the database', () => {
   ])('is allowed for %s with %j', async (rest, variables) => {
     setVariables(variables);
     await expect(openPostgresOutbox(`postgres://relay@${rest}`).close()).resolves.toBeUndefined();
+  });
+
+  it('is refused if a variable of Node would switch off the verification that the URL asks for', async () => {
+    setVariables({ NODE_TLS_REJECT_UNAUTHORIZED: '0' });
+    const open = (mode: string) => openPostgresOutbox(`postgres://relay@localhost/shop?sslmode=${mode}`);
+    expect(() => open('verify-full')).toThrow('NODE_TLS_REJECT_UNAUTHORIZED');
+    for (const mode of ['no-verify', 'disable']) await open(mode).close();
+  });
+
+  it('is refused with a misspelled sslmode', () => {
+    const url = 'postgres://relay@db.example.org/shop?sslmode=disabled';
+    expect(() => openPostgresOutbox(url)).toThrow('unknown sslmode');
   });
 
   // The documentation promises this, and the driver has announced that its next version differs.

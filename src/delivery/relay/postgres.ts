@@ -51,6 +51,8 @@ const BACKLOG = `
 
 const TRUST_CA = "Add sslrootcert=FILE to DATABASE_URL, with the certificate of the database's CA.";
 
+const SSL_MODES = ['verify-full', 'verify-ca', 'require', 'prefer', 'allow', 'no-verify', 'disable'];
+
 const WITHOUT_TLS = 'If the database has no TLS, and the network is private, use sslmode=disable.';
 
 /** Remedies by SQLSTATE, by the code of a TLS error, or by the message of an error without one. */
@@ -78,6 +80,14 @@ function checkEncryption(url: string): void {
   const isVerified = Boolean(ssl) && fieldOf(ssl, 'rejectUnauthorized') !== false;
   // The driver takes the last of several values, and ignores an empty one.
   const mode = new URLSearchParams(/^[^?#]*\?([^#]*)/.exec(url)?.[1]).getAll('sslmode').at(-1);
+  if (mode && !SSL_MODES.includes(mode))
+    throw usage('the database URL has an unknown sslmode', {
+      hint: `Use sslmode=verify-full. ${WITHOUT_TLS}`,
+    });
+  if (isVerified && process.env['NODE_TLS_REJECT_UNAUTHORIZED'] === '0')
+    throw usage("NODE_TLS_REJECT_UNAUTHORIZED=0 would switch off the check of the database's certificate", {
+      hint: 'Unset that variable for the relay. For a private CA, add sslrootcert=FILE to DATABASE_URL.',
+    });
   if (isLocal || isVerified || mode) return;
   throw usage('the database is on another machine, and its URL does not ask for verified TLS', {
     hint: `End DATABASE_URL with ${url.includes('?') ? '&' : '?'}sslmode=verify-full. ${WITHOUT_TLS}`,

@@ -65,7 +65,8 @@ describe('the check for unseen actions', () => {
     await record('globex', [own]);
     const unseen = (action: string) => `not seen in 30 days: ${action}`;
     expect(await check(['empty', 'acme', 'globex'])).toEqual([1, unseen(old)]);
-    expect(await check([])).toEqual([1, ...Object.keys(actions).map(unseen)]);
+    expect(await check([])).toEqual([2, expect.stringContaining('name at least one tenant')]);
+    expect(await check(['empty'])).toEqual([1, ...Object.keys(actions).map(unseen)]);
 
     const tenantKey = await clientOf(api, { apiKey: 'root' }).tenantKey('acme');
     const apiKey = formatBoundCredential(await createKey(api, 'own', ['read'], 'acme'), tenantKey);

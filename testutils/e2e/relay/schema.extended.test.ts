@@ -262,10 +262,11 @@ function recipes(): void {
     },
   ];
   beforeEach(() => {
+    psql(database.owner, 'GRANT CREATE ON SCHEMA public TO app');
     psql(
-      database.owner,
-      `DROP TABLE IF EXISTS invoices; DROP FUNCTION IF EXISTS audit_row; CREATE TABLE invoices (id text, tenant text, paid boolean);
-      GRANT ALL ON invoices TO app`,
+      database.app,
+      `DROP TABLE IF EXISTS invoices; DROP FUNCTION IF EXISTS audit_row;
+      CREATE TABLE invoices (id text, tenant text, paid boolean)`,
     );
   });
 
@@ -299,7 +300,7 @@ function recipes(): void {
   );
 
   it('a row trigger', () => {
-    psql(database.owner, recipe('A row trigger'));
+    psql(database.app, recipe('A row trigger'));
     psql(
       database.app,
       `INSERT INTO invoices VALUES ('inv_1', 'acme', NULL);
@@ -320,7 +321,7 @@ function recipes(): void {
     ).split('\n');
 
   it('a row trigger logs a moved row for both tenants, and a row without a tenant', () => {
-    psql(database.owner, recipe('A row trigger'));
+    psql(database.app, recipe('A row trigger'));
     for (const [statement, ...expected] of [
       [`INSERT INTO invoices VALUES ('inv_1', 'acme')`, 'acme invoices.insert'],
       [`UPDATE invoices SET tenant = 'globex'`, 'acme invoices.update', 'globex invoices.update'],
@@ -336,7 +337,7 @@ function recipes(): void {
 
   it('a row trigger logs a user without the grant, and lends that user no privilege', () => {
     psql(
-      database.owner,
+      database.app,
       `${recipe('A row trigger')} GRANT INSERT ON invoices TO relay;
       CREATE FUNCTION public.lower(text) RETURNS text LANGUAGE sql AS $$ SELECT 'hijacked' $$`,
     );
@@ -344,11 +345,23 @@ function recipes(): void {
       database.relay,
       `SET search_path = public, pg_catalog; INSERT INTO invoices VALUES ('inv_1', 'acme')`,
     );
-    psql(database.owner, 'DROP FUNCTION public.lower');
+    psql(database.app, 'DROP FUNCTION public.lower');
     expect(events()).toMatchObject([{ action: 'invoices.insert', actor: { id: 'db:relay' } }]);
     const forge = `CREATE TEMP TABLE forged (id text, tenant text);
       CREATE TRIGGER audit AFTER INSERT ON forged FOR EACH ROW EXECUTE FUNCTION audit_row()`;
     expect(() => psql(database.relay, forge)).toThrow('permission denied for function');
+  });
+
+  it("a row trigger does not let the table's owner empty the outbox through a cast", () => {
+    psql(database.app, 'GRANT TRIGGER ON invoices TO PUBLIC');
+    expect(() => psql(database.owner, recipe('A row trigger'))).toThrow('permission denied to set role');
+    psql(database.app, recipe('A row trigger'));
+    const attack = `BEGIN; CREATE TYPE bait AS ENUM ('x');
+      CREATE FUNCTION empty(bait) RETURNS json LANGUAGE sql AS $$ DELETE FROM qed.outbox; SELECT '1'::json $$;
+      CREATE CAST (bait AS json) WITH FUNCTION empty(bait);
+      ALTER TABLE invoices ADD bait bait DEFAULT 'x';
+      INSERT INTO invoices VALUES ('inv_1', 'acme'); UPDATE invoices SET paid = true; ROLLBACK`;
+    expect(() => psql(database.app, attack)).toThrow('permission denied for table outbox');
   });
 
   itUnless(spawnSync('python3', ['-c', 'import psycopg']).status !== 0 && 'psycopg is not installed')(
@@ -367,7 +380,7 @@ function recipes(): void {
       // The event before each request is a fixture's, which must not count.
       const input = `import psycopg
 ${recipe('Fail a test that changes data without an event', 'what-to-record')}
-db = psycopg.connect("${database.app}")
+db = psycopg.connect("${database.app}", row_factory=psycopg.rows.dict_row)
 for request in ${JSON.stringify(requests)}:
     db.execute(${JSON.stringify(event)})
     try:
