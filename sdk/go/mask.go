@@ -12,12 +12,13 @@ var (
 		"password", "passwordhash", "passworddigest", "passwordsalt", "passwordconfirmation",
 		"passwordchallenge", "password1", "password2", "confirmpassword", "currentpassword",
 		"encryptedpassword", "oldpassword", "newpassword", "newpasswordconfirmation",
-		"newpassword1", "newpassword2",
+		"newpassword1", "newpassword2", "rawpassword",
 	}
 	secretNames = []string{
 		"secret", "clientsecret", "apikey", "apitoken", "accesstoken", "refreshtoken",
 		"authtoken", "privatekey", "authenticitytoken", "secretkeybase", "authenticationtoken",
 		"confirmationtoken", "invitationtoken", "resetpasswordtoken", "unlocktoken",
+		"passwordresettoken", "otpsecret",
 		"remembertoken", "plaintexttoken", "twofactorsecret", "twofactorrecoverycodes",
 		"secretkey", "csrftoken", "csrfmiddlewaretoken", "authorization", "proxyauthorization",
 		"cookie", "setcookie", "xapikey", "xauthtoken", "xcsrftoken", "xxsrftoken",

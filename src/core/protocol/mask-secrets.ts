@@ -19,6 +19,7 @@ export const PASSWORD_NAMES = [
   'currentPassword',
   'encryptedPassword',
   'oldPassword',
+  'rawPassword',
   'newPassword',
   'newPasswordConfirmation',
   'newPassword1',
@@ -43,6 +44,8 @@ export const SECRET_NAMES = [
   'invitationToken',
   'resetPasswordToken',
   'unlockToken',
+  'passwordResetToken',
+  'otpSecret',
   // Laravel
   'rememberToken',
   'plainTextToken',
