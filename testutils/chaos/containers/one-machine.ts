@@ -232,7 +232,9 @@ async function checkIsolation(): Promise<void> {
       container,
     );
     // An anonymous volume has a hexadecimal name.
-    const own = new RegExp(`^(qed_${service}(-tmp)?|/etc/qed/(trust|${service})|.*/Caddyfile|[\\da-f]{64})$`);
+    const own = new RegExp(
+      `^(qed_${service}(-tmp)?|/etc/qed-ca|/etc/qed/(trust|${service})|.*/Caddyfile|[\\da-f]{64})$`,
+    );
     for (const mount of mounts.split(' ')) assert.match(mount, own);
   }
 }
