@@ -170,9 +170,12 @@ describeInBrowser((browserPath) => {
     await reported({ query });
   });
 
-  it.each([0, 1e9])('says that the linked event %i is not in the trail', async (event) => {
+  it.each([
+    [0, 'was not found'],
+    [1e9, 'could not be checked'],
+  ])('says that the linked event %i %s', async (event, text) => {
     const frame = await open(`filter: { event: '${event}' }`);
-    await frame.getByText('This event was not found').waitFor();
+    await frame.getByText(`This event ${text}`).waitFor();
     expect(await frame.locator('.detail .badge').allInnerTexts()).toEqual(['Not verified']);
   });
 

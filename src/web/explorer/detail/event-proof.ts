@@ -46,7 +46,8 @@ export async function proveEvent(
   for await (event of search);
   const read = search.status;
   if (!event) {
-    throw read.verified
+    // A search ends at the node's checkpoint, which says nothing about later versions.
+    throw read.verified && read.searched.from <= version && version <= read.searched.to
       ? new ProvenAbsence('version-unknown', `event ${version} is not in this scope`)
       : new QedError('version-unknown', `cannot check whether event ${version} is in this scope`);
   }

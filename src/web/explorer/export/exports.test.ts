@@ -4,7 +4,7 @@ import { openTestApi, type TestApi } from '../../../../testutils/fixtures/test-n
 import { createClient } from '../../../client/client.ts';
 import { verifyFile } from '../../../client/verify-file.ts';
 import { decodeUtf8, encodeUtf8 } from '../../../core/crypto/encoding.ts';
-import { proveEvent } from '../detail/event-proof.ts';
+import { proveEvent, ProvenAbsence } from '../detail/event-proof.ts';
 import { parseView } from '../query.ts';
 import { exportCsv, exportVerifiable, widenedPeriod } from './exports.ts';
 import { readTrailRows } from './trail-rows.ts';
@@ -164,4 +164,15 @@ it('exports no further events unless that proves completeness', async () => {
   await client.addBulk([query.since - 1, query.since].map((time) => ({ occurredAt: new Date(time) })));
   const { status } = await exportVerifiable(client, { query, columns: [], mayWiden: true });
   expect(status).toMatchObject({ saved: 'inclusion', matches: 1 });
+});
+
+it('calls an event absent only if the checkpoint covers its version', async () => {
+  const [client] = jobOf('');
+  const { version } = await client.add('not a system event');
+  const query = { ...ALL_EVENTS, text: 'label:qed:retention' };
+  await expect(proveEvent(client, query, version)).rejects.toBeInstanceOf(ProvenAbsence);
+  // A node that lags, or hides the newest events, sends such a checkpoint.
+  const beyond = proveEvent(client, query, version + 1);
+  await expect(beyond).rejects.toMatchObject({ code: 'version-unknown' });
+  await expect(beyond).rejects.not.toBeInstanceOf(ProvenAbsence);
 });
