@@ -35,14 +35,29 @@ export function excludedWords(query: Query): readonly Word[] {
   return termsOf(query.operand).filter((term): term is Word => term.type === 'text' && !twice.includes(term));
 }
 
+/** A name can have a nickname in quotes, which the query language does not pass on. */
+const withoutQuotes = (caption: string): string => caption.replaceAll('"', '');
+
+function namedBy<T extends Pick<Known, 'caption'>>(word: Word, among: readonly T[]): readonly T[] {
+  const test = testOf(word);
+  return among.filter(({ caption }) => test.accepts(caption) || test.accepts(withoutQuotes(caption)));
+}
+
+/** Whom an excluded word hides: those with exactly that name, or else all whose name has the word. */
+export function hiddenBy<T extends Pick<Known, 'caption'>>(word: Word, among: readonly T[]): readonly T[] {
+  const named = namedBy(word, among);
+  const typed = withoutQuotes(word.literals.join('*')).toLowerCase();
+  const exact = named.filter(({ caption }) => withoutQuotes(caption).toLowerCase() === typed);
+  return exact.length > 0 ? exact : named;
+}
+
 /** Joins each excluded word with the following words, as far as they continue a known name. */
 export function readExclusions(
   typed: Query,
   known: readonly Known[],
 ): { readonly query: Query; readonly doubt: Doubt | undefined } {
-  const namedBy = (word: Word, among = known) => among.filter(({ caption }) => testOf(word).accepts(caption));
   const isKnown = (word: Word) =>
-    namedBy(word).length > 0 || known.some(({ value }) => testOf(word).accepts(value));
+    namedBy(word, known).length > 0 || known.some(({ value }) => testOf(word).accepts(value));
   let isSplit = false;
 
   function join(query: Query): Query {
@@ -54,7 +69,7 @@ export function readExclusions(
     for (const operand of query.operands) {
       const last = operands.at(-1);
       if (last?.type === 'not' && last.operand.type === 'text' && operand.type === 'text') {
-        const named = namedBy(last.operand);
+        const named = namedBy(last.operand, known);
         const phrase = phraseOf(last.operand, operand);
         if (++joined < NAME_WORDS_MAX && namedBy(phrase, named).length > 0) {
           operands[operands.length - 1] = { type: 'not', operand: phrase };
@@ -74,7 +89,7 @@ export function readExclusions(
     const words = excludedWords(query);
     if (!words.every(isKnown)) return DOUBTS.nobody;
     const partiesOf = (word: Word) =>
-      new Set(namedBy(word).flatMap(({ value, isParty }) => (isParty ? value : [])));
+      new Set(hiddenBy(word, known).flatMap(({ value, isParty }) => (isParty ? value : [])));
     return words.some((word) => partiesOf(word).size > 1) ? DOUBTS.several : undefined;
   }
 

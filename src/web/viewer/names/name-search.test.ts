@@ -24,7 +24,7 @@ const ANN = 'actor.id=u1 OR targets.id=u1 OR onBehalfOf.id=u1';
 it.each([
   ['march RENT', `(march OR ${RENT}) (RENT OR ${RENT})`],
   ['"March rent" outcome=denied', `("March rent" OR ${RENT}) outcome=denied`],
-  ['mar* -ann', `(mar* OR ${RENT}) NOT (ann OR ${ANN})`],
+  ['mar* -ann', `(mar* OR ${RENT}) NOT (${ANN})`],
   ['Ann cancelled', `(Ann OR ${ANN}) (cancelled OR action=invoice.void)`],
   ['"Get object"', '"Get object" OR eventName=GetObject'],
   ['zoe', 'zoe OR actor.id=u9 OR targets.id=u9 OR onBehalfOf.id=u9'],
@@ -35,14 +35,23 @@ it.each([
 });
 
 it.each([
-  ['-Ann Lee', `NOT ("Ann Lee" OR ${ANN})`],
-  ['not ann lee paid', `NOT ("ann lee" OR ${ANN}) paid`],
+  ['-Ann Lee', `NOT (${ANN})`],
+  ['not ann lee paid', `NOT (${ANN}) paid`],
   ['paid -cancelled a bill', 'paid NOT ("cancelled a bill" OR action=invoice.void)'],
-  ['-Ann rent', `NOT (Ann OR ${ANN}) (rent OR ${RENT})`],
-  ['-Deploy bot', 'NOT "Deploy bot"'],
+  ['-Ann rent', `NOT (${ANN}) (rent OR ${RENT})`],
+  ['-Deploy bot', 'NOT actor.name="Deploy bot"'],
 ])('excludes the whole name in %j', async (typed, text) => {
   const listed = { ...LISTED, 'actor.name': counts('Deploy bot') };
   expect(await searchNames(typed, listed, hostWith(KNOWN))).toMatchObject({ text, doubt: undefined });
+});
+
+it.each([
+  ['-Deploy bot', 'Deploy bot', 'Deploy bot staging'],
+  ['-Dwayne "Rock" Lee', 'Dwayne "Rock" Lee', 'Dwayne Roy'],
+])('hides only the person in %j, and no event that merely has the words', async (typed, u1, u2) => {
+  const listed = { 'actor.id': counts('u1', 'u2') };
+  const found = await searchNames(typed, listed, hostWith({ u1, u2 }));
+  expect(found).toMatchObject({ text: `NOT (${ANN})`, doubt: undefined, meanings: [{ caption: u1 }] });
 });
 
 it.each([

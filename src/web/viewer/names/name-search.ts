@@ -15,7 +15,7 @@ import { formatQuery } from '../../../core/search/print.ts';
 import { readQuery } from '../../explorer/query-text.ts';
 import { ACTION_FIELDS, ACTOR_FIELDS, inWords, PERSON_FIELDS } from '../../shared/activity/activity.ts';
 import { CHANGES_FIELD } from '../../shared/activity/changes.ts';
-import { excludedWords, readExclusions, type Doubt } from './exclusions.ts';
+import { excludedWords, hiddenBy, readExclusions, type Doubt } from './exclusions.ts';
 import { type Names } from './names.ts';
 
 const PARTY_FIELDS = [...new Set([...ACTOR_FIELDS, ...PERSON_FIELDS])];
@@ -100,13 +100,14 @@ export async function searchNames(
     ...distinct(parties).map((one) => ({ ...one, caption: captions.get(one.value) ?? '' })),
     ...distinct(actions).map((one) => ({ ...one, caption: titles.get(one.value) ?? inWords(one.value) })),
   ];
+  const logged = valuesOf(LOGGED_NAME_FIELD).map((one) => ({ ...one, caption: one.value }));
   const { query, doubt } = readExclusions(parseQuery(text), [
     ...shown.map((one) => ({ ...one, isParty: !ACTION_FIELDS.includes(one.name) })),
-    ...valuesOf(LOGGED_NAME_FIELD).map(({ value }) => ({ value, caption: value, isParty: false })),
+    ...logged.map((one) => ({ ...one, isParty: false })),
   ]);
   const joined = formatQuery(query);
   const isJoined = joined !== formatQuery(parseQuery(text)) && !readQuery(joined).problem;
-  const extended = { ...extendQuery(withChanges(isJoined ? joined : text), shown), doubt };
+  const extended = { ...extendQuery(withChanges(isJoined ? joined : text), [...shown, ...logged]), doubt };
 
   if (!listed || directory?.isComplete === false) return { ...extended, gap: GAPS.unavailable };
   const isCut = (names ? NAMED_FIELDS : ACTION_FIELDS).some((name) => valuesOf(name).length === VALUES_MAX);
@@ -139,11 +140,22 @@ function extendQuery(text: string, shown: readonly Shown[]): NameSearch {
   const query = parseQuery(text);
   const words = wordsOf(query);
   const excluded = excludedWords(query);
-  const matches = shown.map(({ name, value, caption }) => ({
-    caption,
-    term: { type: 'equals', field: name, value } as const,
+  // An excluded name is replaced by its people and targets. If the words stayed in the query, anyone
+  // could hide an event from the reader by putting the name into one of its fields.
+  const replaced = new Map<Term, ReadonlySet<Shown>>(
+    excluded
+      .map((word) => [word, new Set(hiddenBy(word, shown))] as const)
+      .filter(([, hidden]) => [...hidden].some(({ name }) => !ACTION_FIELDS.includes(name))),
+  );
+  const matches = shown.map((one) => ({
+    caption: one.caption,
+    term: { type: 'equals', field: one.name, value: one.value } as const,
     // A word that occurs in the value itself finds those events without an added term.
-    matched: words.filter((word) => testOf(word).accepts(caption) && !testOf(word).accepts(value)),
+    matched: words.filter(
+      (word) =>
+        replaced.get(word)?.has(one) ??
+        (testOf(word).accepts(one.caption) && !testOf(word).accepts(one.value)),
+    ),
   }));
   matches.sort((a, b) => b.matched.length - a.matched.length);
 
@@ -154,8 +166,11 @@ function extendQuery(text: string, shown: readonly Shown[]): NameSearch {
     if (matched.length === 0) break;
     room -= matched.length * ` OR ${formatQuery(term)}`.length;
     if (room < 0) break;
-    for (const word of matched) alternatives.set(word, [...(alternatives.get(word) ?? [word]), term]);
+    for (const word of matched)
+      alternatives.set(word, [...(alternatives.get(word) ?? (replaced.has(word) ? [] : [word])), term]);
     const { field, value } = term;
+    // A logged name is no identifier, so the page could not offer it as a choice.
+    if (field === LOGGED_NAME_FIELD) continue;
     const typed = [...new Set(matched.map(({ literals }) => literals.join('*')))].join(' ');
     const isParty = !ACTION_FIELDS.includes(field);
     const isExcluded = matched.some((word) => excluded.includes(word));
@@ -167,7 +182,8 @@ function extendQuery(text: string, shown: readonly Shown[]): NameSearch {
   const extended = formatQuery(
     mapTerms(query, (term) => {
       const operands = alternatives.get(term);
-      return operands ? { type: 'or', operands } : term;
+      if (!operands) return term;
+      return operands.length === 1 ? operands[0]! : { type: 'or', operands };
     }),
   );
   // The added parentheses can exceed the limit on nesting.
