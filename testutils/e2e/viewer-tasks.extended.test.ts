@@ -182,7 +182,7 @@ describeInBrowser((browserPath) => {
   it("does not take the node's word that a linked event does not exist", async () => {
     const { version } = trail.events[0]!;
     await page.route('**/proofs/**', (route) =>
-      route.request().postData()?.includes(`"to":${version}`)
+      route.request().postData()?.includes(`"from":${version},"to":${version},`)
         ? route.fulfill({ status: 404, json: { code: 'version-unknown', message: 'not found' } })
         : route.fallback(),
     );
