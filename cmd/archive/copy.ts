@@ -65,7 +65,7 @@ async function copyOnce(
   const skipped = result.skipped.map((name): CheckResult => ({
     name: 'checkpoints',
     status: 'incomplete',
-    message: `${name} is corrupt, and could not be copied from ${from.name}. Run qed archive repair. If it is of an earlier signing key, delete it.`,
+    message: `${name} is corrupt, and could not be copied from ${from.name}. Run qed archive repair. If the object belongs to an earlier signing key, delete the object.`,
   }));
   const uncompared = [...heads.caveats(), ...result.uncompared];
   const verdict = copyVerdict({ ...result, uncompared }, 'payloads', [

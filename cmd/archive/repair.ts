@@ -68,7 +68,7 @@ export const repair: Command<typeof options> = {
     const lines = [`Segments checked: ${checked}. Repaired: ${repaired}.`, ...findings];
     if (isArchiveCreated)
       lines.push(
-        'ATTENTION: the location was empty, so this is a new archive. Erasures no longer reach the old one: delete it once you no longer need it.',
+        'ATTENTION: the location was empty, so this is a new archive. Erasures no longer reach the old archive: delete it once you no longer need it.',
       );
     else if (isManifestRebuilt) lines.push('The manifest was rebuilt.');
     if (checkpoints > 0) lines.push(`Corrupt checkpoints replaced: ${checkpoints}.`);
@@ -77,7 +77,9 @@ export const repair: Command<typeof options> = {
       lines.push(`ATTENTION: some payloads of ${describeGaps(incomplete)}. The loss was accepted.`);
     if (lost > 0) lines.push(`ATTENTION: events without an intact copy: ${lost}. Audits will be incomplete.`);
     if (lost > 0 && isManifestRebuilt)
-      lines.push('Check --archive: if it is wrong, correct it and repair again to get them back.');
+      lines.push(
+        'Check --archive: if the location is wrong, correct it and repeat the repair to get those events back.',
+      );
     if (archiveLeftTo !== undefined)
       lines.push(
         `Not checked: the archive, which only the leader can check. Repeat the command with --mgmt-endpoint ${archiveLeftTo}.`,

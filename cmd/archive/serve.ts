@@ -106,7 +106,7 @@ function describeUse(
   const fragment = generatedKey === undefined ? '' : `#api-key=${generatedKey}`;
   const variable = generatedKey === undefined ? '' : `QED_API_KEY=${generatedKey} `;
   return [
-    `${extent} Restart for later events.`,
+    `${extent} Restart this command to serve later events.`,
     `Open the explorer: ${url}/${fragment}`,
     'An archive lags behind its log, so search it with its own stored head:',
     `  ${variable}qed search -e ${shellQuote(url)} --trust ${shellQuote(trust)} ${ARCHIVE_HEADS}`,

@@ -10,9 +10,9 @@ export const skipCheck: Command<typeof mgmtOptions> = {
   describe: 'Let a node that waits for its archive start without checking it, once',
   options: mgmtOptions,
   epilogue:
-    'Use it only if the disk is neither a snapshot nor a copy, and no other machine has run the log. Otherwise the ' +
-    'node signs a second history, which clients report as tampering. It applies to a node with --sole-writer, ' +
-    'until that stops. See deploy/README.md.\n' +
+    'Use this command only if the disk is neither a disk snapshot nor a copy, and no other machine has run the log. Otherwise the ' +
+    'node signs a second history, which clients report as tampering. The command applies to a node with --sole-writer, ' +
+    'until that node stops. See deploy/README.md.\n' +
     EXIT_CODES_HELP,
   examples: [['$0 archive skip-check', 'after a restart during an outage of the bucket']],
   async run(flags, context) {

@@ -140,7 +140,7 @@ function hiddenByGap(location: string): QedError {
     'block-damaged',
     `cannot compare ${location} with the history that you verified before: it has lost the versions around your stored head`,
     {
-      hint: 'Use a copy without that gap. To read this one although it may have been rewritten, add --heads with a new file.',
+      hint: 'Use a copy without that gap. To read this copy although it may have been rewritten, add --heads with a new file.',
     },
   );
 }

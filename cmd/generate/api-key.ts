@@ -31,7 +31,7 @@ export const apiKey: Command<typeof options> = {
     const exists = existsSync(out);
     if (exists && readApiKeys(out).some((key) => key.name === added.name))
       throw usage(`${out} already has an API key named ${name}`, {
-        hint: 'Choose another name, or delete its line.',
+        hint: 'Choose another name, or delete the line of that API key from the file.',
       });
     try {
       const separator = exists && /[^\n]$/.test(readFileSync(out, 'utf8')) ? '\n' : '';

@@ -20,7 +20,8 @@ import { openStoreAt } from '../archive/locations.ts';
 import { usage } from '../cli/flags.ts';
 import { type SigningKey, type Variables } from './deployment-folder.ts';
 
-const USE_A_READER = 'Put the access keys of a user who can only read it into backup.env and audit.env.';
+const USE_A_READER =
+  'Put the access keys of a user who can only read the archive into backup.env and audit.env.';
 
 /**
  * Throws unless each user can do its work, and the location holds no other log than `continued`.
@@ -80,7 +81,7 @@ async function checkVacant(store: ObjectStore, manifest: StoredObject | undefine
   if (isVacant) for await (const name of store.list('')) isVacant &&= !isArchiveContent(name);
   if (isVacant) return;
   throw new QedError('archive-foreign', `${store.name} already holds a log`, {
-    hint: 'To continue it, see "A dead disk" in docs/guides/production.md. If its saved folder is lost, add --continue with your application\'s trust file. For a new log, choose another prefix.',
+    hint: 'To continue that log, see "A dead disk" in docs/guides/production.md. If its saved folder is lost, add --continue with your application\'s trust file. For a new log, choose another prefix.',
   });
 }
 

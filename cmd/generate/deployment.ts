@@ -148,7 +148,7 @@ function readBucketAccess(env: Variables): Pick<DeploymentSettings, 'bucket' | '
   const personal = ['AWS_SESSION_TOKEN', 'AWS_PROFILE'].find((name) => env[name]);
   if (personal !== undefined)
     throw usage(`${personal} is set, but the services cannot use temporary credentials or your profile`, {
-      hint: `Unset it, and use the access keys of IAM users, or the machine's IAM role.`,
+      hint: `Unset that variable, and use the access keys of IAM users, or the machine's IAM role.`,
     });
   const namesOf = (user: string) => [`${user}_ACCESS_KEY_ID`, `${user}_SECRET_ACCESS_KEY`] as const;
   const names = ['AWS', 'READER'].flatMap(namesOf);

@@ -147,7 +147,7 @@ export function deploymentSteps(
       : []),
     ...oldData.map(
       (path) =>
-        `The node's old data is in ${path}. Delete it once you no longer need it: erasures do not reach it.`,
+        `The node's old data is in ${path}. Delete that data once you no longer need it: erasures do not reach it.`,
     ),
     ...(revoke ? ["Replace the API keys and the bucket's access keys, if they were exposed too."] : []),
   ];

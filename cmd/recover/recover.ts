@@ -71,15 +71,18 @@ export const recoverCommand: Command<typeof options> = {
   describe: SUMMARIES.recover,
   options,
   epilogue:
-    'Use it to change the signing key or engine, or after losing quorum, etcd or all disks, or after damage without a second copy. Stop all nodes, and run it on one. ' +
-    'It prints the new trust file; repeat it if it is interrupted. It accepts all flags of qed start, and compares ' +
+    'Use this command to change the signing key or engine, or after losing quorum, etcd or all disks, or after damage without a second copy. Stop all nodes, and run the command on one node. ' +
+    'The command prints the new trust file. If the command is interrupted, repeat it. The command accepts all flags of qed start, and compares ' +
     'the data with --etcd-endpoints, --archive and --mirror-url. The new signing key takes over --archive. See docs/guides/recovery.md.',
   examples: [
     [
       '$0 recover --deployment /etc/qed --accept-data-loss',
-      'after one machine has lost its disk, or was restored from a snapshot',
+      'after one machine has lost its disk, or was restored from a disk snapshot',
     ],
-    ['$0 recover --deployment qed-keys --dry-run', 'rehearse that on another machine, while the log runs'],
+    [
+      '$0 recover --deployment qed-keys --dry-run',
+      'rehearse a recovery on another machine, while the log runs',
+    ],
     ['$0 recover --trust key-1.pem.pub -y key-2.pem > trust.txt', 'change the signing key of a single node'],
     [
       '$0 recover --trust key-1.pem.pub -y key-2.pem --from s3://backups/audit --archive s3://backups/audit --accept-data-loss > trust.txt',
@@ -226,7 +229,7 @@ function reportIncomplete(reason: string, hint: string, context: ProcessContext)
 function withRehearsalHint(error: unknown): unknown {
   if (!(error instanceof QedError) || !hasCode(error, 'store-locked')) return error;
   return new QedError(error.code, error.message, {
-    hint: 'Leave that process running. To rehearse a recovery beside it, pass a --path that does not exist, and --deployment or --from. A dry run can read a data directory only while its node is down.',
+    hint: 'Leave that process running. To rehearse a recovery beside that process, pass a --path that does not exist, and --deployment or --from. A dry run can read a data directory only while its node is down.',
     cause: error,
   });
 }

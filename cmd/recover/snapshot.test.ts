@@ -156,7 +156,7 @@ it('recovers a snapshot from before an earlier recovery, once the keys are copie
     copy('snapshot', 'a');
     copy('qed.snapshot', 'qed');
     const outdated = await launch();
-    expect(await outdated.problem('archive-foreign')).toMatch('a snapshot from before a recovery');
+    expect(await outdated.problem('archive-foreign')).toMatch('a disk snapshot from before a recovery');
     await outdated.stop();
     copy('qed.saved', 'qed');
     const refusing = await launch();

@@ -357,7 +357,7 @@ export function readSoleWriter(flags: StartFlags, env = process.env): ServerOpti
     });
   if (readSeconds(flags['archive-every'], '--archive-every', 0.1) > IDLE_CHECK_MS)
     throw usage(`--sole-writer requires an --archive-every of at most ${IDLE_CHECK_MS / 1000} s`, {
-      hint: 'A recovery takes a longer silence for a stopped machine.',
+      hint: 'Lower --archive-every. After a longer silence, a recovery assumes that the machine has stopped.',
     });
   return {
     recoverCommand: env['QED_RECOVER_COMMAND'] || 'qed recover --deployment /etc/qed --accept-data-loss',

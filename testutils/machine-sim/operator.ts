@@ -82,7 +82,8 @@ export class Operator {
         await machine.start();
       };
     if (says('two histories exist')) return () => this.#choose();
-    if (says('Otherwise stop its node, keep it off, and repeat this command')) return recoverAlone;
+    if (says('Otherwise stop the node on that machine, keep that node off, and repeat this command'))
+      return recoverAlone;
     if (this.hasWipedBucket && says('Only if that archive is damaged, give up its later events'))
       return async () => {
         await this.#stopCopies();

@@ -101,9 +101,9 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'store-corrupt':
     'Stored data is corrupt or was modified. Run qed rebuild on a node of a cluster, and qed recover on a single node.',
   'archive-damaged':
-    'A file of an archive or external log is missing or does not match the signed checkpoint. The message names it.',
+    'A file of an archive or external log is missing or does not match the signed checkpoint. The message names the file.',
   'archive-foreign':
-    'The archive contains data that the source lacks or contradicts. Keep it, and follow the hint of the error.',
+    'The archive contains data that the source lacks or contradicts. Keep the archive, and follow the hint of the error.',
   'payloads-unavailable':
     'The source of a copy or audit does not provide the payloads. Use another source, or pass `--no-payloads`.',
   busy: 'The server is overloaded or not ready, a source lags, or the request was cancelled. Nothing was proposed; retry later.',

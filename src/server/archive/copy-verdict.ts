@@ -22,7 +22,7 @@ export interface CopyResult {
 }
 
 export const LOST_MANIFEST_HINT =
-  'If the manifest is lost, run qed archive repair on a node, put back an old version of it, or pass a saved checkpoint to qed recover --from as --head.';
+  'If the manifest is lost, run qed archive repair on a node, put back an old version of the manifest, or pass a saved checkpoint to qed recover --from as --head.';
 
 /** Nothing shows which of the lost events had a payload, so each counts as withheld. */
 export function withLost(counts: PayloadCounts, lost: Gaps): PayloadCounts {

@@ -66,7 +66,7 @@ export function remoteSegments(
             'store-failed',
             `cannot find version ${first} in ${store.name}: ${reasonOf(cause)}`,
             {
-              hint: 'Check --archive. If it is correct, run qed archive repair.',
+              hint: 'Check --archive. If the location is correct, run qed archive repair.',
             },
           );
       }

@@ -32,7 +32,7 @@ export class SnapshotTooLarge extends QedError {
   constructor({ partsMax, partBytesMax }: SnapshotLimits) {
     const limit = `${partsMax} parts of ${Math.floor(partBytesMax / MIB)} MiB`;
     super('store-failed', `cannot publish a state snapshot: the state exceeds ${limit}`, {
-      hint: 'The archive is still complete, but joins and restores replay all events after the last snapshot. Start another log for new events.',
+      hint: 'The archive is still complete, but joins and restores replay all events after the last state snapshot. Start another log for new events.',
     });
   }
 }

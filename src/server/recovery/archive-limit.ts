@@ -120,7 +120,7 @@ function spentKey({ name }: Verifier, where: string): QedError {
   return usage(
     `cannot recover: the signing key of ${name} has already signed ${where}, and cannot be reused`,
     {
-      hint: 'If the node of that recovery still has its data, start it. Otherwise use the newest trust file and its standby key, or create a signing key with qed generate keypair --origin NEW_ORIGIN -o FILE, and pass it as --private-key.',
+      hint: 'If the node of that recovery still has its data, start that node. Otherwise use the newest trust file and its standby key, or create a signing key with qed generate keypair --origin NEW_ORIGIN -o FILE, and pass it as --private-key.',
     },
   );
 }
@@ -158,7 +158,7 @@ export function checkCut(subject: string, { size, wasArchived }: Extent, request
       if (!wasArchived) return;
       throw refusal(
         'its log has an archive, which may have later events',
-        'Pass it as --archive. Only if it is lost or given up, pass a new location or --archive none.',
+        'Pass that archive as --archive. Only if that archive is lost or given up, pass a new location or --archive none.',
       );
     case 'unreadable':
       throw new QedError(
@@ -166,7 +166,7 @@ export function checkCut(subject: string, { size, wasArchived }: Extent, request
         `cannot recover without reading ${archive.name}: ${archive.error.message}`,
         {
           cause: archive.error,
-          hint: `${archive.error.hint ?? ''} Check --archive and its credentials, and repeat the command once it responds. Only if it is lost or corrupt, pass a new location as --archive.`.trimStart(),
+          hint: `${archive.error.hint ?? ''} Check --archive and its credentials, and repeat the command once the archive responds. Only if the archive is lost or corrupt, pass a new location as --archive.`.trimStart(),
         },
       );
     case 'foreign':
@@ -174,7 +174,7 @@ export function checkCut(subject: string, { size, wasArchived }: Extent, request
         'trust-outdated',
         `cannot recover: ${archive.name} belongs to ${archive.origin}, for which --trust has no log or past line`,
         {
-          hint: 'Check --archive, and pass the newest trust file of this log. Only if that is lost, pass a new location as --archive.',
+          hint: 'Check --archive, and pass the newest trust file of this log. Only if that trust file is lost, pass a new location as --archive.',
         },
       );
     case 'readable':

@@ -19,7 +19,7 @@ export interface ClockSources {
 }
 
 const CONFIRM =
-  "Check the clock before you start the node. If it is correct, then run qed retention confirm-clock --date YYYY-MM-DD with today's date";
+  "Check the clock before you start the node. If the clock is correct, then run qed retention confirm-clock --date YYYY-MM-DD with today's date";
 
 /** Saves a bucket's time as the node's trusted time. Returns warnings if expiry may still pause. */
 export async function confirmClock({ path, now, archive, from }: ClockSources): Promise<string[]> {

@@ -43,7 +43,7 @@ export async function checkNoOtherWriter(
     await sleep(POLL_MS);
     if (await hasChanged(watched))
       throw new QedError('busy', `cannot recover: another machine writes ${watched.store.name}`, {
-        hint: 'If that machine is the original, stop this one: the log needs no recovery. Otherwise stop its node, keep it off, and repeat this command. To rehearse a recovery beside the running log, add --dry-run.',
+        hint: 'If that machine is the original, stop this one: the log needs no recovery. Otherwise stop the node on that machine, keep that node off, and repeat this command. To rehearse a recovery beside the running log, add --dry-run.',
       });
   }
 }

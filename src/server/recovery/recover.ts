@@ -291,7 +291,7 @@ async function inspectLocations(
 function staleLocation(location: string, movedTo: string): QedError {
   const to = JSON.stringify(movedTo);
   return new QedError('not-found', `the archive has moved from ${location} to ${to}`, {
-    hint: `If you have moved it, set --archive to ${to}. Only if that location is lost, recover with the old one as --from, and an empty location as --archive.`,
+    hint: `If you have moved the archive, set --archive to ${to}. Only if that location is lost, recover with the old location as --from, and an empty location as --archive.`,
   });
 }
 
@@ -368,7 +368,7 @@ function twoHistories(path: string, archive: string): QedError {
     'consistency-mismatch',
     `cannot recover: two histories exist, because ${path} and ${archive} each have events that the other lacks`,
     {
-      hint: `Nothing was changed, and neither choice deletes the other history. To continue the archive's, add --from ${archive}. To continue this disk's, pass a new location as --archive.`,
+      hint: `Nothing was changed, and neither choice deletes the other history. To continue the archive's history, add --from ${archive}. To continue this disk's history, pass a new location as --archive.`,
     },
   );
 }
@@ -515,7 +515,7 @@ function savedPlan({
   if (!plan || (state === 'recovered' && !isSameKey)) return undefined;
   if (isSameKey && plan.isRevoked === isRevoked) return plan;
   throw new QedError('node-mismatch', `cannot recover ${path}: a recovery with other options has begun`, {
-    hint: `Finish it with the signing key of ${plan.vkey}, ${plan.isRevoked ? 'with' : 'without'} --revoke. To revoke the old signing key afterwards, append "revoked" to its past line in the trust file.`,
+    hint: `Finish that recovery with the signing key of ${plan.vkey}, ${plan.isRevoked ? 'with' : 'without'} --revoke. To revoke the old signing key afterwards, append "revoked" to its past line in the trust file.`,
   });
 }
 

@@ -203,7 +203,7 @@ async function openState(archive: ObjectStore | undefined, method: Method, optio
 
 function replayStopped({ code, message }: GapError): QedError {
   return new QedError(code, `cannot replay the log: ${message}`, {
-    hint: 'Only a later state snapshot gets past them. Restore from the archive or a current copy into an empty directory, without --replay, --head or --no-payloads.',
+    hint: 'Only a later state snapshot gets past the lost events. Restore from the archive or a current copy into an empty directory, without --replay, --head or --no-payloads.',
   });
 }
 

@@ -162,7 +162,7 @@ describeInBrowser((browserPath) =>
       await compose.stop('SIGKILL');
       await copy('snapshot', root);
       await run('docker compose up --detach');
-      await expectPage(machine, 'node', /disk-behind.*a snapshot or a copy.*setup recover --deployment/);
+      await expectPage(machine, 'node', /disk-behind.*a disk snapshot or a copy.*setup recover --deployment/);
       await follow('A dead disk', 'Take the keys off the machine');
       await expectAllDelivered(machine);
       const [oldData] = /\S+old-data-[\w-]+/.exec(await run('docker compose run --rm qed status'))!;

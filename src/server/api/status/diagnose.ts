@@ -241,7 +241,7 @@ function noLeader(
   const incompatibility = problems.find(({ code }) => code === 'peer-incompatible');
   if (incompatibility) return { ...NO_LEADER, message, next: incompatibility.next };
   if (unreached.length === 0) return NO_LEADER;
-  const check = `First run qed status on ${unreached.join(' or ')}. If it shows a leader, repair only the network.`;
+  const check = `First run qed status on ${unreached.join(' or ')}. If that command shows a leader, repair only the network.`;
   const next = `${check} Otherwise start a majority of the nodes; until then, read with --stale. If their data is lost, see qed recover --help.`;
   return { ...NO_LEADER, message, next };
 }

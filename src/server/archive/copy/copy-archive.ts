@@ -198,7 +198,7 @@ async function transferNewest(run: Run): Promise<SignedArchive> {
       if (stored?.tag === tag) throw error;
       if (attempt === ATTEMPTS_MAX)
         throw new QedError('busy', `${from.name} keeps changing: ${reasonOf(error)}`, {
-          hint: 'Repeat the command. It resumes where it stopped.',
+          hint: 'Repeat the command. The copy resumes where it stopped.',
         });
     }
   }

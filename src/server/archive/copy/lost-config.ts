@@ -14,7 +14,7 @@ export function snapshotAfterGaps({ name }: ObjectStore, { lost, snapshots }: Co
   const snapshot = snapshots.findLast(({ size }) => lost.every(({ end }) => end < size));
   if (snapshot || lost.length === 0) return snapshot;
   throw new QedError('busy', `cannot copy ${name}: ${describeGaps(lost)}, and no state snapshot follows`, {
-    hint: 'The leader publishes one within seconds. Start it, and repeat the command.',
+    hint: 'The leader publishes a state snapshot within seconds. Start the leader, and repeat the command.',
   });
 }
 

@@ -42,7 +42,7 @@ export interface Nonces {
 export class ArchiveChangedError extends QedError {
   constructor(location: string) {
     super('busy', `cannot recover: another machine has written ${location} during this recovery`, {
-      hint: 'The old machine has returned, or another recovery was faster. If the log runs there, it needs no recovery here. Otherwise stop its node, keep it off, and repeat this command.',
+      hint: 'The old machine has returned, or another recovery was faster. If the log runs there, it needs no recovery here. Otherwise stop the node on that machine, keep that node off, and repeat this command.',
     });
   }
 }

@@ -49,6 +49,6 @@ export async function markLeft(store: ObjectStore, movedTo: string): Promise<boo
 
 export function movedError(location: string, to: string): QedError {
   return new QedError('archive-foreign', `the archive has moved from ${location} to ${JSON.stringify(to)}`, {
-    hint: 'Set --archive to the new location. Only if that is lost, recover with the old one as --from, and an empty location as --archive.',
+    hint: 'Set --archive to the new location. Only if the new location is lost, recover with the old location as --from, and an empty location as --archive.',
   });
 }

@@ -7,7 +7,7 @@ import { type Verifier } from '../../../core/crypto/vkey.ts';
 import { emptyRoot } from '../../../core/trees/history/merkle.ts';
 import { openManifest, type Manifest } from '../manifest.ts';
 
-export const REPAIR_HINT = 'Check the location. If it is correct, run qed archive repair.';
+export const REPAIR_HINT = 'Check the location. If the location is correct, run qed archive repair.';
 
 /** Throws `archive-foreign` for the manifest of another key, and `archive-damaged` if corrupt. */
 export function openOwnManifest(bytes: Uint8Array, keys: readonly Verifier[], location: string): Manifest {

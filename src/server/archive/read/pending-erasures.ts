@@ -68,7 +68,7 @@ function checkBound(erasures: Erasure[]): Erasure[] {
     'busy',
     `cannot read payloads: the archive has over ${RANGES_MAX} erased ranges to purge`,
     {
-      hint: 'Retry once the leader has purged them.',
+      hint: 'Retry once the leader has purged those ranges.',
     },
   );
 }

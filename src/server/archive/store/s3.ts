@@ -260,12 +260,12 @@ async function checkObjectLock(client: S3Client, bucket: Bucket): Promise<void> 
       'store-failed',
       `${client.name} has a default retention, which would lock temporary objects`,
       {
-        hint: `Remove it from the bucket, and lock only sealed objects: ${client.name}?lock=365d`,
+        hint: `Remove the default retention from the bucket, and lock only sealed objects: ${client.name}?lock=365d`,
       },
     );
   if (Object.keys(bucket.lockMs).length > 0 && textOf(xml, 'ObjectLockEnabled') !== 'Enabled')
     throw new QedError('store-failed', `cannot lock objects in ${client.name}: Object Lock is disabled`, {
-      hint: 'Enable it on the bucket, without a default retention.',
+      hint: 'Enable Object Lock on the bucket, without a default retention.',
     });
 }
 
@@ -305,7 +305,7 @@ async function probeConditionalWrites(
 
 function noConditionalWrites(client: S3Client, fault: string): QedError {
   return new QedError('store-failed', `${client.name} does not support conditional writes: it ${fault}`, {
-    hint: 'Use a shared directory, or a store that enforces them: Amazon S3, SeaweedFS 4.18, MinIO from October 2025 or later, or Ceph 16 or 18 with a bucket that has neither versioning nor Object Lock.',
+    hint: 'Use a shared directory, or a store that enforces conditional writes: Amazon S3, SeaweedFS 4.18, MinIO from October 2025 or later, or Ceph 16 or 18 with a bucket that has neither versioning nor Object Lock.',
   });
 }
 

@@ -26,7 +26,7 @@ export function openUnlinked(path: string, name: string, flags = O_RDONLY): Prom
   return fs.open(path, flags | O_NOFOLLOW, 0o660).catch((error: unknown) => {
     if (fieldOf(error, 'code') !== 'ELOOP') throw error;
     throw new QedError('store-failed', `${name} is a symbolic link`, {
-      hint: 'Find out who created it, and remove it.',
+      hint: 'Find out who created the link, and remove the link.',
     });
   });
 }

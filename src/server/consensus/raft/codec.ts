@@ -180,7 +180,7 @@ function readMessage(reader: ByteReader): Message {
     }
     case 'InstallSnapshot': {
       const last = readPosition(reader, term);
-      if (last.index === 0) reader.fail('a snapshot covers no entry');
+      if (last.index === 0) reader.fail('a Raft snapshot covers no entry');
       const membership = readMembership(reader);
       return { type, from, to, term, snapshot: { ...last, membership, data: reader.bytes(reader.varint()) } };
     }

@@ -131,7 +131,7 @@ async function beginCopy({ path, vkey }: CopyOptions): Promise<void> {
   await discardCopy(path);
   if ([...COPIED, ...IDENTITY, 'state.json', 'raft'].some((name) => existsSync(join(path, name))))
     throw new QedError('node-mismatch', `cannot recover into ${path}: it already contains node data`, {
-      hint: 'If it is the result of this recovery, start the node on it. Otherwise pass an empty directory as --to.',
+      hint: 'If that directory is the result of this recovery, start the node on that directory. Otherwise pass an empty directory as --to.',
     });
   await makeDirectory(path).catch((cause: unknown) => {
     throw new QedError('store-failed', `cannot create the new data directory ${path}: ${reasonOf(cause)}`, {

@@ -214,7 +214,7 @@ it('refuses a restored snapshot, and leaves its data to a recovery', () =>
     const manifest = store.content.get(MANIFEST);
     const node = await launch('snapshot');
     expect(await node.problem('disk-behind')).toMatch(
-      new RegExp(`a snapshot or a copy.*${RECOVER_COMMAND}$`),
+      new RegExp(`a disk snapshot or a copy.*${RECOVER_COMMAND}$`),
     );
     expect((await admin(node, 'archive skip-check')).err).toMatch(
       'cannot skip the check: this disk is behind',

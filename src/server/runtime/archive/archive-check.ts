@@ -132,7 +132,7 @@ export class ArchiveCheck {
       });
     if (!readIdentity(this.#options.path))
       throw new QedError('bad-request', 'cannot skip the check: the disk is empty', {
-        hint: 'Only the archive can tell whether the log has begun. Restore the access to it.',
+        hint: 'Only the archive can tell whether the log has begun. Restore the access to the archive.',
       });
     this.#isSkipRequested = true;
   }
@@ -270,7 +270,7 @@ export function soleWriterError(failure: string): QedError {
 
 export function notWaiting(): QedError {
   return new QedError('bad-request', 'cannot skip the check: the node is not waiting for its archive', {
-    hint: 'Run qed status.',
+    hint: 'Run qed status to see the state of the node.',
   });
 }
 

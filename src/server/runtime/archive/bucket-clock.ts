@@ -34,7 +34,7 @@ export function watchBucketClock(store: Pick<ObjectStore, 'name' | 'time'>, now:
       return {
         code: 'clock-differs',
         message: `the clock is ${minutes} minutes ${aheadMs > 0 ? 'ahead of' : 'behind'} that of ${store.name}`,
-        hint: 'Synchronize the clock of this machine with NTP. If it is correct, correct the clock of the object store. The node compares them every minute.',
+        hint: 'Synchronize the clock of this machine with NTP. If that clock is right, correct the clock of the object store. The node compares the two clocks every minute.',
       };
     },
     // A request to a hung bucket ends only when the store is closed, after the node.

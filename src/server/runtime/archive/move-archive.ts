@@ -100,5 +100,5 @@ export async function closeLocation(previous: ObjectStore, movedTo: string): Pro
 }
 
 function unmarkedWarning({ name }: ObjectStore): string {
-  return `cannot mark ${name} as moved, so delete it: a snapshot of this machine could continue there, and a backup of it would still pass`;
+  return `cannot mark ${name} as moved, so delete it: a disk snapshot of this machine could continue there, and a backup of that location would still pass`;
 }

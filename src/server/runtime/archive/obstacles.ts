@@ -99,25 +99,25 @@ const OBSTACLES = {
     code: 'archive-unchecked',
     message: 'the node signs nothing until it has checked its archive, which it cannot read or write',
     remedy: () =>
-      `Restore its access to the bucket: the node's log has the error. It then continues by itself. ${APPLY_SETTINGS} Only if you cannot wait, and this disk has the log and is neither a snapshot nor a copy, see deploy/README.md#start-without-the-bucket.`,
+      `Restore its access to the bucket: the node's log has the error. The node then continues by itself. ${APPLY_SETTINGS} Only if you cannot wait, and this disk has the log and is neither a disk snapshot nor a copy, see deploy/README.md#start-without-the-bucket.`,
   },
   'unreachable-after-other': {
     code: 'archive-unchecked',
     message: 'the node signs nothing: another machine has written its archive, which it now cannot read',
     remedy: () =>
-      `Restore its access to the bucket: the node's log has the error. It then says how to continue. ${APPLY_SETTINGS}`,
+      `Restore its access to the bucket: the node's log has the error. The node then says how to continue. ${APPLY_SETTINGS}`,
   },
   damaged: {
     code: 'archive-unchecked',
     message: 'the node signs nothing until it has checked its archive, which is damaged or was rolled back',
     remedy: () =>
-      'Only if this disk is neither a snapshot nor a copy, run qed archive skip-check, and then qed archive repair. Otherwise see deploy/README.md#replace-a-lost-bucket.',
+      'Only if this disk is neither a disk snapshot nor a copy, run qed archive skip-check, and then qed archive repair. Otherwise see deploy/README.md#replace-a-lost-bucket.',
   },
   foreign: {
     code: 'archive-foreign',
     message: `${NOT_THE_ARCHIVE}: another signing key has written it, or it is a backup`,
     remedy: (recover) =>
-      `Check QED_ARCHIVE in archive.env. ${APPLY_SETTINGS} If the log was recovered on another machine that still runs, stop this one. If this machine is a snapshot from before a recovery, or you have filled the bucket from a backup, ${recover}`,
+      `Check QED_ARCHIVE in archive.env. ${APPLY_SETTINGS} If the log was recovered on another machine that still runs, stop this one. If this machine is a disk snapshot from before a recovery, or you have filled the bucket from a backup, ${recover}`,
   },
   moved: {
     code: 'archive-foreign',
@@ -148,7 +148,7 @@ const OBSTACLES = {
     message:
       'the node signs nothing until it has moved its archive to the new location, which lacks objects that its manifest lists',
     remedy: () =>
-      `${FINISH_REPLICATION} Only if the old location lacks them too, see the end of that section.`,
+      `${FINISH_REPLICATION} Only if the old location lacks those objects too, see the end of that section.`,
   },
   'empty-location': {
     code: 'archive-foreign',
@@ -158,9 +158,9 @@ const OBSTACLES = {
   },
   'no-log': {
     code: 'archive-foreign',
-    message: `${NOT_THE_ARCHIVE}: neither it nor the disk has the log, and a node never begins one`,
+    message: `${NOT_THE_ARCHIVE}: neither the location nor the disk has the log, and a node never begins one`,
     remedy: () =>
-      `Check that the disk is mounted, and QED_ARCHIVE in archive.env. ${APPLY_SETTINGS} If both the disk and the archive are lost, see deploy/README.md#recover-from-the-backup. After a trial, see deploy/README.md#start-over.`,
+      `Check that the disk is mounted, and check QED_ARCHIVE in archive.env. ${APPLY_SETTINGS} If both the disk and the archive are lost, see deploy/README.md#recover-from-the-backup. After a trial, see deploy/README.md#start-over.`,
   },
   'empty-disk': {
     code: 'disk-behind',
@@ -170,14 +170,14 @@ const OBSTACLES = {
   behind: {
     code: 'disk-behind',
     message:
-      'this disk is behind the archive: it is a snapshot or a copy, and the log has continued without it',
+      'this disk is behind the archive: it is a disk snapshot or a copy, and the log has continued without it',
     remedy: (recover) => `If the original still runs, stop this machine. ${STAGING} Otherwise ${recover}`,
   },
   'in-use': {
     code: 'archive-in-use',
     message: 'another machine writes the archive',
     remedy: (recover) =>
-      `Stop the machine that is a copy. ${STAGING} If the other one was the copy, then ${recover}`,
+      `Stop the machine that is a copy. ${STAGING} If the other machine was the copy, then ${recover}`,
   },
   ahead: {
     code: 'archive-in-use',
@@ -187,7 +187,7 @@ const OBSTACLES = {
   'damaged-by-other': {
     code: 'archive-in-use',
     message: 'another machine has taken the archive, which is now damaged',
-    remedy: (recover) => `Stop the machine that is a copy. If that is not this one, ${recover}`,
+    remedy: (recover) => `Stop the machine that is a copy. If the copy is the other machine, ${recover}`,
   },
   forked: {
     code: 'two-histories',

@@ -6,7 +6,7 @@ import { type Warning } from '../health.ts';
 const WARNING = {
   code: 'archive-unconfigured',
   message: 'the log has an archive, but this node runs without --archive and archives nothing as leader',
-  hint: `Restart it with --archive. To stop archiving, give every node --archive none. ${APPLY_SETTINGS}`,
+  hint: `Set --archive on this node. To stop archiving, give every node --archive none. ${APPLY_SETTINGS}`,
 };
 
 export interface UnconfiguredWatch extends Service {

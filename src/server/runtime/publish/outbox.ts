@@ -446,7 +446,7 @@ function checkContinues(cursor: number, { store, version, snapshot }: OutboxOpti
       'head-rollback',
       `the log ends at version ${last}, but version ${cursor} was published`,
       {
-        hint: 'The data was restored from an older copy. Restore a newer one, or continue with qed recover.',
+        hint: 'The data was restored from an older copy. Restore a newer copy, or continue with qed recover.',
       },
     );
   }

@@ -83,5 +83,5 @@ it('reports a state that is too large once, and does not upload it again', async
   // Dozens of rounds pass meanwhile.
   await sleep(100);
   await task.close();
-  expect([lines, attempts.length]).toEqual([[expect.stringContaining('too large for a snapshot')], 2]);
+  expect([lines, attempts.length]).toEqual([[expect.stringContaining('too large for a state snapshot')], 2]);
 });

@@ -39,7 +39,10 @@ export function startSnapshots(
       if (signal.aborted) return;
       if (error instanceof SnapshotTooLarge) {
         isTooLarge = true;
-        logger.error({ err: error }, 'the state is too large for a snapshot; this node publishes no more');
+        logger.error(
+          { err: error },
+          'the state is too large for a state snapshot; this node publishes no more',
+        );
         return;
       }
       duty.fail(error);

@@ -47,7 +47,7 @@ export function snapshotService({ state, health }: Pick<NodeContext, 'state' | '
       transfers.set(id, { parts: exportSnapshot(state, SNAPSHOT_PART_BYTES), next: 0 });
     const transfer = transfers.get(id);
     if (!transfer || transfer.next !== number)
-      throw new QedError('busy', 'the snapshot transfer has timed out, or too many are in progress');
+      throw new QedError('busy', 'the state snapshot transfer has timed out, or too many are in progress');
     transfer.next += 1;
     clearTimeout(transfer.timer);
     let bytes: Uint8Array | undefined;

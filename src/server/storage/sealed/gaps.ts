@@ -18,7 +18,7 @@ export type Gaps = readonly VersionRange[];
 /** A read that needs lost entries. Unlike other damage, it awaits no repair. */
 export class GapError extends DamageError {
   override readonly hint =
-    'The loss was accepted. Only qed archive repair --from BACKUP can bring them back.';
+    'The loss was accepted. Only qed archive repair --from BACKUP can bring the lost events back.';
 
   constructor(gap: VersionRange) {
     super({ name: 'a gap', kind: 'entries', ...gap }, 'they are lost');

@@ -102,7 +102,7 @@ async function repairEverywhere(
   const spare = backup ? await listObjects(backup) : [];
   if (backup && spare.length === 0)
     throw new QedError('not-found', `there is no archive at ${backup.name}`, {
-      hint: 'The node reads --from, with its own file system and credentials.',
+      hint: 'Pass a location that the node can read. The node reads --from, with its own file system and credentials.',
     });
   const tally = new LossTally(sealed.segmentLength);
   const run = { progress, tally };
@@ -219,7 +219,7 @@ async function newArchiveError(context: ArchiveContext, tally: LossTally): Promi
   return new EmptyLocationError(
     context.store.name,
     'block-damaged',
-    'run qed archive repair --accept-data-loss, with --from if you have a copy. That starts a new archive, and erasures no longer reach the old one',
+    'run qed archive repair --accept-data-loss, with --from if you have a copy. That starts a new archive, and erasures no longer reach the old archive',
     losses.length > 0 ? `; ${describeLosses(losses)}` : '; a new one would lose no event',
   );
 }
@@ -236,7 +236,7 @@ async function finishArchive(
   return corrupt.map(
     (name) =>
       new QedError('archive-damaged', `${name} of ${store.name} is corrupt, and cannot be signed again`, {
-        hint: 'Put it back from a backup, or delete it. No event depends on it.',
+        hint: 'Put the object back from a backup, or delete the object. No event depends on that object.',
       }),
   );
 }

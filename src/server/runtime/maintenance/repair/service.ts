@@ -91,7 +91,7 @@ export function createRepairService(
           'bad-request',
           `a repair is already running: ${latest.job.checked} of ${latest.job.total} segments are checked`,
           {
-            hint: 'Wait until the node logs its result, or restart the node to cancel it.',
+            hint: 'Wait until the node logs its result, or restart the node to cancel the repair.',
           },
         );
       const job = {

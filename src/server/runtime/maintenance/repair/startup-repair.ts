@@ -41,7 +41,7 @@ interface StartupSources extends JoinSources {
 
 const EDITS = 'edits';
 const NO_COPY_HINT =
-  'Start again when a peer or the archive is reachable. If neither has these events, run qed recover on this data directory.';
+  'Start the node again when a peer or the archive is reachable. If neither has these events, run qed recover on this data directory.';
 
 export async function openRepairing(target: SnapshotTarget, sources: StartupSources): Promise<StateMachine> {
   for (const tried = new Set<number | typeof EDITS>(); ;) {
