@@ -1,5 +1,7 @@
 // `npm run generate screenshots -- FILE` writes docs/pictures/*.webp. FILE has the CloudTrail
 // records of github.com/invictus-ir/aws_dataset, one per line. The other events come from qed demo.
+// The pictures need Linux, and the font Inter: Debian's package is fonts-inter.
+import { execFileSync } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Page } from 'playwright-core';
@@ -16,12 +18,17 @@ import { ROOT } from '../project/sources.ts';
 const SCALE = 1.5;
 /** The footer names the software version. */
 const WITHOUT_FOOTER = { y: 0, height: 768 };
+/** The pages use the system's font, which this file of Fontconfig makes Inter. */
+const FONT_SETTINGS = join(import.meta.dirname, 'fonts.conf');
 
 const [cloudTrailPath] = process.argv.slice(2);
 const browserPath = findBrowser();
 const pages = readConsole();
 if (cloudTrailPath === undefined) throw new Error('pass a file of CloudTrail records');
 if (browserPath === undefined || !pages) throw new Error('this needs Chromium, and npm run build');
+process.env['FONTCONFIG_FILE'] = FONT_SETTINGS;
+if (!execFileSync('fc-match', ['sans'], { encoding: 'utf8' }).includes('Inter'))
+  throw new Error('this needs the font Inter');
 
 const browser = await startBrowser(browserPath);
 try {
@@ -56,7 +63,8 @@ async function demoPictures(processes: Processes, directory: string): Promise<vo
   );
   const removeToolbar = "document.querySelector('#tamper').remove()";
 
-  const viewer = await open(link, 1280, 680);
+  const viewer = await open(link, 1400, 740);
+  await surroundWithHost(viewer);
   const frame = viewer.frameLocator('iframe');
   await frame.locator('.verdict-line[data-status=verified]').waitFor();
   await frame.getByText('viewed a document').first().waitFor();
@@ -81,6 +89,12 @@ async function demoPictures(processes: Processes, directory: string): Promise<vo
   await inner.getByRole('alert').getByText('Verification failed').waitFor();
   await picture(tampered, 'tamper');
   await tampered.close();
+}
+
+/** Puts the navigation of an application around the demo's viewer. */
+async function surroundWithHost(page: Page): Promise<void> {
+  const host = await readFile(join(import.meta.dirname, 'host.html'), 'utf8');
+  await page.evaluate(`document.body.insertAdjacentHTML('afterbegin', ${JSON.stringify(host)})`);
 }
 
 /** Captures the partition scenario just after the leader that is cut off has stepped down. */
