@@ -68,7 +68,7 @@ export const repair: Command<typeof options> = {
     const lines = [`Segments checked: ${checked}. Repaired: ${repaired}.`, ...findings];
     if (isArchiveCreated)
       lines.push(
-        'ATTENTION: the location was empty, so this is a new archive. Erasures no longer reach the old archive: delete it once you no longer need it.',
+        'ATTENTION: the location was empty, so this is a new archive. Erasures no longer reach the old archive: delete it once a rehearsed recovery from the new archive has found no loss.',
       );
     else if (isManifestRebuilt) lines.push('The manifest was rebuilt.');
     if (checkpoints > 0) lines.push(`Corrupt checkpoints replaced: ${checkpoints}.`);

@@ -128,7 +128,7 @@ const OBSTACLES = {
     code: 'archive-foreign',
     message: `${NOT_THE_ARCHIVE}: the location is empty, and this disk has written to another`,
     remedy: () =>
-      `Set QED_ARCHIVE in archive.env back to the location in the node's log. ${APPLY_SETTINGS} ${STAGING} To move the archive, see deploy/README.md#move-the-archive.`,
+      `To move the archive, see deploy/README.md#move-the-archive. If you are not moving the archive, set QED_ARCHIVE in archive.env back to the location in the node's log. ${APPLY_SETTINGS} ${STAGING}`,
   },
   'cannot-move': {
     code: 'archive-unchecked',
