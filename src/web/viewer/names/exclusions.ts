@@ -43,7 +43,7 @@ function namedBy<T extends Pick<Known, 'caption'>>(word: Word, among: readonly T
   return among.filter(({ caption }) => test.accepts(caption) || test.accepts(withoutQuotes(caption)));
 }
 
-/** Whom an excluded word hides: those with exactly that name, or else all whose name has the word. */
+/** Whom an excluded word hides: all with exactly that name, or else all with the word. */
 export function hiddenBy<T extends Pick<Known, 'caption'>>(word: Word, among: readonly T[]): readonly T[] {
   const named = namedBy(word, among);
   const typed = withoutQuotes(word.literals.join('*')).toLowerCase();

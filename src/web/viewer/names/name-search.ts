@@ -140,8 +140,8 @@ function extendQuery(text: string, shown: readonly Shown[]): NameSearch {
   const query = parseQuery(text);
   const words = wordsOf(query);
   const excluded = excludedWords(query);
-  // An excluded name is replaced by its people and targets. If the words stayed in the query, anyone
-  // could hide an event from the reader by putting the name into one of its fields.
+  // An excluded name is replaced by its people and targets. If the words stayed in the query,
+  // anyone could hide an event from the reader by putting the name into one of its fields.
   const replaced = new Map<Term, ReadonlySet<Shown>>(
     excluded
       .map((word) => [word, new Set(hiddenBy(word, shown))] as const)
