@@ -121,7 +121,9 @@ export const deploymentCommand: Command<typeof options> = {
       `  1. Give your application the files application.env and ${TRUST_FILE}. Its relay gets relay.env and that trust file.`,
     );
     out(`  2. Copy the folder to a safe place off this machine, and delete ${join(folder, OFFLINE)} here.`);
-    out('  3. Have an uptime monitor poll this URL, and the same with backup, audit, relay and feed:');
+    out(
+      '  3. Have an uptime monitor poll this URL, and the same with backup and audit. Add relay and feed if they run here:',
+    );
     out(`     https://${domain}/health/${proxy['HEALTH_SECRET']}/node`);
   },
 };

@@ -120,7 +120,7 @@ function spentKey({ name }: Verifier, where: string): QedError {
   return usage(
     `cannot recover: the signing key of ${name} has already signed ${where}, and cannot be reused`,
     {
-      hint: 'If the node of that recovery still has its data, start that node. Otherwise use the newest trust file and its standby key, or create a signing key with qed generate keypair --origin NEW_ORIGIN -o FILE, and pass it as --private-key.',
+      hint: 'After a recovery, a saved copy of /etc/qed is out of date until you save that folder again. If the node of that recovery still has its data, start that node. Otherwise use the newest trust file and its standby key, or create a signing key with qed generate keypair --origin NEW_ORIGIN -o FILE, and pass it as --private-key.',
     },
   );
 }

@@ -541,7 +541,7 @@ function requireConsent(risks: readonly string[], { acceptsDataLoss, isDryRun, s
   throw usage(`--accept-data-loss is required: ${risks.join('; ')}`, {
     hint: source
       ? `${source.path} is damaged. See what can be kept with --dry-run. Without a better copy, add --accept-data-loss.`
-      : 'Compare your sources with --dry-run. For a planned change, remove the other members first.',
+      : 'Compare your sources with --dry-run. After a failure, add --accept-data-loss. For a planned change of a cluster, remove the other members first.',
   });
 }
 
