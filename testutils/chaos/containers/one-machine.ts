@@ -99,7 +99,7 @@ try {
   await follow(PAGE, 'Take the keys off the machine');
 
   await recoverPulledSnapshot();
-  await check('Recover from a pulled snapshot');
+  await check('Recover from a backup snapshot');
 } catch (error) {
   console.error(error, await run('docker compose logs --tail 15 2>&1'));
   process.exitCode = 1;
@@ -279,7 +279,7 @@ async function recoverPulledSnapshot(): Promise<void> {
   await store.send('example-audit', { method: 'DELETE' });
   await store.send('example-audit');
   await run('rsync -a --no-owner --no-group qed-keys/ /etc/qed/');
-  await follow(README, 'Recover from a pulled snapshot');
+  await follow(README, 'Recover from a backup snapshot');
 }
 
 /** Empties the node's volume, and returns the command that the restarted node prints. */

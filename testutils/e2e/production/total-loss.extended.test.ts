@@ -77,7 +77,7 @@ describeMachine('a total loss', (step) => {
     await expect(pull(machine)).rejects.toThrow('exited with');
     expect(snapshotsOf(machine)).toContain(good);
 
-    const [send, recover] = blocksUnder('Recover from a pulled snapshot');
+    const [send, recover] = blocksUnder('Recover from a backup snapshot');
     const revoke = recover!.replace(' recover ', ' recover --revoke ');
     await run([COPY_KEYS_BACK, `snapshot=other/backup/${good}`, send, revoke].join('\n'));
     await machine.follow(SAVE_KEYS);

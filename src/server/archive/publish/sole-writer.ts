@@ -63,6 +63,6 @@ export function isUnused({ epoch }: Manifest): boolean {
 
 export function otherWriterError(location: string): QedError {
   return new QedError('archive-foreign', `another machine has written ${location} since this node last did`, {
-    hint: 'Stop the machine that is a copy. See "Snapshots and clones" in docs/guides/production.md.',
+    hint: 'Stop the machine that is a copy. See "Disk snapshots and clones" in docs/guides/production.md.',
   });
 }
