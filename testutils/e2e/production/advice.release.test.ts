@@ -78,6 +78,7 @@ itUnless(missingProgram)(
       await liveThrough(site, setUp);
       await setUp.replaceApplicationKey();
       await setUp.expectToWork();
+      await setUp.confirmClock();
       await setUp.replaceDisk();
       await setUp.expectToWork();
       await setUp.outgrow();

@@ -1,6 +1,8 @@
 // The surroundings of a log in production: a bucket, and an application with an outbox, whose
 // customer has a viewer and a feed.
 import { randomBytes } from 'node:crypto';
+import { request as sendRequest } from 'node:http';
+import { pipeline } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { createClient, type ClientOptions } from '../../../src/client/client.ts';
 import { findProgram } from '../harness/find-program.ts';
@@ -24,7 +26,23 @@ export async function startBuckets(site: Site): Promise<void> {
   }));
   site.defer(store.close);
   await store.send('locked', { headers: { 'x-amz-bucket-object-lock-enabled': 'true' } });
-  site.setVariables(store.env);
+  // Nodes compare their clock with the bucket's, so its responses must have the simulated time.
+  await site.serve('buckets', (request, response) => {
+    const { method, headers, url } = request;
+    const forwarded = sendRequest(
+      `${store.env['AWS_ENDPOINT_URL']!}${url!}`,
+      { method, headers },
+      (answer) => {
+        response.writeHead(answer.statusCode!, {
+          ...answer.headers,
+          date: new Date(Date.now()).toUTCString(),
+        });
+        pipeline(answer, response, () => undefined);
+      },
+    );
+    request.pipe(forwarded).on('error', () => response.destroy());
+  });
+  site.setVariables({ ...store.env, AWS_ENDPOINT_URL: await site.expand('http://@buckets') });
 }
 
 export interface Application {
@@ -80,7 +98,7 @@ export async function startApplication(site: Site): Promise<Application> {
 
   return {
     tenant,
-    relay: `relay --database-url ${database.url}`,
+    relay: `relay --database-url ${database.url}?sslmode=disable`,
     feed: `feed --list feeds.json --state-dir feed --feed-secret ${newSecret()} --allow-network 127.0.0.0/8
       --names-url http://@names/`,
     async expectToWork(connection) {

@@ -26,6 +26,7 @@ function nodeLine(name: string): string {
 
 export interface OneMachine extends SetUp {
   readonly replaceApplicationKey: () => Promise<void>;
+  readonly confirmClock: () => Promise<void>;
   readonly replaceDisk: () => Promise<void>;
   /** Adds two nodes as docs/guides/hardening.md says, and then stops the first one. */
   readonly outgrow: () => Promise<void>;
@@ -89,6 +90,10 @@ export async function startOneMachine(site: Site, application: Application): Pro
       connection.apiKey = keyOf('application');
       await restart();
       await site.eventually(() => site.get('@node1/readyz'));
+    },
+    async confirmClock() {
+      const today = new Date(Date.now()).toISOString().slice(0, 10);
+      await site.run(`retention confirm-clock --date ${today} -e http://@node1-api -k ${keyOf('admin')}`);
     },
     async replaceDisk() {
       await site.stop('node1');
