@@ -102,6 +102,15 @@ async function openLog(name: LogName, now: () => number) {
   const states: State[] = [{ size: 0, root: '', events: [] }];
   const label = labelDigest(nativeHash, LABEL, undefined);
 
+  // A scenario asks every event about one tenant, and deriving the ID takes two HMACs.
+  const tenantIds = new Map<string, Uint8Array>();
+  function idOf(tenant: string): Uint8Array {
+    const id =
+      tenantIds.get(tenant) ?? tenantFromSecret(nativeHash, node.reader.view.tenantSecret!, tenant).id;
+    tenantIds.set(tenant, id);
+    return id;
+  }
+
   async function readEvents(from: number, size: number): Promise<TrueEvent[]> {
     const versions = Array.from({ length: size - from }, (_, i) => from + i);
     const stored = await node.reader.payloads(versions);
@@ -109,8 +118,7 @@ async function openLog(name: LogName, now: () => number) {
       const { eventDigest, time } = node.reader.entry(version);
       const { given, tenantId } = decodeHeader(node.reader.header(version))!;
       const hasLabel = given.some((one) => equalBytes(one.labelDigest, label));
-      const isOf = (tenant: string): boolean =>
-        equalBytes(tenantFromSecret(nativeHash, node.reader.view.tenantSecret!, tenant).id, tenantId);
+      const isOf = (tenant: string): boolean => equalBytes(idOf(tenant), tenantId);
       const payload = (stored[i] && decodeUtf8(stored[i].payload)) ?? null;
       return { version, time, digest: encodeHex(eventDigest), payload, hasLabel, isOf };
     });
