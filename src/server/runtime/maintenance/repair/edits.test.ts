@@ -201,14 +201,20 @@ it.each([
       let a = await start('a', { segmentLength: 256 });
       await fill(a, size);
       if (size > 256) await untilSealed(join(path, 'a'));
-      const statusAt = async (version: number) => {
+      const getEvent = async (version: number) => {
         const url = `http://${a.addresses.httpAddr}/events/${version}`;
         const response = await fetch(url, { headers: { 'api-key': OPERATOR_KEY } });
-        await response.arrayBuffer();
-        return response.status;
+        return { status: response.status, body: await response.text() };
       };
       await edit(join(path, 'a'), START, names);
-      expect([await statusAt(1), await statusAt(2), await hasReportedEdit(a)]).toEqual([503, 200, true]);
+      // Until the flush that wrote the file has ended, the node serves the original from memory.
+      const refusal = await found('the node reads the file', async () => {
+        const { status, body } = await getEvent(1);
+        if (status !== 200) return status;
+        expect(body.includes(Buffer.from(VICTIM).toString('base64'))).toBe(true);
+        return undefined;
+      });
+      expect([refusal, (await getEvent(2)).status, await hasReportedEdit(a)]).toEqual([503, 200, true]);
       await stop(a);
       a = await start('a');
       await until('the edit is known again', () => a.node.health.status().damage[0]?.tampering === 'edited');
