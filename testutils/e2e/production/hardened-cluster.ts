@@ -92,7 +92,7 @@ export async function startHardenedCluster(site: Site, application: Application)
   await requireWitnesses(site);
   await restart();
   const apiKey = await createKey('shop', 'application');
-  await site.start('relay', `${application.relay} ${CLIENT} -k ${await createKey('relay', 'append,read')}`);
+  await site.start('relay', `${application.relay} ${CLIENT} -k ${await createKey('relay', 'application')}`);
   await site.start(
     'feed',
     `${application.feed} ${CLIENT} --max-age 60 -k ${await createKey('feed', 'read')}`,
