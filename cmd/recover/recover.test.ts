@@ -84,3 +84,30 @@ it('leaves an archive that the new trust file restores, unless the old key is re
     expect(restored).toMatch(/^0 .*later events and erasures/s);
     expect(restored).not.toContain('ATTENTION');
   }));
+
+it('reads --head as tools and editors save it, and calls no other file a failed verification', () =>
+  withTestCluster(async (cluster) => {
+    const { path } = cluster;
+    const old = await cluster.start('a', {
+      archive: { store: openDirectory(`${path}/archive`), everyMs: 20 },
+    });
+    await add(old, 'one');
+    const { checkpoint } = old.node.reader.latest().signedSnapshot;
+    await add(old, "the thief's");
+    await cluster.stopGracefully(old);
+    const line = `recover -p ${path}/b --trust ${path}/log_key.pem.pub -y ${newKey(cluster).logKeyPath} --from ${path}/archive --revoke --head ${path}/head.txt --dry-run`;
+    for (const [text, code, stderr] of [
+      [checkpoint, 0, /Cut: size 1,/],
+      // As jq -r prints it.
+      [`${checkpoint}\n`, 0, /Cut: size 1,/],
+      [checkpoint.trimEnd(), 0, /Cut: size 1,/],
+      [checkpoint.replaceAll('\n', '\r\n'), 0, /Cut: size 1,/],
+      [JSON.stringify(checkpoint), 64, /--head: \S+ is not a signed checkpoint.*jq -r/s],
+      ['', 64, /--head: \S+ is not a signed checkpoint/],
+      [checkpoint.replace('\n1\n', '\n2\n'), 1, /Verify: FAILED/],
+    ] as const) {
+      writeFileSync(`${path}/head.txt`, text);
+      const { out, err, exitCode } = await runCommand(recoverCommand, line.split(' '));
+      expect([text, exitCode, out + err]).toEqual([text, code, expect.stringMatching(stderr)]);
+    }
+  }));

@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { type InferredOptionTypes } from 'yargs';
 import { hasCode, QedError } from '../../src/core/base/errors.ts';
+import { parseNote } from '../../src/core/crypto/note.ts';
 import type { LogSigner } from '../../src/core/crypto/signer.ts';
 import type { RecoverOptions, RecoveryReport } from '../../src/server/recovery/recover.ts';
 import type { SignedTree } from '../../src/server/replay/stored-head.ts';
@@ -142,6 +143,22 @@ async function recoverFolder(folder: string, flags: Flags, context: ProcessConte
   if (recovered) printSteps(recovered.origin, deploymentSteps(folder, recovered, flags), context);
 }
 
+/**
+ * Reads the checkpoint of --head. Tools and editors change the line ends of a file, so those are
+ * restored. The recovery verifies the signatures.
+ */
+function readHead(path: string): string {
+  const hint =
+    'Pass a file from qed audit --save, or save the checkpoint of your auditor: curl http://AUDITOR:18100/status | jq -r .verified.checkpoint > head.txt';
+  const note = `${readText(path, '--head', hint).replaceAll('\r\n', '\n').trimEnd()}\n`;
+  try {
+    parseNote(note);
+  } catch (cause) {
+    throw usage(`--head: ${path} is not a signed checkpoint`, { hint, cause });
+  }
+  return note;
+}
+
 /** Reads the flags and the files that they name, lets `start` begin, and prints the findings. */
 async function runRecovery(
   flags: Flags & { readonly trust: string },
@@ -152,8 +169,7 @@ async function runRecovery(
   const { recover } = await import('../../src/server/recovery/recover.ts');
   const { openStoredHeads } = await import('../archive/stored-heads.ts');
   const node = await readNodeOptions(flags);
-  const head =
-    flags.head === undefined ? undefined : readText(flags.head, '--head', 'Expected a signed checkpoint.');
+  const head = flags.head === undefined ? undefined : readHead(flags.head);
   const from = flags.from === undefined ? undefined : await openFiles(flags.from, '--from', flags, context);
   const headsOf = (location: string) => openStoredHeads(location, readTrust(flags.trust), flags, context);
   // --head overrides a stored head, which a thief may have signed.
