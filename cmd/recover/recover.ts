@@ -144,13 +144,13 @@ async function recoverFolder(folder: string, flags: Flags, context: ProcessConte
 }
 
 /**
- * Reads the checkpoint of --head. Tools and editors change the line ends of a file, so those are
- * restored. The recovery verifies the signatures.
+ * Reads the checkpoint of --head. A note ends with one newline, which tools and editors drop or
+ * double. The recovery verifies the signatures.
  */
 function readHead(path: string): string {
   const hint =
     'Pass a file from qed audit --save, or save the checkpoint of your auditor: curl http://AUDITOR:18100/status | jq -r .verified.checkpoint > head.txt';
-  const note = `${readText(path, '--head', hint).replaceAll('\r\n', '\n').trimEnd()}\n`;
+  const note = `${readText(path, '--head', hint).trimEnd()}\n`;
   try {
     parseNote(note);
   } catch (cause) {

@@ -152,6 +152,15 @@ describe('a saved checkpoint', () => {
       expect(readFileSync(saved, 'utf8')).toBe(grown.signedSnapshot(3).checkpoint);
     }));
 
+  it.each(['', '\n\n'])('may end with %j, as tools and editors save it', (end) =>
+    withTempDir(async (directory) => {
+      const saved = join(directory, 'checkpoint');
+      writeFileSync(saved, honest.signedSnapshot(2).checkpoint.trimEnd() + end);
+      expect((await auditIn(directory, honest, '--compare', saved)).exitCode).toBe(0);
+      expect((await auditIn(directory, rewritten, '--forget', '--compare', saved)).exitCode).toBe(1);
+    }),
+  );
+
   it('may be the head of a saved proof, but no other file', () =>
     withTempDir(async (directory) => {
       const saved = join(directory, 'proof');

@@ -15,11 +15,12 @@ const START_BYTES = 4 * 1024 * 1024;
 export function checkpointFileSource(path: string): ExternalSource {
   async function get(wanted: string): Promise<File | undefined> {
     if (wanted !== CHECKPOINT) return undefined;
-    // The signature is checked after this conversion, so it cannot hide a change.
+    // The signature is checked after the conversions below, so they cannot hide a change.
     const text = decodeTextFile(await readStart(path));
     const line = text.slice(0, text.indexOf('\n') + 1);
     const note = startsProof(line) && fieldOf(fieldOf(decodeJson(line), 'head'), 'checkpoint');
-    return { bytes: encodeUtf8(typeof note === 'string' ? note : text) };
+    // A note ends with one newline, which tools and editors drop or double.
+    return { bytes: encodeUtf8(typeof note === 'string' ? note : `${text.trimEnd()}\n`) };
   }
   return { files: { name: path, get, close: () => Promise.resolve() }, isCompared: true, publishes: false };
 }
