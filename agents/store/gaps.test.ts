@@ -155,7 +155,9 @@ class World {
     await this.#backfill(journal);
     await sweep(signal);
     for (const item of await journal.queue.read(this.delivered, 1_000)) {
-      await this.database.add([parseLine(journal.lineOf(item).line)], null);
+      const signed = parseLine(journal.lineOf(item).line);
+      // A discarded snapshot takes no row, so that the store thins no earlier than the rule allows.
+      if (!this.hidden.has(versionOf(signed))) await this.database.add([signed], null);
       this.delivered = item.number;
     }
   }
