@@ -247,8 +247,9 @@ export const startOptions = {
     },
     'witness-every': {
       type: 'string',
-      // Half of the time for which the SDKs wait for the cosigned receipt of one event.
-      default: '5s',
+      // The SDKs wait 10 s for the receipt of one event. A new client with a maximum age can need
+      // three publications in that time, and a follower lists each about a second late.
+      default: '2s',
       describe:
         'Seconds between requests to outside witnesses; new snapshots, the archive and clients that require witnesses wait for the next one',
     },
