@@ -1,5 +1,4 @@
 // Every release must read what earlier ones wrote. If this fails, fix the code, not the fixture.
-// 1.0.0.tar.gz was written by commit 18807ed1, in the formats of that release.
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { software } from '../../cmd/version/version.ts';

@@ -10,7 +10,7 @@ import { promisify } from 'node:util';
  * The last release, or before the first one a commit that is close to it. Its peer version must be
  * from PEER_VERSION_MIN to PEER_VERSION.
  */
-const COMMIT = '2e0013fe42c8d8fa1f007e6dbbde7f946409df76';
+const COMMIT = 'a33b99cd88bf40b745ac8ea0a9d9f7c0125d9801';
 const ROOT = join(import.meta.dirname, '../../..');
 /** Not in node_modules, where bundlers ignore tsconfig.json. */
 const CACHE = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'qed-test-tools');
