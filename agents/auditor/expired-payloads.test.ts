@@ -1,4 +1,3 @@
-import { concat, encodeU64 } from '../../src/core/crypto/encoding.ts';
 import { EMPTY_VIEW, type RetentionPolicy } from '../../src/core/protocol/system-events/log-view.ts';
 import { retentionEvent } from '../../src/core/protocol/system-events/retention.ts';
 import { DEFAULT_TENANT_ID } from '../../src/core/protocol/tenant.ts';
@@ -21,7 +20,6 @@ function openReplica() {
   }
   const clock = jest.fn(() => NOW);
   return {
-    ...replica,
     log,
     clock,
     open: () => openExpiredPayloads(replica as unknown as AuditReplica, clock),
@@ -56,16 +54,4 @@ it('judges its rows again only after a new policy', async () => {
   expired.withheld();
   clock.mockClear();
   expect([expired.withheld(), clock.mock.calls.length]).toEqual([undefined, 0]);
-});
-
-it('keeps the rows that an earlier build has saved', async () => {
-  const { store, log, open } = openReplica();
-  log(0, 0);
-  const value = concat(encodeU64(100), encodeU64(10), tenantId);
-  await store.write([{ type: 'put', key: Uint8Array.of(0x78, 0x70), value }]);
-  const expired = open();
-  await expired.isHeld({ version: 1, expiresAt: 10, tenantId }, SOURCE);
-  await expired.save();
-  log(10, 50, { keepUntil: 2 * NOW, extensions: [{ until: 2 * NOW }] });
-  expect(open().withheld()?.code).toBe('payload-withheld');
 });

@@ -15,8 +15,8 @@ import { AUDIT_ENTRIES, type AuditReplica } from '../../src/server/replay/audit-
 
 /** Rows of u64(expiresAt), u64(size), tenantId[16], u64(version), u64(policy). */
 const EXPIRED = { key: Uint8Array.of(0x78, 0x76), rowBytes: 48 }; // x v
-/** Earlier builds saved one row for each tenant, without the last two members. */
-const EXPIRED_BY_TENANT = { key: Uint8Array.of(0x78, 0x70), rowBytes: 32 }; // x p
+/** The key of such rows in a format that is not read. Ignoring them would forget the payloads. */
+const OTHER_FORMAT = Uint8Array.of(0x78, 0x70); // x p
 
 /**
  * The last to expire of the missing payloads that one tenant logged under one policy. An extension
@@ -31,17 +31,25 @@ interface LastExpiry extends ExpiringEvent {
 
 const keyOf = ({ tenantId, policy }: LastExpiry): string => `${encodeHex(tenantId)} ${policy}`;
 
+/** Throws if the replica at `path` has rows that cannot be read. */
+export function checkRowFormat({ store }: AuditReplica, path: string): void {
+  if (store.get(OTHER_FORMAT) === undefined) return;
+  throw new QedError('store-corrupt', `the auditor's replica in ${path} is from another build of qed`, {
+    hint: 'Remove "replica" from the state directory, to replay the log from the beginning.',
+  });
+}
+
 function* savedRows({ store }: AuditReplica): Generator<LastExpiry> {
-  for (const { key, rowBytes } of [EXPIRED_BY_TENANT, EXPIRED]) {
-    const saved = store.get(key);
-    for (let at = 0; saved && at < saved.length; at += rowBytes) {
-      const row = saved.slice(at, at + rowBytes);
-      const size = readU64(row, 8)!;
-      // The fewest extensions cover the highest possible version, so no log is falsely accused.
-      const [version, policy] =
-        rowBytes === EXPIRED.rowBytes ? [readU64(row, 32)!, readU64(row, 40)!] : [size - 1, size - 1];
-      yield { expiresAt: readU64(row, 0)!, size, tenantId: row.slice(16, 32), version, policy };
-    }
+  const saved = store.get(EXPIRED.key);
+  for (let at = 0; saved && at < saved.length; at += EXPIRED.rowBytes) {
+    const row = saved.slice(at, at + EXPIRED.rowBytes);
+    yield {
+      expiresAt: readU64(row, 0)!,
+      size: readU64(row, 8)!,
+      tenantId: row.slice(16, 32),
+      version: readU64(row, 32)!,
+      policy: readU64(row, 40)!,
+    };
   }
 }
 
@@ -100,10 +108,7 @@ export function openExpiredPayloads(replica: AuditReplica, now: () => number) {
       encodeU64(one.version),
       encodeU64(one.policy),
     ]);
-    await replica.store.write([
-      { type: 'put', key: EXPIRED.key, value: concatAll(parts) },
-      { type: 'del', key: EXPIRED_BY_TENANT.key },
-    ]);
+    await replica.store.write([{ type: 'put', key: EXPIRED.key, value: concatAll(parts) }]);
     isSaved = true;
   }
 

@@ -1,4 +1,6 @@
 // A pass makes its own checks of continuity, whatever its caller has verified or lost.
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
 import { signedTreeOf } from '../../testutils/fixtures/log-source.ts';
 import { payloadRequest } from '../../testutils/fixtures/records.ts';
 import { readersOf } from '../../testutils/fixtures/replay-inputs.ts';
@@ -6,6 +8,7 @@ import { signedLog, type SignedLog } from '../../testutils/fixtures/signed-log.t
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { nativeHash as hash } from '../../src/core/crypto/hash-node.ts';
 import { trustKey, type TrustRoot } from '../../src/core/verify/trust.ts';
+import { openReplica } from '../../src/server/replay/audit-replica.ts';
 import { openReplayer } from './pass.ts';
 
 const NEXT_KEY = { origin: 'example.org/next', seed: 2 };
@@ -81,3 +84,23 @@ describe('after a change of the signing key', () => {
     expect(runPass(logOf(events, NEXT_KEY), undefined, trust)).rejects.toMatchObject({ code, message }),
   );
 });
+
+it('refuses a replica with rows of another format and keeps them, until the replica is removed', () =>
+  withTempDir(async (statePath) => {
+    await runPass(audited, statePath);
+    const open = () => openReplica({ hash, path: join(statePath, 'replica', 'full') });
+    const row = { key: Uint8Array.of(0x78, 0x70), value: new Uint8Array(32).fill(1) };
+    const before = await open();
+    await before.store.write([{ type: 'put', ...row }]).finally(before.close);
+    await expect(runPass(logOf(['a', 'b', 'c']), statePath)).rejects.toMatchObject({
+      code: 'store-corrupt',
+      message: expect.stringContaining('is from another build of qed') as unknown,
+      hint: expect.stringContaining('Remove "replica" from the state directory') as unknown,
+    });
+    const after = await open();
+    const kept = [after.size, [...after.store.get(row.key)!]];
+    await after.close();
+    expect(kept).toEqual([2, [...row.value]]);
+    await rm(join(statePath, 'replica'), { recursive: true });
+    expect(await runPass(audited, statePath)).toBe(2);
+  }));

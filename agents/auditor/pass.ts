@@ -27,7 +27,7 @@ import { type Tree } from '../../src/server/replay/tile-reader.ts';
 import { tileSource } from '../../src/server/replay/tile-source.ts';
 import { pastOf, unlistedOrigin } from '../../src/core/verify/head.ts';
 import { type PastKey, type TrustRoot } from '../../src/core/verify/trust.ts';
-import { openExpiredPayloads } from './expired-payloads.ts';
+import { checkRowFormat, openExpiredPayloads } from './expired-payloads.ts';
 import { openRejection } from './rejection.ts';
 import {
   keyChangeError,
@@ -155,6 +155,7 @@ async function openContinued(options: ReplayerOptions): Promise<AuditReplica> {
   const path = join(statePath, 'replica', publicOnly ? 'public' : 'full');
   const replica = await openReplica({ ...options, path });
   try {
+    checkRowFormat(replica, path);
     if (survives(trust, replica)) return replica;
   } catch (error) {
     await replica.close();
