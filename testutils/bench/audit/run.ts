@@ -2,8 +2,9 @@
 // [--singles N] [--labels N]`: compares the CPU time of audits and appends with another built
 // checkout, and measures the memory of an audit. Exits with 1 if a target is missed. Needs Linux.
 //
-// The targets are for the baseline 18807ed1. The builds take turns, so that they meet the same
-// load. --dir keeps the audited logs for the next run. Only the job `memory` needs no baseline.
+// The targets are for the baseline that docs/design/measurements.md names. The builds take turns,
+// so that they meet the same load. --dir keeps the audited logs for the next run. Only the job
+// `memory` needs no baseline.
 import assert from 'node:assert/strict';
 import { existsSync, mkdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';

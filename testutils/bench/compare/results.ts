@@ -1,5 +1,4 @@
-// The rows of `npm run bench compare`, their targets, and the format of its results. Ratios to the
-// baseline refer to commit 60d89f1b.
+// The rows of `npm run bench compare`, their targets, and the format of its results.
 
 export interface Row {
   readonly title: string;
