@@ -23,7 +23,7 @@ export const OPTION_NAMES = words(`
   probe-interval progress-file proof pub-urls public-addr public-only public-proofs qed-urls query
   quick raft-addr raftpath range rate-limit reason refresh replay report resend resume revoke
   rounds rule save save-receipt save-tlog-proof scope send-payloads shell show-events since sink
-  sole-writer sort spool spool-max stale start state-dir store-key store-payloads strict system
+  sole-writer sort spool spool-max stale start state-dir store-key strict system
   target tenant tenant-key tenant-rate-limit text time timeout tls-ca tls-cert tls-key to trace
   trust ttl until verbose verify version vkey wait witness-addr witness-every witness-fail-open
   witness-policy y yes

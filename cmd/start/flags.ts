@@ -6,7 +6,6 @@ import { type InferredOptionTypes } from 'yargs';
 import { readPassphrase } from '../cli/passphrase.ts';
 import { isEmbedOrigin, isLoopbackUrl } from '../../src/core/base/address.ts';
 import { memoryOption } from '../cli/memory-flag.ts';
-import { SEND_DIGESTS_HINT } from '../../src/server/consensus/send-digests-hint.ts';
 import { CLUSTER_HINT, IDLE_CHECK_MS } from '../../src/server/archive/publish/sole-writer.ts';
 import { dialAddress } from '../../src/server/gossip/address.ts';
 import {
@@ -69,8 +68,6 @@ export const startOptions = {
     describe:
       'Stores and mirrors, comma-separated; URL/checkpoint is checked before the log signs, and qed status shows their alerts',
   },
-  // Declared only to refuse false. As an unknown variable, QED_STORE_PAYLOADS would be ignored.
-  'store-payloads': { type: 'boolean', hidden: true },
   ...logOption,
   ...inGroup('Settings of a new log (later, use qed rules set and qed retention set):', {
     preset: {
@@ -275,10 +272,6 @@ export type StartFlags = InferredOptionTypes<typeof startOptions>;
 
 /** The options that qed start and qed recover share. */
 export async function readNodeOptions(flags: StartFlags) {
-  if (flags['store-payloads'] === false)
-    throw usage('--no-store-payloads is not supported', {
-      hint: `${SEND_DIGESTS_HINT} Then remove this setting.`,
-    });
   return {
     path: flags.path,
     raftPath: readRaftPath(flags),

@@ -65,6 +65,7 @@ const diagnosisOf = (responses: Record<string, Report | Fault>) =>
         isConfirmed: true,
       },
     ],
+    hasWitnesses: false,
     stores: [{ url: 'store', error: null, total: 0, alerts: [] }],
   });
 const fault = (code: string): Fault => ({ code, message: 'cause', hint: 'own hint' });

@@ -1,5 +1,5 @@
 // Complete servers on a real etcd: detection of and recovery from etcd data loss.
-import { existsSync, readdirSync, renameSync, writeFileSync } from 'node:fs';
+import { existsSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
 import {
@@ -22,7 +22,6 @@ import { PRESETS } from '../administration/label-rules/presets.ts';
 import { openLevelStore } from '../storage/level.ts';
 import { base64, formatEpoch, LogKeys } from '../consensus/etcd/key-layout.ts';
 import { expectCopy, grow, joinWith } from '../runtime/snapshot/join.suite.ts';
-import { inspectEtcd } from '../consensus/etcd/registration.ts';
 import { etcdTarget } from '../runtime/startup/open-etcd.ts';
 import { newKey, recoverIn } from '../../../testutils/fixtures/recovery.ts';
 import { type Server, type ServerOptions } from './server.ts';
@@ -324,25 +323,6 @@ itHere('an idle node is not ready while etcd is full, and recovers without a res
     await alarm('DEACTIVATE');
     await until('a recovers', () => isReady(a));
     expect(await add(a, 'accepted')).toEqual({ status: 201 });
-  }),
-);
-
-itHere('neither registers nor rebuilds a node while etcd records --no-store-payloads', () =>
-  withEtcd(async (cluster, etcd, on) => {
-    const a = await cluster.start('a', on);
-    await cluster.stop(await cluster.start('b', on));
-    const { identity } = a.node;
-    const key = `qed/${encodeURIComponent(identity.origin)}/digests-only`;
-    await etcd.call('kv/put', { key: base64(key), value: base64('00') });
-    const refusal = { code: 'node-mismatch', hint: expect.stringContaining(`etcdctl del ${key}`) as unknown };
-    await expect(cluster.start('c', on)).rejects.toMatchObject(refusal);
-    const files = readdirSync(join(cluster.path, 'b'));
-    await expect(cluster.start('b', { ...on, isRebuilt: true })).rejects.toMatchObject(refusal);
-    expect(readdirSync(join(cluster.path, 'b'))).toEqual(files);
-    const view = await inspectEtcd(etcdTarget(on.etcd!, identity));
-    expect(view?.members.map(({ nodeId }) => nodeId)).toEqual(['a', 'b']);
-    await etcd.call('kv/deleterange', { key: base64(key) });
-    await cluster.start('c', on);
   }),
 );
 

@@ -44,7 +44,7 @@ export const agentsReport = z.object({
     )
     .nullable()
     .describe('as announced in gossip; null if this node has no gossip'),
-  hasWitnesses: z.boolean().optional().describe('whether this node has a witness policy'),
+  hasWitnesses: z.boolean().describe('whether this node has a witness policy'),
   stores: z.array(
     z.object({
       url: z.string(),

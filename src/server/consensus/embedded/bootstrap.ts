@@ -64,13 +64,22 @@ export function isEmpty({ note, last }: WriteAheadLog): boolean {
   return note === undefined && last.index === 0;
 }
 
-function checkMemberState(
-  { note, last }: WriteAheadLog,
-  self: NodeRecord,
-  directory: string,
-): MembershipSnapshot {
-  const memberState = note && parseMemberState(note);
-  if (!memberState || memberState.index > last.index)
+/**
+ * The membership in the WAL's note, if there is a note. A note has passed its checksum, so one that
+ * cannot be parsed is in another format. `subject` names the WAL in the error.
+ */
+export function readMemberState({ note }: WriteAheadLog, subject: string): MembershipSnapshot | undefined {
+  if (note === undefined) return undefined;
+  const memberState = parseMemberState(note);
+  if (memberState) return memberState;
+  throw new QedError('store-corrupt', `${subject} lists the members in the format of another build of qed`, {
+    hint: `Run the build that wrote the WAL, or continue without this WAL. ${CORRUPT_HINT}`,
+  });
+}
+
+function checkMemberState(wal: WriteAheadLog, self: NodeRecord, directory: string): MembershipSnapshot {
+  const memberState = readMemberState(wal, `the WAL in ${directory}`);
+  if (!memberState || memberState.index > wal.last.index)
     throw new QedError(
       'store-corrupt',
       `the WAL in ${directory} has missing or inconsistent membership data`,

@@ -1,10 +1,10 @@
 // Reads the WAL of a stopped node for `qed recover`.
 import { QedError } from '../../../core/base/errors.ts';
 import { type CommittedRecord } from '../engine.ts';
-import { parseMemberState } from '../peers/members.ts';
 import { decodeChange } from '../raft/membership.ts';
 import { type Entry } from '../raft/wal.ts';
 import { type WriteAheadLog } from '../wal/wal.ts';
+import { readMemberState } from './bootstrap.ts';
 import { WalStorage } from './raft-storage.ts';
 
 const GROUP_BYTES = 8 * 1024 * 1024;
@@ -26,7 +26,7 @@ export interface StoppedWal {
 }
 
 export function readStoppedWal(wal: WriteAheadLog, nodeId: string, appliedIndex: number): StoppedWal {
-  const memberState = wal.note && parseMemberState(wal.note);
+  const memberState = readMemberState(wal, `the WAL of ${nodeId}`);
   if (memberState?.table.members.find(({ id }) => id === memberState.id)?.nodeId !== nodeId)
     throw new QedError('node-mismatch', `cannot recover ${nodeId}: its WAL does not list it as a member`, {
       hint: 'Check --raftpath, or recover another node.',
@@ -68,7 +68,7 @@ export function readStoppedWal(wal: WriteAheadLog, nodeId: string, appliedIndex:
   };
 }
 
-/** A change that cannot be read counts too. A change of zero bytes has no effect. */
+/** A change that cannot be read counts too. */
 function addsVoter({ kind, data }: Entry): boolean {
-  return kind === 'change' && data.length > 0 && (decodeChange(data)?.kind ?? 'promote') === 'promote';
+  return kind === 'change' && (decodeChange(data)?.kind ?? 'promote') === 'promote';
 }

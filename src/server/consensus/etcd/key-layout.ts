@@ -1,7 +1,6 @@
 // Key layout and value encoding in etcd. All keys are under <prefix>/<origin>/:
 //
 //   log                              the current epoch: JSON with a MAC
-//   digests-only                     never written; no node registers while it exists
 //   <epoch>/records/<id>.<n>         a record whose first n chunks are under parts/
 //   <epoch>/parts/<id>.<n>/<i>       chunk i of a record too large for one request
 //   <epoch>/last                     written with each record, to track the latest revision
@@ -45,13 +44,11 @@ const CHUNK_BYTES = 1024 * 1024;
 
 export class LogKeys {
   readonly log: string;
-  readonly digestsOnly: string;
   readonly #root: string;
 
   constructor(prefix: string, origin: string) {
     this.#root = `${prefix}/${encodeURIComponent(origin)}/`;
     this.log = `${this.#root}log`;
-    this.digestsOnly = `${this.#root}digests-only`;
   }
 
   of({ id }: Pick<Epoch, 'id'>) {

@@ -10,7 +10,6 @@ import { checkMemberConflict, MEMBERS_MAX, type NodeRecord } from '../peers/memb
 import { createCredentials } from '../peers/mutual-tls.ts';
 import { connectAs } from '../peers/transport.ts';
 import { publicKeyOf } from '../../../core/crypto/ed25519-node.ts';
-import { SEND_DIGESTS_HINT } from '../send-digests-hint.ts';
 import { checkRemoval, fetchPosition, removeMember } from './removal.ts';
 import { type Registration, type EtcdConfig } from './etcd-engine.ts';
 import { openEtcdClient, type EtcdClient } from './client.ts';
@@ -68,19 +67,6 @@ export function inspectEtcd(
   return withClient(options, async (client, keys) => {
     const epoch = await readEpoch(client, keys, options.mac);
     return epoch && readClusterView(client, keys.log, epoch, keys.of(epoch), options.mac);
-  });
-}
-
-/** Refuses a log whose nodes discarded all payloads, because its clients may rely on that. */
-export function checkNotDigestsOnly(options: Pick<RegistrationOptions, 'etcd' | 'origin'>): Promise<void> {
-  return withClient(options, async (client, { digestsOnly }) => {
-    const { responses } = await client.txn({ success: [range(one(digestsOnly))] });
-    if (!responses[0]?.kvs[0]) return;
-    throw new QedError(
-      'node-mismatch',
-      'cannot register in etcd: the log ran with --no-store-payloads, which is not supported',
-      { hint: `${SEND_DIGESTS_HINT} Then run: etcdctl del ${digestsOnly}` },
-    );
   });
 }
 

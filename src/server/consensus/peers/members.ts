@@ -132,11 +132,7 @@ const numbers = z
   .array(number)
   .max(2 * MEMBERS_MAX)
   .readonly();
-/**
- * Earlier builds stored further fields, for joint consensus. Their `voters` are the incoming ones,
- * which is the membership after the same change as a single step.
- */
-const membershipSchema: z.ZodType<Membership> = z.object({ voters: numbers, learners: numbers });
+const membershipSchema: z.ZodType<Membership> = z.strictObject({ voters: numbers, learners: numbers });
 const memberStateSchema = z.strictObject({
   format: z.literal('qed members v1'),
   /** This node's own numeric id. */

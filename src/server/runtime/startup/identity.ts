@@ -18,11 +18,10 @@ import {
 } from '../../../core/crypto/signer.ts';
 import { COSIGNER_KEY, formatVkey, LOG_KEY, parseVkey, type Verifier } from '../../../core/crypto/vkey.ts';
 import { hasCode, QedError, usage } from '../../../core/base/errors.ts';
-import { SEND_DIGESTS_HINT } from '../../consensus/send-digests-hint.ts';
 import { readState } from './directory-state.ts';
 import { createJoinMac, type JoinMac } from './join-mac.ts';
 import { checkFormat, formatTag } from '../../../core/base/versions.ts';
-import { fieldOf, parseStored } from '../../../core/base/json.ts';
+import { parseStored } from '../../../core/base/json.ts';
 
 const LOG_KEY_FILE = 'log_key.pem';
 
@@ -80,8 +79,6 @@ const nodeFile = z.strictObject({
   nodeId: z.string().regex(NODE_ID),
   nodeVkey: z.string(),
   host: z.string().optional(),
-  /** No node writes this member, but older files have it. See `checkStoresPayloads`. */
-  keepsEvents: z.boolean().optional(),
 });
 type NodeFile = z.output<typeof nodeFile>;
 
@@ -171,24 +168,26 @@ export function readLogKey(
 
 export function readIdentity(path: string): NodeFile | undefined {
   if (!hasIdentity(path)) return undefined;
+  checkNodeFormat(path);
   const file = join(path, 'node.json');
-  const bytes = readFileSync(file);
-  checkFormat(decodeJson(bytes), file);
-  return parseStored(file, bytes, nodeFile, LOST_NODE_FILE);
+  return parseStored(file, readFileSync(file), nodeFile, LOST_NODE_FILE);
 }
 
 /**
- * Refuses the directory of a node that discarded all payloads, because its clients may rely on
- * that. Call before anything is written. Other defects of the file are left to `readIdentity`.
+ * Refuses a data directory in another build's format. Call before anything is written. Other
+ * defects of node.json are left to `readIdentity`.
  */
-export function checkStoresPayloads(path: string): void {
+export function checkNodeFormat(path: string): void {
+  if (!hasIdentity(path)) return;
   const file = join(path, 'node.json');
-  if (!hasIdentity(path) || fieldOf(decodeJson(readFileSync(file)), 'keepsEvents') !== false) return;
-  throw new QedError(
-    'node-mismatch',
-    `cannot use ${path}: its node ran with --no-store-payloads, which is not supported`,
-    { hint: `${SEND_DIGESTS_HINT} Then set "keepsEvents" to true in ${file}.` },
-  );
+  const json = decodeJson(readFileSync(file));
+  checkFormat(json, file);
+  const [issue, ...others] = nodeFile.safeParse(json).error?.issues ?? [];
+  if (issue?.code !== 'unrecognized_keys' || others.length > 0) return;
+  const members = issue.keys.map((key) => JSON.stringify(key)).join(', ');
+  throw new QedError('node-mismatch', `${file} has a setting of another build of qed: ${members}`, {
+    hint: `Run the build that wrote the file. Or, to run without that setting, remove ${members} from the file.`,
+  });
 }
 
 /** Only for recover and rebuild. Also empties the outbox, which is valid for one key only. */

@@ -8,7 +8,6 @@ import { publicKeyOf } from '../../../core/crypto/ed25519-node.ts';
 import { nativeHash } from '../../../core/crypto/hash-node.ts';
 import { type LastRecord } from '../../consensus/cluster-engine.ts';
 import {
-  checkNotDigestsOnly,
   deregister,
   registerInEtcd,
   inspectEtcd,
@@ -105,7 +104,6 @@ async function register(
       const life = (await inspectEtcd(target))?.life;
       // An equal base means that an interrupted start of this directory bootstrapped the cluster.
       if (life && isRestored(path) && life.base !== position) throw restoredCannotJoin(path, 'in etcd');
-      await checkNotDigestsOnly(target);
       if (canBootstrap && !life && position === 0) context.checkBootstrap();
       const entered = await registerInEtcd({ ...target, node, appliedIndex: position, canBootstrap });
       if (entered) {
@@ -154,7 +152,6 @@ export async function leaveForRebuild(
   const end = view.life.base + view.last;
   const position = (await readRegistration(path))?.life.id === view.life.id ? await readPosition() : 0;
   if (position > end) throw dataLossError(`it ends at record ${end}, and this node has applied ${position}`);
-  await checkNotDigestsOnly(target);
   await deregister(target, view, identity.nodeKey);
   return { life: view.life, id: 0 };
 }

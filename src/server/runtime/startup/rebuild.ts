@@ -9,14 +9,13 @@ import { QedError, reasonOf, usage } from '../../../core/base/errors.ts';
 import { nodeDisk } from '../../storage/disk.ts';
 import { type BackgroundTask, type Node, type NodeContext } from '../node.ts';
 import { etcdFolder, findSetAside, setAsideDirectory } from './data-directory.ts';
-import { checkStoresPayloads, readIdentity } from './identity.ts';
+import { checkNodeFormat, readIdentity } from './identity.ts';
 
 export const REQUEST_FILE = 'rebuild-requested';
 const POLL_MS = 1_000;
 const TIMEOUT_MS = 5_000;
 
 export async function requestRebuild(path: string): Promise<void> {
-  checkStoresPayloads(path);
   if (!readIdentity(path))
     throw usage(`cannot rebuild ${path}: it is not the data directory of a node`, {
       hint: 'Check --path. A node without data only needs qed start with --join-addr.',
@@ -33,7 +32,7 @@ export async function requestRebuild(path: string): Promise<void> {
 export async function takeRebuildRequest(path: string, hasCluster: boolean): Promise<boolean> {
   const file = join(path, REQUEST_FILE);
   if (!existsSync(file)) return false;
-  checkStoresPayloads(path);
+  checkNodeFormat(path);
   if (hasCluster) await rm(file);
   return true;
 }
