@@ -22,7 +22,6 @@ import {
 import { proxyAwareTransport } from '../../src/server/http-toolkit/proxy-node.ts';
 import { formatAddress, listen, type ListenConfig } from '../../src/server/http-toolkit/listen.ts';
 import { registerDiskMetrics, registerProcessMetrics } from '../../src/server/http-toolkit/metrics.ts';
-import { withPublicCas } from '../../src/server/http-toolkit/outbound.ts';
 import { checkProxyFor } from '../../src/server/http-toolkit/proxy-settings.ts';
 import { openLevelStore } from '../../src/server/storage/level.ts';
 import { QedError, reasonOf } from '../../src/core/base/errors.ts';
@@ -138,7 +137,7 @@ async function composeAgent(options: AgentOptions, defer: Cleanup['defer']): Pro
   defer(() => state.close());
   const identity = openAgentIdentity(options.identityPath, name, options.passphrase);
   const registry = createRegistry(options);
-  const { transport, close: closeTransport } = proxyAwareTransport({ ca: withPublicCas(options.ca) });
+  const { transport, close: closeTransport } = proxyAwareTransport({ ca: options.ca });
   defer(closeTransport);
   const clock = { now: Date.now, jitter: Math.random };
   const source = createSnapshotSource({

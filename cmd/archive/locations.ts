@@ -10,7 +10,7 @@ export const locationOptions = {
     type: 'string',
     describe: 'API key, if the node requires one; prefer QED_API_KEY',
   },
-  'tls-ca': { type: 'string', describe: 'CA certificates for HTTPS servers, PEM' },
+  'tls-ca': { type: 'string', describe: 'Additional CA certificates for HTTPS servers, PEM' },
 } as const;
 
 export const payloadOptions = {

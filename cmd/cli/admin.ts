@@ -13,7 +13,7 @@ export const adminOptions = {
   json: { type: 'boolean', default: false, describe: 'Print one JSON document' },
   timeout: { type: 'string', default: '10s', describe: 'Timeout, such as 3s or 2m' },
   insecure: { type: 'boolean', default: false, describe: 'Skip TLS certificate verification' },
-  'tls-ca': { type: 'string', describe: 'CA certificates for the server, PEM' },
+  'tls-ca': { type: 'string', describe: 'Additional CA certificates for the server, PEM' },
 } as const;
 
 export const mgmtOptions = {

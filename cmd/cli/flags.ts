@@ -1,6 +1,7 @@
 // Parses flag values. Errors name the flag and are raised before any resource is opened.
 import { type Options } from 'yargs';
 import { readFileSync } from 'node:fs';
+import { getCACertificates } from 'node:tls';
 import { trimTrailingSlashes } from '../../src/core/base/address.ts';
 import { parseDuration } from '../../src/core/base/duration.ts';
 import { decodeTextFile } from '../../src/core/crypto/encoding.ts';
@@ -94,7 +95,16 @@ export function readSeconds(given: string | number, flag: string, min = 0, max =
   throw usage(`${flag}: not a duration from ${min} to ${max} seconds, such as 3s or 2m`);
 }
 
-export function readCa(path: string | undefined, flag = '--tls-ca'): string | undefined {
+/**
+ * The CAs that `--tls-ca` adds, with those that Node trusts anyway, such as NODE_EXTRA_CA_CERTS.
+ * TLS options take only a whole list.
+ */
+export function readCa(path: string | undefined): string | undefined {
+  const added = readCertificates(path, '--tls-ca');
+  return added === undefined ? undefined : [added, ...getCACertificates()].join('\n');
+}
+
+export function readCertificates(path: string | undefined, flag: string): string | undefined {
   const hint = 'Pass the certificate of the CA in PEM format, such as ca.pem from qed generate certs.';
   const text = path === undefined ? undefined : readText(path, flag, hint);
   // Node.js would ignore other content, and then trust no server.

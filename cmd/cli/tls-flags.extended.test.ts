@@ -1,13 +1,18 @@
 // The servers beside a node, as real processes with a private CA, and their clients.
 import { X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:https';
+import { type AddressInfo } from 'node:net';
 import { join } from 'node:path';
+import { createLogSigner } from '../../src/core/crypto/signer.ts';
 import { openDirectory } from '../../src/server/archive/store/directory.ts';
 import { makeCertificates } from '../../src/server/http-toolkit/certificates.ts';
 import { createOutbound } from '../../src/server/http-toolkit/outbound.ts';
 import { withProcesses } from '../../testutils/e2e/harness/processes.ts';
 import { runQed } from '../../testutils/fixtures/run-client.ts';
 import { isReady, OPERATOR_KEY as API_KEY, withTestCluster } from '../../testutils/fixtures/servers.ts';
+import { keyOfSeed } from '../../testutils/fixtures/signed-log.ts';
 import { freePort } from '../../testutils/fixtures/temp.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { readNodeOptions, type StartFlags } from '../start/flags.ts';
@@ -102,3 +107,33 @@ it('serves TLS from a gateway, a store and an archive, and renews it on SIGHUP',
       await renewed.close();
     }),
   ));
+
+it('trusts NODE_EXTRA_CA_CERTS beside --tls-ca, in every program that has the flag', () =>
+  withProcesses(async ({ start }, directory) => {
+    writeFileSync(join(directory, 'unrelated'), await issue(directory));
+    await issue(directory);
+    const [cert, key] = ['cert', 'key'].map((name) => readFileSync(join(directory, name)));
+    const trust = `--trust ${createLogSigner('example.org/log', keyOfSeed(1)).vkey}`;
+    for (const line of [
+      'add hello -e URL',
+      'status -e URL',
+      `audit URL ${trust} --state-dir ${directory}/audit`,
+      `agent monitor --qedUrls URL --state-dir ${directory}/monitor --bind ${ANY_PORT} --metrics-addr ${ANY_PORT}`,
+      `gateway --to URL ${trust} --listen ${ANY_PORT} --spool ${directory}/spool`,
+    ]) {
+      await using server = createServer({ cert, key }).listen(0, '127.0.0.1');
+      await once(server, 'listening');
+      const outcome = Promise.race([
+        once(server, 'request').then(() => 'trusted'),
+        once(server, 'tlsClientError').then(() => 'refused'),
+      ]);
+      const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
+      const running = start(`${line.replace('URL', url)} --tls-ca ${directory}/unrelated`, {
+        env: { NODE_EXTRA_CA_CERTS: join(directory, 'ca'), XDG_CONFIG_HOME: directory },
+      });
+      const found = await Promise.race([outcome, running.ended.then(running.output)]);
+      await running.kill('SIGKILL');
+      server.closeAllConnections();
+      expect([line, found]).toEqual([line, 'trusted']);
+    }
+  }));

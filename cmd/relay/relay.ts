@@ -31,7 +31,7 @@ const options = {
     describe: 'API key of its own, with the scope application; prefer QED_API_KEY',
   },
   discover: connectionOptions.discover,
-  'tls-ca': { ...connectionOptions['tls-ca'], describe: 'CA certificates for the nodes, PEM' },
+  'tls-ca': { ...connectionOptions['tls-ca'], describe: 'Additional CA certificates for the nodes, PEM' },
   trust: { ...trustOption, describe: `${trustOption.describe}; a file is reloaded when it changes` },
   'metrics-addr': {
     type: 'string',

@@ -31,6 +31,7 @@ import {
   splitList,
   usage,
   readCa,
+  readCertificates,
   inGroup,
 } from '../cli/flags.ts';
 import { tlsOptions } from '../cli/tls-flags.ts';
@@ -194,7 +195,10 @@ export const startOptions = {
   }),
   ...inGroup('TLS:', {
     ...tlsOptions,
-    'tls-ca': { type: 'string', describe: 'CA certificates for --join-addr and --mirror-url, PEM' },
+    'tls-ca': {
+      type: 'string',
+      describe: 'Additional CA certificates for --join-addr and --mirror-url, PEM',
+    },
   }),
   ...inGroup('Archive:', {
     archive: {
@@ -393,7 +397,7 @@ function readEtcd(flags: StartFlags): ServerOptions['etcd'] {
   const read = (path: string | undefined, flag: string) =>
     path === undefined ? undefined : readText(path, flag, 'Expected a PEM file.');
   const tls = {
-    ca: readCa(flags['etcd-ca'], '--etcd-ca'),
+    ca: readCertificates(flags['etcd-ca'], '--etcd-ca'),
     cert: read(cert, '--etcd-cert'),
     key: read(key, '--etcd-key'),
   };

@@ -7,8 +7,8 @@ import type { ServerOptions } from '../../src/server/api/server.ts';
 export async function openMirrors(urls: readonly string[], ca?: string): Promise<ServerOptions['mirrors']> {
   if (urls.length === 0) return undefined;
   checkProxyFor(urls);
-  const { createOutbound, withPublicCas } = await import('../../src/server/http-toolkit/outbound.ts');
-  const { transport } = createOutbound({ connections: 2, ca: withPublicCas(ca) });
+  const { createOutbound } = await import('../../src/server/http-toolkit/outbound.ts');
+  const { transport } = createOutbound({ connections: 2, ca });
   async function read(url: string, signal: AbortSignal): Promise<string | undefined> {
     const { status, bytes } = await transport('GET', url, {}, undefined, signal);
     if (status === 404) return undefined;
