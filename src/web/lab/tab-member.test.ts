@@ -99,6 +99,17 @@ it('bootstraps with member 0, joins others, and rejects a duplicate member numbe
   expect(again.publicKey).toEqual(zero.publicKey);
 });
 
+it('shows a tab that joins late that the others have signed its state', async () => {
+  const { relay, sit: openTab, until } = open();
+  relay.delayMs = () => 150;
+  const first = await openTab(0);
+  await until(() => first.member?.log.status().isLeader === true);
+  void first.member!.add('a', 1);
+  await until(() => sizeOf(first) === 1);
+  const late = await openTab(1);
+  await until(() => sizeOf(late) === 1 && isAgreed(late) && isAgreed(first));
+});
+
 it.each([
   [2, 1_000],
   [1_000, 2],
