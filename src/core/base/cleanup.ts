@@ -1,4 +1,5 @@
-// Releases resources in reverse order, like AsyncDisposableStack, which Node 20 lacks.
+// Releases resources in reverse order. Unlike those of AsyncDisposableStack, its methods are bound,
+// and a step may be added while it closes.
 
 export class Cleanup {
   readonly #steps: (() => unknown)[] = [];

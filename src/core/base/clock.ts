@@ -43,8 +43,8 @@ export async function withTimeout<Result>(
 }
 
 /**
- * Runs `work` with a signal that aborts when any of `signals` does. Unlike `AbortSignal.any` in
- * Node 20, this leaves no reference on a long-lived signal.
+ * Runs `work` with a signal that aborts when any of `signals` does. Unlike `AbortSignal.any`,
+ * this leaves nothing on a long-lived signal even if `work` leaves a listener, and it is faster.
  */
 export async function withAnySignal<Result>(
   signals: readonly (AbortSignal | undefined)[],
@@ -73,8 +73,8 @@ export async function waitAtMost<Result>(ms: number, work: Promise<Result>): Pro
 }
 
 /**
- * Creates a signal that aborts after `ms` or when `signal` does. Avoids `AbortSignal.any`, because
- * Node 20 garbage-collects an unreferenced `AbortSignal.timeout`, which then never fires.
+ * Creates a signal that aborts after `ms` or when `signal` does. Unlike with
+ * `AbortSignal.timeout`, the caller can `end` the timer as soon as its work is done.
  */
 function createTimeout(
   ms: number,

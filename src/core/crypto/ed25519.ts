@@ -12,7 +12,7 @@
 //
 // This is RFC 8032, section 5.1.7, with the cofactorless equation, as in OpenSSL and Go, so public
 // transparency tools accept the same signatures. The one exception is a low-order R: they accept
-// it, newer Node versions reject it, and no honest signer produces it.
+// it, Node rejects it, and no honest signer produces it.
 //
 // The equation is implemented on @noble/ed25519 points because the library's `verify` is
 // cofactored, and accepts signatures with a torsion component that the others reject.

@@ -23,7 +23,7 @@ function daysOfChanges(): number[] {
 
 /**
  * The reference for the local day of a time. Date's local methods cannot serve: V8 caches offsets,
- * and from Node 24 on can miss one that lasted under 19 days, as in El Aaiún in April 1976.
+ * and can miss one that lasted under 19 days, as in El Aaiún in April 1976.
  */
 function calendarOf(timeZone: string): (time: number) => string {
   // Swedish dates are those of ISO 8601.
