@@ -48,11 +48,9 @@ export async function openQueue(options: QueueOptions): Promise<Queue> {
   }
 
   /** The items after number `after`, oldest first, at most `limit`. */
-  async function read(after: number, limit: number): Promise<readonly Row[]> {
-    const items: Row[] = [];
+  function read(after: number, limit: number): Promise<readonly Row[]> {
     const range = { from: Math.max(after + 1, first), to: next, limit };
-    for await (const item of rowsOf(store, prefix, range)) items.push(item);
-    return items;
+    return Array.fromAsync(rowsOf(store, prefix, range));
   }
 
   return {
