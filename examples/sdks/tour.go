@@ -41,7 +41,7 @@ func main() {
 
 	// Let the node search. The matches are authentic, but others may be missing.
 	matches := must(log.QuickSearch(ctx, "sent", qed.QuickSearchOptions{
-		SearchScope: qed.SearchScope{From: first}, Order: qed.OrderAsc, Limit: 10,
+		From: first, Order: qed.OrderAsc, Limit: 10,
 	}))
 	for _, event := range matches.Events {
 		fmt.Println("matched:", event.Version, string(event.Payload))
