@@ -118,8 +118,14 @@ class Tracker:
         except VerificationError as rejection:
             is_revoked = self.key in self.trust.revoked and other != self.trust.past[0].tree
             if is_revoked and rejection.code == "consistency-mismatch":
-                message = f"the log does not extend the head, which a thief may have signed with the revoked key of {self.key.name}"
-                hint = "Do not trust the events that you read with that public key. Keep a copy of the head, then delete it."
+                message = (
+                    "the log does not extend the head, which a thief may have signed "
+                    f"with the revoked key of {self.key.name}"
+                )
+                hint = (
+                    "Do not trust the events that you read with that public key. "
+                    "Keep a copy of the head, then delete it."
+                )
                 raise IncompleteError("key-revoked", message, hint) from rejection
             # Only two checkpoints of one key are evidence against its holder.
             known, head = self._verified.get(other.size - 1, (self.newest, Head(self.key, other)))

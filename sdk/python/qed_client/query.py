@@ -1,4 +1,7 @@
-"""Runs a label query against a log or a saved proof (docs/reference/spec.md, sections 8 and 9, Label)."""
+"""Runs a label query against a log or a saved proof.
+
+See docs/reference/spec.md, sections 8 and 9, Label.
+"""
 
 import re
 from collections import deque

@@ -1,4 +1,7 @@
-"""Verifies append receipts against the writer's own request (docs/reference/spec.md, section 8, Append)."""
+"""Verifies append receipts against the writer's own request.
+
+See docs/reference/spec.md, section 8, Append.
+"""
 
 import re
 from base64 import b64encode

@@ -109,7 +109,7 @@ class NodeSearch:
             first, cursor = first or report, read_nullable(page["next"], read_text)
             # Pages by version are disjoint, but each page by time covers the whole scope.
             merge: Any = max if sort == "time" else operator.add
-            unsearched = Unsearched(*map(merge, unsearched, report.unsearched))
+            unsearched = Unsearched(*map(merge, unsearched, report.unsearched, strict=True))
         self._check_order([event.version for event in events], sort, order)
         if cursor is not None:
             cursor = "_".join(map(str, self.start._replace(last=events[-1].version, next=cursor)))

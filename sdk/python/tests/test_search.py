@@ -1,7 +1,8 @@
 """QED_SEARCH is a node, its vkey and an admin key. Its log has a rule for `action`.
 
 Versions 2 to 7 are logins of acme, dated from January 6 down to January 1, 2020. The first four
-failed, the first has the label `mine`, and the last is erased. Version 8 is a failed login of globex.
+failed, the first has the label `mine`, and the last is erased. Version 8 is a failed login of
+globex.
 """
 
 import json
@@ -20,7 +21,7 @@ SKIPPED = "witness-quorum", "freshness"
 
 
 def client_of(asked: dict[str, Any] | None = None, **options: Any) -> Client:
-    """`asked` changes each search, so the response is genuine but for an administrator's request."""
+    """`asked` changes each search, so the response is genuine but for an admin's request."""
 
     def change(send: Send) -> Send:
         def respond(method: str, path: str, body: bytes, headers: Any, seconds: float) -> Response:
