@@ -77,7 +77,7 @@ services:
 
   proxy:
     <<: *service
-    image: caddy:2.10
+    image: caddy:2.11
     cap_add: [NET_BIND_SERVICE]
     env_file: [{ path: '/etc/${COMPOSE_PROJECT_NAME}/proxy.env', required: false }]
     environment:

@@ -56,7 +56,7 @@ async function withVictoriaLogs(directory: string, work: (url: string, query: Qu
   }
 }
 
-itWith('victoria-logs', 'go install github.com/VictoriaMetrics/VictoriaLogs/app/victoria-logs@v1.52.2')(
+itWith('victoria-logs', 'go install github.com/VictoriaMetrics/VictoriaLogs/app/victoria-logs@v1.52.5')(
   'delivers every event to VictoriaLogs, past an erased one and a SIGKILL',
   () =>
     withTestServer(async ({ url, vkey, directory }) => {
@@ -157,7 +157,7 @@ itWith('victoria-logs', 'go install github.com/VictoriaMetrics/VictoriaLogs/app/
   180_000,
 );
 
-itWith('victoria-logs', 'go install github.com/VictoriaMetrics/VictoriaLogs/app/victoria-logs@v1.52.2')(
+itWith('victoria-logs', 'go install github.com/VictoriaMetrics/VictoriaLogs/app/victoria-logs@v1.52.5')(
   'feeds two tenants into their own accounts of VictoriaLogs',
   () =>
     withMemoryServer(({ url, vkey, directory }) =>
@@ -207,7 +207,7 @@ itWith('victoria-logs', 'go install github.com/VictoriaMetrics/VictoriaLogs/app/
     ),
 );
 
-itWith('victoria-logs', 'go install github.com/VictoriaMetrics/VictoriaLogs/app/victoria-logs@v1.52.2')(
+itWith('victoria-logs', 'go install github.com/VictoriaMetrics/VictoriaLogs/app/victoria-logs@v1.52.5')(
   "gives every event a message with the guide's recipes",
   () =>
     withMemoryServer(({ url, vkey, directory }) =>
@@ -232,7 +232,7 @@ itWith('victoria-logs', 'go install github.com/VictoriaMetrics/VictoriaLogs/app/
 );
 
 for (const format of ['otlp', 'ndjson'])
-  itWith('victoria-logs', 'go install github.com/VictoriaMetrics/VictoriaLogs/app/victoria-logs@v1.52.2')(
+  itWith('victoria-logs', 'go install github.com/VictoriaMetrics/VictoriaLogs/app/victoria-logs@v1.52.5')(
     `proves a rewrite with only what VictoriaLogs has received as ${format}`,
     () =>
       withTempDir((directory) =>

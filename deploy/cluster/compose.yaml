@@ -130,7 +130,7 @@ services:
 
   proxy:
     <<: *service
-    image: caddy:2.10
+    image: caddy:2.11
     pull_policy: missing
     profiles: [proxy]
     cap_add: [NET_BIND_SERVICE]
@@ -172,7 +172,7 @@ services:
     volumes: ['feed:/data', './keys/trust.txt:/trust/trust.txt:ro']
 
   prometheus:
-    image: prom/prometheus:v3.5.0
+    image: prom/prometheus:v3.17.0
     profiles: [monitoring]
     restart: unless-stopped
     ports: ['127.0.0.1:9090:9090']
@@ -181,7 +181,7 @@ services:
       - ../chart/monitoring/rules.yaml:/etc/prometheus/rules.yaml:ro
       - prometheus:/prometheus
   grafana:
-    image: grafana/grafana:12.3.1
+    image: grafana/grafana:13.2.3
     profiles: [monitoring]
     restart: unless-stopped
     # Anonymous read-only access from this machine. Login is disabled, so there is no password.

@@ -13,7 +13,7 @@ import { waitForResponse, withProcesses } from './harness/processes.ts';
 import { ROOT } from '../project/sources.ts';
 import { optionsOf, read, testDeployment } from './deploy.suite.ts';
 
-const HELM = 'go install helm.sh/helm/v3/cmd/helm@latest';
+const HELM = 'go install helm.sh/helm/v4/cmd/helm@latest';
 const KEY = '0123456789abcdef0123456789abcdef';
 const secrets = { QED_API_KEY: KEY, QED_STORE_KEY: `${KEY}store` };
 

@@ -78,7 +78,7 @@ testGenerator('openapi-python-client', async ({ generator, url, directory, run }
 });
 
 testGenerator('swagger-typescript-api', async ({ generator, url, directory, run }) => {
-  await run(generator, '--path openapi.json --output . --name api.ts');
+  await run(generator, 'generate --path openapi.json --output . --name api.ts');
   writeFileSync(join(directory, 'package.json'), '{"type":"module"}');
   writeFileSync(join(directory, 'app.ts'), typescript(url));
   await run(TSC, '--strict --target es2022 --module nodenext app.ts');
