@@ -1,6 +1,6 @@
 // A missing or old toolchain skips an SDK's tests on a contributor's machine, and fails them in CI.
 import { spawnSync } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { withTempDir } from '../../fixtures/temp.ts';
 
@@ -12,7 +12,7 @@ const PRINT_REASONS = `const { sdks } = await import('./sdks.ts');
 function load(scripts: Record<string, string>, CI: string) {
   return withTempDir(async (PATH) => {
     for (const [name, body] of Object.entries(scripts))
-      writeFileSync(join(PATH, name), `#!/bin/sh\n${body}\n`, { mode: 0o755 });
+      await writeFile(join(PATH, name), `#!/bin/sh\n${body}\n`, { mode: 0o755 });
     return spawnSync(process.execPath, ['--input-type=module', '-e', PRINT_REASONS], {
       cwd: import.meta.dirname,
       env: { PATH, CI },
