@@ -2,7 +2,7 @@
 // kubelet and the client service. It has no scheduler, liveness probes or network policies.
 import assert from 'node:assert/strict';
 import { chownSync, readFileSync, writeFileSync } from 'node:fs';
-import { basename, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DEPLOY, readChart, resolvePod, type Chart, type StatefulSet } from '../../e2e/harness/deployment.ts';
 import { findProgram } from '../../e2e/harness/find-program.ts';
@@ -23,6 +23,33 @@ const PROPAGATION_MS = 2_000;
 const podsOf = ({ metadata, spec }: StatefulSet): string[] =>
   Array.from({ length: spec.replicas }, (_, at) => `${metadata.name}-${at}`);
 const containerOf = (set: StatefulSet) => set.spec.template.spec.containers[0];
+
+/** The kinds that the chart renders or looks up, by API version. */
+const KINDS: Readonly<Record<string, readonly string[]>> = {
+  v1: ['ConfigMap', 'PersistentVolumeClaim', 'Service'],
+  'apps/v1': ['Deployment', 'StatefulSet'],
+  'networking.k8s.io/v1': ['NetworkPolicy'],
+  'policy/v1': ['PodDisruptionBudget'],
+};
+
+/** Answers Helm's questions about the cluster's version and kinds. */
+function discover(path: string): object | undefined {
+  if (path === '/version') return { major: '1', minor: '34', gitVersion: 'v1.34.0' };
+  if (path === '/api') return { versions: ['v1'] };
+  if (path === '/apis') {
+    const groups = Object.keys(KINDS)
+      .filter((groupVersion) => groupVersion !== 'v1')
+      .map((groupVersion) => ({ name: dirname(groupVersion), versions: [{ groupVersion, version: 'v1' }] }));
+    return { groups };
+  }
+  const groupVersion = path.replace(/^\/apis?\//, '');
+  const resources = KINDS[groupVersion]?.map((kind) => ({
+    name: `${kind.toLowerCase().replace(/y$/, 'ie')}s`,
+    kind,
+    namespaced: true,
+  }));
+  return resources && { groupVersion, resources };
+}
 
 export class Kubernetes implements Orchestrator {
   /** The name of each pod that was ever deleted. */
@@ -65,18 +92,13 @@ export class Kubernetes implements Orchestrator {
     return '';
   }
 
-  /** The part of the Kubernetes API that the chart's `lookup` reads. */
+  /** The part of the Kubernetes API that Helm and the chart's `lookup` read. */
   resource(path: string): object | undefined {
     const name = basename(path);
-    const [apiVersion, kind] = path.startsWith('/apis/')
-      ? ['apps/v1', 'StatefulSet']
-      : ['v1', 'PersistentVolumeClaim'];
-    if (name === 'v1')
-      return {
-        groupVersion: apiVersion,
-        resources: [{ name: `${kind.toLowerCase()}s`, kind, namespaced: true }],
-      };
-    if (kind === 'StatefulSet') return this.#chart.sets.find(({ metadata }) => metadata.name === name);
+    if (path.includes('/statefulsets/'))
+      return this.#chart.sets.find(({ metadata }) => metadata.name === name);
+    if (!path.includes('/persistentvolumeclaims/')) return discover(path);
+    const [apiVersion, kind] = ['v1', 'PersistentVolumeClaim'];
     if (this.#runtime.hasVolume(name)) return { apiVersion, kind, metadata: { name } };
     const metadata = { name, deletionTimestamp: new Date().toISOString() };
     return this.#pods.has(name.replace('data-', '')) ? { apiVersion, kind, metadata } : undefined;
@@ -119,9 +141,9 @@ export class Kubernetes implements Orchestrator {
     });
     const values = [...(args.includes('--reuse-values') ? this.#values : []), ...given];
     const template = [findProgram('helm') ?? 'helm', 'template', 'qed', join(DEPLOY, 'chart')];
-    const chart = readChart(
-      await execute([...template, '--dry-run=server', '--kubeconfig=kubeconfig', ...values]),
-    );
+    // The model has no schemas, and records no owners.
+    const flags = ['--dry-run=server', '--disable-openapi-validation', '--take-ownership'];
+    const chart = readChart(await execute([...template, ...flags, '--kubeconfig=kubeconfig', ...values]));
     for (const { metadata, spec } of this.#chart.sets) {
       const next = chart.sets.find((set) => set.metadata.name === metadata.name)!;
       assert.deepEqual(next.spec['volumeClaimTemplates'], spec['volumeClaimTemplates'], 'immutable field');
