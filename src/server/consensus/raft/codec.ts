@@ -222,8 +222,7 @@ function readEntries(reader: ByteReader, previous: Position, maxTerm: number): E
 }
 
 function isValidData(kind: Entry['kind'], data: Uint8Array): boolean {
-  // A log of an earlier build may hold a change of zero bytes.
-  if (data.length === 0) return kind !== 'record';
+  if (data.length === 0) return kind === 'empty';
   if (data.length > MAX_RECORD_BYTES) return false;
   return kind === 'record' || (kind === 'change' && decodeChange(data) !== undefined);
 }

@@ -75,7 +75,7 @@ export function append(log: Log, entry: Entry): void {
 
 /** Remembers the entry if it is a change, so that applying never has to read the log. */
 export function noteChange(log: Log, { kind, index, data }: Entry): void {
-  if (kind !== 'change' || data.length === 0) return;
+  if (kind !== 'change') return;
   const change = decodeChange(data);
   if (change === undefined) throw damagedLog(`the membership change at index ${index} is malformed`);
   log.changes.push({ index, change });

@@ -65,12 +65,11 @@ describe('changes', () => {
     expect(decodeChange(hex(bytes))).toBeUndefined();
   });
 
-  test('a stored change of zero bytes has no effect, and a malformed one stops the start', () => {
+  test('a stored change that is empty or malformed stops the start', () => {
     const node = new TestCluster(3).node(1);
     const start = (data: Uint8Array): void =>
       node.restartWith([{ index: 1, term: 1, kind: 'change', data }], 1, 1);
-    start(NO_BYTES);
-    expect(node.state).toMatchObject({ lastApplied: 1, membership: { voters: [1, 2, 3] } });
+    expect(codeOf(() => start(NO_BYTES))).toBe('store-corrupt');
     expect(codeOf(() => start(hex('ff')))).toBe('store-corrupt');
   });
 });

@@ -109,10 +109,7 @@ export function encodeChange(change: Change): Uint8Array {
   return writer.bytes(change.data).finish();
 }
 
-/**
- * The change that `bytes` encode, or undefined if they encode none. That includes the change of
- * zero bytes that earlier builds wrote. The change's data is a view of `bytes`.
- */
+/** The change that `bytes` encode, or undefined if they encode none. Its data is a view of them. */
 export function decodeChange(bytes: Uint8Array): Change | undefined {
   return tryDecode(bytes, (reader): Change => {
     if (reader.u8() !== 0) reader.fail('unknown format');
