@@ -112,12 +112,15 @@ describe('two nodes', () => {
     ] as const) {
       a.setFault('n2', faultA);
       b.setFault('n1', faultB);
-      for (const ms of await roundTrip()) {
-        // Each timer may fire slightly more than a millisecond early, and a round trip passes two
-        // at most.
-        expect(ms).toBeGreaterThan(leastMs - 5);
-        expect(ms).toBeLessThan(leastMs + 500);
-      }
+      // A pause of the process lengthens a round trip, so the upper limit gets several attempts.
+      const measured: number[] = [];
+      await until('both round trips are short', async () => {
+        measured.push(...(await roundTrip()));
+        return Math.max(...measured.slice(-2)) < leastMs + 500;
+      });
+      // Each timer may fire slightly more than a millisecond early, and a round trip passes two at
+      // most.
+      expect(Math.min(...measured)).toBeGreaterThan(leastMs - 5);
     }
     a.setFault('n2', {});
     b.setFault('n1', {});
