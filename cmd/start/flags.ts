@@ -229,7 +229,8 @@ export const startOptions = {
   ...inGroup('Cluster, agents and witnesses:', {
     'join-addr': {
       ...listOption,
-      describe: 'Management addresses of the cluster to join, comma-separated; first start only',
+      describe:
+        'Management addresses of the cluster to join, comma-separated; a node that is alone in its log also checks them for a second log with its signing key',
     },
     'bootstrap-node': {
       type: 'string',

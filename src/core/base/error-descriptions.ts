@@ -120,6 +120,8 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'engine-mismatch': 'The data belongs to a log on another engine. Start it with that engine.',
   'read-only':
     'The log was restored from an archive that may lack acknowledged events, so an append could fork it. Nothing was logged. See docs/guides/recovery.md.',
+  'other-cluster':
+    'Another cluster serves a second log with the same signing key, as after a start without --join-addr. The node that reports this error has stopped signing. See docs/guides/cluster.md.',
   'node-removed': 'This node was removed from its cluster. Stop it; to bring it back, run qed rebuild.',
   diverged:
     "This node's digests differ from the cluster's, so it no longer serves requests. Stop it and run qed rebuild.",

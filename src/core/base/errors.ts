@@ -113,6 +113,7 @@ const rows = {
   'engine-mismatch': { kind: 'caller', status: 409 },
   'read-only': { kind: 'unavailable', status: 503 },
   'upgrade-required': { kind: 'unavailable', status: 503 },
+  'other-cluster': { kind: 'unavailable', status: 503 },
   'node-removed': { kind: 'unavailable', status: 503 },
   diverged: { kind: 'verification', status: 500 },
 

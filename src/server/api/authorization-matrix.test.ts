@@ -37,7 +37,10 @@ type Group = 'snapshots' | 'offsets' | 'proofs';
 
 /** A mode may open a `group` to everyone. */
 const POLICIES: readonly { allowed: readonly string[]; group?: Group; get?: string; post?: string }[] = [
-  { allowed: EVERYONE, get: '/info /info/shards /health /healthcheck /livez /readyz /metrics /openapi.json' },
+  {
+    allowed: EVERYONE,
+    get: '/info /info/shards /cluster /health /healthcheck /livez /readyz /metrics /openapi.json',
+  },
   {
     allowed: VALID,
     group: 'snapshots',
@@ -129,6 +132,7 @@ beforeAll(async () => {
     api: api.app,
     management: await buildManagement(api.node, {
       ...options,
+      clusterWatch: { answer: () => Promise.resolve({ description: '', mac: '' }) },
       repair: { request: () => JOB, poll: () => Promise.resolve(JOB) },
     }),
     metrics: await buildMetrics(api.node, options),

@@ -46,6 +46,30 @@ async function untilAdded(server: Server, event: string): Promise<void> {
 const consent = { acceptsDataLoss: true };
 const itHere = itUnless(etcdMissing);
 
+itHere('stops a node that has founded a second log under another prefix, and joins it after a rebuild', () =>
+  withEtcd(async (cluster, etcd, on) => {
+    const a = await cluster.start('a', on);
+    await untilAdded(a, 'one');
+    const elsewhere = { ...on, etcd: { endpoints: [etcd.url], prefix: 'other' } };
+    const stray = await cluster.start('b', elsewhere);
+    await untilAdded(stray, 'astray');
+    await cluster.stop(stray, await cluster.start('embedded'));
+    const asking = { join: { ...joining(a).join!, firstAnswerMs: 60_000 } };
+    const hinting = (text: string) => ({
+      code: 'other-cluster',
+      hint: expect.stringContaining(text) as unknown,
+    });
+    await expect(cluster.start('b', { ...elsewhere, ...asking })).rejects.toMatchObject(
+      hinting("qed rebuild on this node, then start this node with that cluster's --etcd-endpoints"),
+    );
+    await expect(cluster.start('embedded', asking)).rejects.toMatchObject(
+      hinting('To join, start this node with an empty --path and --engine etcd'),
+    );
+    const b = await cluster.start('b', { ...on, ...asking, isRebuilt: true });
+    await until('b has the log', () => isReady(b) && has(b, 'one'));
+  }),
+);
+
 itHere('joins from the state snapshot of a peer', () =>
   withEtcd(async (cluster, _etcd, on) => {
     const embedded = await cluster.start('a', { segmentLength: 256 });

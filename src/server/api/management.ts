@@ -12,6 +12,8 @@ import { statusRoutes } from './status/routes.ts';
 import { repairRoutes } from './repair-routes.ts';
 import { skipCheckRoute } from './skip-check-route.ts';
 import { checkLogKey } from '../runtime/startup/identity.ts';
+import { questionSchema } from '../runtime/safety/other-cluster/question.ts';
+import { type ClusterWatch } from '../runtime/safety/other-cluster/watch.ts';
 import { macEquals } from '../runtime/startup/join-mac.ts';
 import { isLoopback, isLocalAddress, parseAddress, reachableHost } from '../http-toolkit/listen.ts';
 import { metricsRoute } from '../http-toolkit/monitoring-routes.ts';
@@ -22,12 +24,13 @@ import { optionalBody } from '../http-toolkit/request-body.ts';
 import { createAccess } from '../administration/credentials/access.ts';
 import { logMembership } from '../administration/usage/membership-log.ts';
 import { pollUntil } from '../../core/base/sleep.ts';
-import { refuseUnknownParameters } from '../http-toolkit/validation.ts';
+import { refuseUnknownParameters, validate } from '../http-toolkit/validation.ts';
 
 export interface ManagementOptions extends AppOptions, InfoOptions, StatusOptions, AgentSources {
   /** Enables network fault injection between this node and its peers. */
   readonly hasDrills?: boolean | undefined;
   readonly repair?: Parameters<typeof repairRoutes>[1] | undefined;
+  readonly clusterWatch?: Pick<ClusterWatch, 'answer'> | undefined;
 }
 
 /** Timeout for a leader's change to reach this node. */
@@ -68,9 +71,17 @@ export async function buildManagement(node: Node, given: ManagementOptions): Pro
   statusRoutes(app, node, options);
   memberRoutes(app, node);
   skipCheckRoute(app);
+  if (options.clusterWatch) clusterRoute(app, options.clusterWatch);
   if (options.repair) repairRoutes(app, options.repair);
   if (options.hasDrills === true) drillRoutes(app, node);
   return app;
+}
+
+/** A lone node asks here for another cluster. It proves the signing key instead of an API key. */
+function clusterRoute(app: App, { answer }: Pick<ClusterWatch, 'answer'>): void {
+  app.get('/cluster', { config: { scope: 'anyone' }, schema: { querystring: questionSchema } }, ({ query }) =>
+    answer(validate(questionSchema, query)),
+  );
 }
 
 function memberRoutes(app: App, node: Node): void {

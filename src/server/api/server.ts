@@ -33,13 +33,13 @@ import { registerExpiryMetric } from '../administration/credentials/expiry.ts';
 import { TABLES } from '../administration/tables.ts';
 import { ArchiveCheck, type SoleWriterConfig } from '../runtime/archive/archive-check.ts';
 import { skipCheckHandler } from './skip-check-route.ts';
-import { assert } from '../../core/base/errors.ts';
+import { assert, type QedError } from '../../core/base/errors.ts';
 import { Cleanup } from '../../core/base/cleanup.ts';
 import { Mutex } from '../../core/base/mutex.ts';
 
 export interface ServerOptions
   extends
-    Omit<OpenNodeOptions, 'peerRoutes' | 'tables' | 'metrics' | 'listeners'>,
+    Omit<OpenNodeOptions, 'peerRoutes' | 'tables' | 'metrics' | 'listeners' | 'onYield'>,
     Pick<PublishingOptions, 'gossip' | 'witnesses' | 'publishIntervalMs' | 'mirrors'>,
     Pick<
       ApiOptions,
@@ -73,7 +73,13 @@ export interface Served extends Pick<OpenedNode, 'node' | 'repair'> {
   readonly status: StatusOptions;
 }
 
-export interface Server {
+export interface Server extends OpenServer {
+  /** Resolves with the reason if the node yields to another cluster. The server then closes. */
+  readonly yielded: Promise<QedError>;
+}
+
+/** The server until it is reopened. */
+interface OpenServer {
   /** Replaced when the server recovers from a write to a full disk. */
   readonly node: Node;
   readonly addresses: Addresses;
@@ -82,6 +88,8 @@ export interface Server {
   /** Closes the server. In-flight requests get `drainMs`, or `graceMs` if that is less. */
   readonly close: (graceMs?: number) => Promise<void>;
 }
+
+type OpenOptions = ServerOptions & Pick<OpenNodeOptions, 'onYield'>;
 
 type Listener = 'httpAddr' | 'mgmtAddr' | 'metricsAddr';
 
@@ -98,10 +106,11 @@ const anyPort: ListenConfig = {
 export async function startServer(given: ServerOptions): Promise<Server> {
   const options = withArchiveCheck(given);
   let { tls } = options;
-  let running: Reopenable<Server> | undefined = undefined;
+  let running: Reopenable<OpenServer> | undefined = undefined;
   const closeFiles = () => Promise.all([options.archive?.store.close(), options.bootstrapFrom?.close()]);
   const onReopenDue = (): void => running?.reopen();
-  const first = await openServer({ ...options, onReopenDue }).catch(async (error: unknown) => {
+  const { promise: yielded, resolve: onYield } = Promise.withResolvers<QedError>();
+  const first = await openServer({ ...options, onReopenDue, onYield }).catch(async (error: unknown) => {
     await closeFiles();
     throw error;
   });
@@ -109,10 +118,14 @@ export async function startServer(given: ServerOptions): Promise<Server> {
   running = reopenable(
     first,
     (signal) =>
-      openServer({ ...onSamePorts(options, addresses), onReopenDue, tls, signal, isRebuilt: false }),
+      openServer({ ...onSamePorts(options, addresses), onReopenDue, onYield, tls, signal, isRebuilt: false }),
     (error) => options.logger.error({ err: error }, 'cannot reopen the data directory; retrying'),
   );
-  const { current, close } = running;
+  const { current, close: closeServer } = running;
+  const close = (graceMs?: number) => closeServer(graceMs).finally(closeFiles);
+  yielded
+    .then(() => close(0))
+    .catch((error: unknown) => options.logger.error({ err: error }, 'cannot close the node'));
   return {
     get node() {
       return current().node;
@@ -122,7 +135,8 @@ export async function startServer(given: ServerOptions): Promise<Server> {
       tls = renewed;
       current().renewTls(renewed);
     },
-    close: (graceMs) => close(graceMs).finally(closeFiles),
+    close,
+    yielded,
   };
 }
 
@@ -155,10 +169,10 @@ function onSamePorts(options: ServerOptions, addresses: Addresses): ServerOption
 }
 
 /** If one part cannot be opened, those opened before it are closed again. */
-async function openServer(options: ServerOptions): Promise<Server> {
+async function openServer(options: OpenOptions): Promise<OpenServer> {
   for (;;) {
     const cleanup = new Cleanup();
-    let server: Server | undefined;
+    let server: OpenServer | undefined;
     try {
       server = await composeServer(options, cleanup);
     } finally {
@@ -169,7 +183,10 @@ async function openServer(options: ServerOptions): Promise<Server> {
 }
 
 /** Undefined if the archive has refused a sole writer, whose next call then waits. */
-async function composeServer(options: ServerOptions, { defer, close }: Cleanup): Promise<Server | undefined> {
+async function composeServer(
+  options: OpenOptions,
+  { defer, close }: Cleanup,
+): Promise<OpenServer | undefined> {
   let certificate = options.tls?.cert;
   const { path, logger, tls, signal } = options;
   const check = options.archive?.check;
@@ -180,7 +197,7 @@ async function composeServer(options: ServerOptions, { defer, close }: Cleanup):
   let reported: { readonly node: Node; readonly options: StatusOptions } | undefined = undefined;
   const ports = await reservePorts(options, defer);
   await check?.waitToOpen(signal);
-  const { node, archive, repair, startArchiving, unconfigured } = await openNode({
+  const { node, archive, repair, startArchiving, unconfigured, clusterWatch } = await openNode({
     tables: TABLES,
     ...options,
     peerRoutes: [reportRoute(() => reported)],
@@ -194,7 +211,9 @@ async function composeServer(options: ServerOptions, { defer, close }: Cleanup):
     published: async (from) => publishing?.outbox.recent(from) ?? [],
   });
   defer(() => node.close());
+  defer(clusterWatch.close);
   // Nothing signs yet: the ports are closed, and the outbox opens below.
+  await clusterWatch.start();
   if (check && archive && !(await check.claim(node, archive.writer, signal))) return undefined;
   const apps: App[] = [];
   const servers = () => apps.flatMap(({ server, publicServer }) => [server, publicServer ?? []].flat());
@@ -219,6 +238,7 @@ async function composeServer(options: ServerOptions, { defer, close }: Cleanup):
     archiveLocks: archive?.locks,
     archiveWarnings: (archive ?? unconfigured)?.warnings,
     archiveLoss: archive?.acceptedLoss,
+    clusterWarnings: clusterWatch.warnings,
     gossipView: () => publishing?.gossipView(),
   };
   reported = { node, options: shared };
@@ -273,7 +293,11 @@ async function composeServer(options: ServerOptions, { defer, close }: Cleanup):
       await listenReserved(api.publicServer!, ports.public.config);
       recordAddress('publicAddr', ports.public.config.address);
     }
-    await start('mgmtAddr', await buildManagement(node, { ...shared, repair }), ports.management);
+    await start(
+      'mgmtAddr',
+      await buildManagement(node, { ...shared, repair, clusterWatch }),
+      ports.management,
+    );
     await start(
       'metricsAddr',
       await buildMetrics(node, { ...shared, tls: undefined, logsRequests: false }),

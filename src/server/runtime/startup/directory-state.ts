@@ -41,6 +41,8 @@ const directoryState = z.strictObject({
     'recovering',
     // Bootstraps a cluster at its next start, on either engine.
     'recovered',
+    // Holds a second log under the signing key of another cluster, so it must not sign again.
+    'yielded',
   ]),
   /** The public key of the log that the data belongs to. */
   vkey: z.string(),
@@ -48,6 +50,8 @@ const directoryState = z.strictObject({
   isFromSnapshot: z.boolean().optional(),
   /** Set once a recovery has passed its checks. An interrupted run resumes from it. */
   plan: recoveryPlan.optional(),
+  /** The cluster that the node has yielded to, and how to join it, for every later start. */
+  why: z.strictObject({ message: z.string(), hint: z.string() }).optional(),
 });
 export type DirectoryState = z.output<typeof directoryState>;
 
@@ -78,6 +82,16 @@ export function checkRestoreFinished(path: string): void {
   throw new QedError('node-mismatch', `cannot open ${path}: the restore is incomplete`, {
     hint: 'Wait for qed archive restore or qed recover to finish. If it was interrupted, repeat it to resume.',
   });
+}
+
+export function checkNotYielded(path: string): void {
+  const { state, why } = readState(path) ?? {};
+  if (state === 'yielded') throw yieldedError(path, why);
+}
+
+export function yieldedError(path: string, why: DirectoryState['why']): QedError {
+  const { message = 'this node has yielded to another cluster', hint } = why ?? {};
+  return new QedError('other-cluster', `cannot serve ${path}: ${message}`, { hint });
 }
 
 export function readOnlyError(operation: string): QedError {

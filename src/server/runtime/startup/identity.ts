@@ -195,8 +195,13 @@ export async function changeLogKey(path: string, log: Verifier): Promise<void> {
   const known = readIdentity(path);
   const vkey = formatVkey(log);
   if (!known || known.vkey === vkey) return;
-  await rm(join(path, 'outbox'), { recursive: true, force: true });
+  await removeOutbox(path);
   writeNodeFile(join(path, 'node.json'), { ...known, origin: log.name, vkey });
+}
+
+/** The outbox lists what the node has published, and stops a node whose log contradicts that. */
+export function removeOutbox(path: string): Promise<void> {
+  return rm(join(path, 'outbox'), { recursive: true, force: true });
 }
 
 /** True if the data directory already belongs to a node. */

@@ -1,6 +1,7 @@
 // Mutual authentication for joins. Each side proves possession of the signing key with an HMAC
 // under a dedicated secret derived from it, so a MAC cannot be mistaken for a log signature. The
-// joining node's nonce binds the response to its request.
+// joining node's nonce binds the response to its request. The same holds for the question by which a
+// lone node finds another cluster (safety/other-cluster/question.ts).
 import { createHmac, timingSafeEqual, type KeyObject } from 'node:crypto';
 import { decodeHex } from '../../../core/crypto/encoding.ts';
 import { SYSTEM_SALT_BYTES } from '../../../core/protocol/system-events/codec.ts';
@@ -10,6 +11,9 @@ export interface JoinMac {
   /** The MAC of a join request. Like that of the response, it has 64 hex digits. */
   readonly ofRequest: (nonce: string, record: NodeRecord) => string;
   readonly ofResponse: (nonce: string, response: JoinResponse) => string;
+  /** The MACs of a lone node's question, and of the description that answers it. */
+  readonly ofQuestion: (nonce: string) => string;
+  readonly ofAnswer: (nonce: string, description: string) => string;
   /** The salt of the event that logs a join: the same for every retry, and never sent to anyone. */
   readonly saltOf: (nonce: string, record: NodeRecord) => Uint8Array;
 }
@@ -39,6 +43,8 @@ export function createJoinMac(logKey: KeyObject): JoinMac {
     ofRequest: (nonce: string, record: NodeRecord) => mac('request', nonce, fieldsOf(record)),
     ofResponse: (nonce: string, { id, members }: JoinResponse) =>
       mac('response', nonce, [id, members.map((member) => [member.id, ...fieldsOf(member)])]),
+    ofQuestion: (nonce: string) => mac('cluster question', nonce, null),
+    ofAnswer: (nonce: string, description: string) => mac('cluster answer', nonce, description),
     saltOf: (nonce: string, record: NodeRecord) =>
       decodeHex(mac('salt', nonce, fieldsOf(record)), MAC_BYTES)!.slice(0, SYSTEM_SALT_BYTES),
   };

@@ -27,6 +27,10 @@ export interface JoinOptions {
   readonly ca?: string | undefined;
   /** Bootstrap a new cluster if no address responds within this time. */
   readonly foundsAfterMs?: number | undefined;
+  /** How often a lone node asks the addresses for another cluster. Only tests change the default. */
+  readonly askEveryMs?: number | undefined;
+  /** How long its start waits for their first answers. Only tests change the default. */
+  readonly firstAnswerMs?: number | undefined;
 }
 
 /** Cluster information reported by a member. */
@@ -86,7 +90,8 @@ export async function probeCluster(
   return (await Promise.all(probes)).find((url) => url !== undefined);
 }
 
-function peerUrls({ addresses, isTls }: JoinOptions, own: Address): readonly string[] {
+/** The join addresses, except for this node's own. */
+export function peerUrls({ addresses, isTls }: JoinOptions, own: Address): readonly string[] {
   return addresses
     .map((address) => urlOf(address, { flag: '--join-addr', isTls }))
     .filter((url) => !urlMatchesAddress(url, own));

@@ -1,0 +1,65 @@
+// What a node tells its operator about another cluster with its signing key.
+import { type Warning } from '../../health.ts';
+import { type ClusterDescription, type Reason } from './verdict.ts';
+
+export interface Encounter {
+  readonly own: ClusterDescription;
+  readonly other: ClusterDescription;
+  /** The join address at which `other` has answered. */
+  readonly url: string;
+}
+
+const GUIDE = 'See "A node that was started without --join-addr" in docs/guides/cluster.md.';
+
+const REASONS: Readonly<Record<Reason, string>> = {
+  'several-members': 'which has several members',
+  'no-client-events': "which has clients' events",
+  younger: 'whose log is older',
+  tie: 'whose log is just as old',
+};
+
+const nameOf = ({ other, url }: Encounter): string => `${other.self.nodeId} at ${url}`;
+
+export function describeYield(encounter: Encounter, reason: Reason): { message: string; hint: string } {
+  const events = encounter.own.hasClientEvents
+    ? "This node's own events are not carried over. Nothing is deleted yet, but a rebuild deletes them, so copy the data directory first."
+    : "This node's own log has no client's event, so none is lost.";
+  return {
+    message: `this node has a log of its own, and has yielded to another cluster with the same signing key: that of ${nameOf(encounter)}, ${REASONS[reason]}`,
+    hint: `${events} To join, ${stepsToJoin(encounter).join(', then ')}. ${GUIDE}`,
+  };
+}
+
+function stepsToJoin({ own, other }: Encounter): readonly string[] {
+  const { nodeId } = own.self;
+  const isIdTaken = other.members.some((member) => member.nodeId === nodeId);
+  const isIdInUse = other.self.nodeId === nodeId;
+  // A rebuild keeps the node's ID and its engine.
+  const needsEmptyPath = isIdInUse || own.engine !== other.engine;
+  const flags = [
+    ...(needsEmptyPath ? ['an empty --path'] : []),
+    ...(isIdInUse ? ['another --node-id'] : []),
+    ...(own.origin === other.origin ? [] : [`--origin ${other.origin}`]),
+    ...(own.engine === other.engine ? [] : [`--engine ${other.engine}`]),
+    ...(other.engine === 'etcd' ? ["that cluster's --etcd-endpoints and --etcd-prefix"] : []),
+    '--join-addr',
+  ];
+  return [
+    ...(isIdTaken && !isIdInUse ? [`run qed member remove ${nodeId} on that cluster`] : []),
+    ...(needsEmptyPath ? [] : ['run qed rebuild on this node']),
+    `start this node with ${flags.join(' and ')}`,
+  ];
+}
+
+export function describeStay(encounter: Encounter, kind: 'stay' | 'undecided'): Warning {
+  const name = nameOf(encounter);
+  const step =
+    kind === 'stay'
+      ? `Restart ${name} with this node's management address as --join-addr: that node then stops, and says how to join.`
+      : `Neither this node nor ${name} can tell which log is the real one. Stop the nodes of the other log.`;
+  return {
+    code: 'other-cluster',
+    message: `${name} serves another log with the same signing key`,
+    hint: `${step} ${GUIDE}`,
+  };
+}
