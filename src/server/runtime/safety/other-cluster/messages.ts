@@ -21,19 +21,23 @@ const REASONS: Readonly<Record<Reason, string>> = {
 const nameOf = ({ other, url }: Encounter): string => `${other.self.nodeId} at ${url}`;
 
 export function describeYield(encounter: Encounter, reason: Reason): { message: string; hint: string } {
-  const events = encounter.own.hasClientEvents
+  const { own, other } = encounter;
+  const events = own.hasClientEvents
     ? "This node's own events are not carried over. Nothing is deleted yet, but a rebuild deletes them, so copy the data directory first."
     : "This node's own log has no client's event, so none is lost.";
+  const { nodeId } = own.self;
+  const oldMember =
+    other.self.nodeId !== nodeId && other.members.some((member) => member.nodeId === nodeId)
+      ? ` That cluster has a member ${nodeId} with another node key. If this node replaces it, first run qed member remove ${nodeId} there. If not, use an empty --path and another --node-id.`
+      : '';
   return {
     message: `this node has a log of its own, and has yielded to another cluster with the same signing key: that of ${nameOf(encounter)}, ${REASONS[reason]}`,
-    hint: `${events} To join, ${stepsToJoin(encounter).join(', then ')}. ${GUIDE}`,
+    hint: `${events} To join, ${stepsToJoin(encounter)}.${oldMember} ${GUIDE}`,
   };
 }
 
-function stepsToJoin({ own, other }: Encounter): readonly string[] {
-  const { nodeId } = own.self;
-  const isIdTaken = other.members.some((member) => member.nodeId === nodeId);
-  const isIdInUse = other.self.nodeId === nodeId;
+function stepsToJoin({ own, other }: Encounter): string {
+  const isIdInUse = other.self.nodeId === own.self.nodeId;
   // A rebuild keeps the node's ID and its engine.
   const needsEmptyPath = isIdInUse || own.engine !== other.engine;
   const flags = [
@@ -44,11 +48,8 @@ function stepsToJoin({ own, other }: Encounter): readonly string[] {
     ...(other.engine === 'etcd' ? ["that cluster's --etcd-endpoints and --etcd-prefix"] : []),
     '--join-addr',
   ];
-  return [
-    ...(isIdTaken && !isIdInUse ? [`run qed member remove ${nodeId} on that cluster`] : []),
-    ...(needsEmptyPath ? [] : ['run qed rebuild on this node']),
-    `start this node with ${flags.join(' and ')}`,
-  ];
+  const start = `start this node with ${flags.join(' and ')}`;
+  return needsEmptyPath ? start : `run qed rebuild on this node, then ${start}`;
 }
 
 export function describeStay(encounter: Encounter, kind: 'stay' | 'undecided'): Warning {

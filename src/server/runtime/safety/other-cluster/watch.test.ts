@@ -247,7 +247,7 @@ it('stops a bootstrap node that has lost its disk while the others were down, an
     const options = asking([address], { foundsAfterMs: 10 });
     const a = await cluster.start('a', options);
     const [b] = await Promise.all([cluster.start('b', at), cluster.start('c')]);
-    expect((await a.yielded).hint).toContain('run qed member remove a on that cluster, then run qed rebuild');
+    expect((await a.yielded).hint).toContain('If this node replaces it, first run qed member remove a there');
     await cluster.stop(a);
     await until('a is removed', async () => (await manage(b, '/leave', { nodeId: 'a' })).status === 200);
     const joined = await cluster.start('a', { ...options, isRebuilt: true });
