@@ -1,7 +1,7 @@
 // Mutual authentication for joins. Each side proves possession of the signing key with an HMAC
 // under a dedicated secret derived from it, so a MAC cannot be mistaken for a log signature. The
-// joining node's nonce binds the response to its request. The same holds for the question by which a
-// lone node finds another cluster (safety/other-cluster/question.ts).
+// joining node's nonce binds the response to its request. The same holds for the question by which
+// a lone node finds another cluster (safety/other-cluster/question.ts).
 import { createHmac, timingSafeEqual, type KeyObject } from 'node:crypto';
 import { decodeHex } from '../../../core/crypto/encoding.ts';
 import { SYSTEM_SALT_BYTES } from '../../../core/protocol/system-events/codec.ts';

@@ -27,7 +27,7 @@ export interface JoinOptions {
   readonly ca?: string | undefined;
   /** Bootstrap a new cluster if no address responds within this time. */
   readonly foundsAfterMs?: number | undefined;
-  /** How often a lone node asks the addresses for another cluster. Only tests change the default. */
+  /** How often a lone node asks for another cluster. Only tests change the default. */
   readonly askEveryMs?: number | undefined;
   /** How long its start waits for their first answers. Only tests change the default. */
   readonly firstAnswerMs?: number | undefined;

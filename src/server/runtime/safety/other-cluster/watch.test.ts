@@ -64,13 +64,19 @@ async function found(
 const refusalOf = (starting: Promise<Server>) =>
   starting.then(
     () => Promise.reject(new Error('the node has started')),
-    (error: QedError) => error,
+    (error: unknown) => error as QedError,
   );
 
 async function problemsOf({ addresses }: Server) {
   const { json } = await send(addresses.httpAddr, '/health');
   const { problems = [] } = json as { problems?: { code: string; remedy: string }[] };
   return problems.filter(({ code }) => code === 'other-cluster');
+}
+
+async function publishedBy({ addresses }: Server): Promise<number[]> {
+  const { json } = await send(addresses.httpAddr, '/snapshots');
+  const { snapshots = [] } = json as { snapshots?: { snapshot: { version: number } }[] };
+  return snapshots.map(({ snapshot }) => snapshot.version);
 }
 
 async function expectUndisturbed(server: Server): Promise<void> {
@@ -105,10 +111,8 @@ describe('a node that was started without a join address', () => {
       const { address, at } = await fixedAddress();
       const real = await found(cluster, 'real', 'first', at);
       const stray = await found(cluster, 'stray', 'astray');
-      await until('the event is published', async () => {
-        const { json } = await send(stray.addresses.httpAddr, '/snapshots');
-        return JSON.stringify(json).includes('checkpoint');
-      });
+      for (const event of ['b', 'c', 'd', 'e']) await addWithRetry([stray], event);
+      await until('the events are published', async () => (await publishedBy(stray)).includes(4));
       await cluster.stop(stray);
       const segments = () => readdirSync(join(cluster.path, 'stray', 'segments'), { recursive: true });
       const before = segments();
@@ -137,6 +141,15 @@ describe('a node that was started without a join address', () => {
       const joined = await cluster.start('stray', { ...asking([address]), isRebuilt: true });
       await until('it has the real log', () => isReady(joined) && has(joined, 'first'));
       expect(has(joined, 'astray')).toBe(false);
+      await until('it leads', async () => {
+        await manage(joined, '/transfer-leadership', { nodeId: 'stray' });
+        return joined.node.cluster.status().isLeader;
+      });
+      // The versions that it has published in its own log must not look like a rollback.
+      await addWithRetry([joined], 'second');
+      const { version } = joined.node.reader;
+      await until('it publishes', async () => (await publishedBy(joined)).at(-1) === version);
+      expect(isReady(joined)).toBe(true);
       await cluster.stop(joined);
       await expectUndisturbed(await cluster.start('stray', asking([address])));
 

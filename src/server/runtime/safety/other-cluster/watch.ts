@@ -61,7 +61,7 @@ export function watchOtherClusters(
 
   async function check(url: string, signal: AbortSignal): Promise<void> {
     // A cluster that has grown meanwhile keeps asking the address that it warns of.
-    if (yielded || !(own.isAlone() || warnings.has(url))) return;
+    if (!own.isAlone() && !warnings.has(url)) return;
     const other = await ask(url, identity.joinMac, { ca: join?.ca, signal });
     if (other === 'unproven') reportUnproven(url);
     if (typeof other === 'string') return void warnings.delete(url);
@@ -189,7 +189,7 @@ class OwnCluster {
       .map(({ nodeId, nodeKey }) => ({ nodeId, nodeKey: encodeHex(nodeKey) }));
   }
 
-  /** The database has a row for every system event, so the first version without one is a client's. */
+  /** Every system event has a row in the database, so a version without one is a client's. */
   async #findClientEvent(): Promise<void> {
     const { size } = this.#state.balloon;
     if (this.#hasClientEvents || this.#systemEnd === size) return;
