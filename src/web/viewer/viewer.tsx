@@ -174,6 +174,7 @@ function Page({ link, host }: { readonly link: StyledLink; readonly host: HostCh
         <Trail
           key={attempt}
           log={log}
+          label={link.label}
           isFirstVisit={isFirstVisit && continuity !== 'proven'}
           findings={findings}
           limits={searchLimitsOf(navigator as DataPreference)}

@@ -11,6 +11,8 @@ import { isFailure } from './failures.ts';
 export const [ACTOR_FIELDS = [], ACTION_FIELDS = [], OUTCOME_FIELDS = []] = ROLES;
 export const TARGET_FIELD = 'targets.id';
 export const ON_BEHALF_FIELD = 'onBehalfOf.id';
+/** The field that identifies the sign-in under which an actor worked. */
+export const SIGN_IN_FIELD = 'context.signInId';
 /** The fields in which the standard event can name a person. */
 export const PERSON_FIELDS = ['actor.id', TARGET_FIELD, ON_BEHALF_FIELD];
 
@@ -24,6 +26,7 @@ const REPRESENTED = /^onBehalfOf\.(?:id|name|type)$/;
 const LABELS = new Map([
   ['ip', 'IP address'],
   ['userAgent', 'Device'],
+  ['signInId', 'Sign-in'],
 ]);
 
 /** A person or target: the field that identifies it, and what else the event says about it. */

@@ -51,6 +51,8 @@ export const LABELS = [
   'Origin',
   'IP address',
   'Device',
+  'Sign-in',
+  'Show the sign-in',
   'Surrounding events',
   'Live',
   'Refresh',

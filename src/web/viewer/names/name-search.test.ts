@@ -66,6 +66,19 @@ it.each([
   expect((await searchNames(typed, listed, hostWith({ ...KNOWN, u2: 'Ann Roy' }))).doubt).toBe(doubt);
 });
 
+it("finds a person by an email address that only the host's search for people shows", async () => {
+  const names = hostWith({ u1: 'Ann Lee', u2: 'Joann Roy' });
+  names.findPeople = () =>
+    Promise.resolve([
+      ['u1', 'Ann Lee (ann@example.org)'],
+      ['u2', 'Joann Roy (joann@example.org)'],
+    ]);
+  expect(await searchNames('ann@example.org', { 'actor.id': counts('u1', 'u2') }, names)).toMatchObject({
+    text: `ann@example.org OR ${ANN}`,
+    meanings: [{ value: 'u1', caption: 'Ann Lee (ann@example.org)' }],
+  });
+});
+
 it('looks up nothing for a query without words, or an invalid one', () => {
   expect(['', 'actor.id=u1', 'a (', '-a'].map(hasWords)).toEqual([false, false, false, true]);
 });

@@ -28,13 +28,19 @@ import { ActionName, ActivityLine, fieldLabel, Outcome, PartyLink, useActivity }
 import { type Party } from '../../shared/activity/activity.ts';
 import { formatLocal } from '../../shared/time.ts';
 import { ChangeTable } from './change-views.tsx';
-import { ValueLink } from './pivot.tsx';
+import { PivotLink, ValueLink } from './pivot.tsx';
+import { signInQuery } from './sign-in.ts';
 import { localNumber, t, tCode } from '../../shared/texts/texts.ts';
 
 /** Minimum delay between an event's own time and its recording that the panel points out. */
 const LATE_MS = 60_000;
 
-export function ActivityPanel(props: PanelProps) {
+export interface LinkScope {
+  /** The label to which the viewer's link is restricted. */
+  readonly label: string | undefined;
+}
+
+export function ActivityPanel({ label, ...props }: PanelProps & LinkScope) {
   const { utc, query } = useExplorer();
   const { event, proof, error } = useProof(props);
   const isAbsent = error instanceof ProvenAbsence;
@@ -67,7 +73,7 @@ export function ActivityPanel(props: PanelProps) {
       {proof && isGap(proof.verdict) && <p class="note warn">{t(INCOMPLETE)}</p>}
       {event && (
         <>
-          <Description event={event} />
+          <Description event={event} label={label} />
           <Section title={t('Surrounding events')}>
             <Surrounding event={event} Line={ActivityLine} />
           </Section>
@@ -101,13 +107,14 @@ function EventBadge({ proof, error }: Omit<ReturnType<typeof useProof>, 'event'>
   return <span class="badge">{(proof ?? error) ? t('Not verified') : t('Verifying…')}</span>;
 }
 
-function Description({ event }: { readonly event: Match }) {
+function Description({ event, label }: { readonly event: Match } & LinkScope) {
   const { utc } = useExplorer();
   const names = useNames();
   const activity = useActivity(event);
   const { actor, onBehalfOf, action, targets, failure, isOutcomeUnknown, origin, changes, details } =
     activity;
   const { time, eventTime } = event;
+  const signIn = signInQuery(activity, label);
   function describe(party: Party) {
     const { value, displayName } = party;
     const isRenamed = displayName !== undefined && (names?.nameOf(value) ?? displayName) !== displayName;
@@ -149,6 +156,11 @@ function Description({ event }: { readonly event: Match }) {
       )}
       <ChangeTable changes={changes} />
       <Fields title={t('Origin')} fields={origin} />
+      {signIn && (
+        <PivotLink class="sign-in-link" query={signIn}>
+          {t('Show the sign-in')}
+        </PivotLink>
+      )}
       <Fields title={t('Details')} fields={details} />
       {[targets, origin, changes, details].some(({ length }) => length > FIELDS_MAX) && (
         <p class="quiet">{t('The whole event is under Proof.')}</p>

@@ -52,7 +52,7 @@ export function BackButton({ undo, last }: ReturnType<typeof usePivots>) {
 
 interface PivotLinkProps {
   readonly query: string;
-  readonly title: string;
+  readonly title?: string;
   readonly class: string;
   readonly tabIndex?: number | undefined;
   readonly children: ComponentChildren;

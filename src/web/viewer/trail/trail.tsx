@@ -19,7 +19,7 @@ import { type ShownNote } from '../../explorer/results.ts';
 import { InvalidQuery, SearchBar } from '../../explorer/search-bar.tsx';
 import { Table, type TableProps } from '../../explorer/table.tsx';
 import { VerdictLine } from '../../explorer/verdict-line.tsx';
-import { ActivityPanel } from './activity-panel.tsx';
+import { ActivityPanel, type LinkScope } from './activity-panel.tsx';
 import { ActivityCells, ActivityHead } from './activity-row.tsx';
 import { ON_BEHALF_FIELD } from '../../shared/activity/activity.ts';
 import { checkLinkOf } from './check-link.tsx';
@@ -32,7 +32,7 @@ import { TrailExport } from './trail-export.tsx';
 import { useViewerQuery } from './use-viewer-query.tsx';
 import { t } from '../../shared/texts/texts.ts';
 
-export function Trail(props: ExplorationProps) {
+export function Trail({ label, ...props }: ExplorationProps & LinkScope) {
   const question = useViewerQuery(props.log, props.view.query, useNames());
   const exploration = useExploration(props, question);
   const { meanings } = question;
@@ -101,7 +101,7 @@ export function Trail(props: ExplorationProps) {
               <ResultsArea {...exploration} NoRows={NoRows}>
                 {results?.rows[0] && <ActivityTable key={query} results={results} onEdge={onEdge} />}
                 {results && event !== undefined && (
-                  <ActivityPanel key={event} version={event} rows={results.rows} />
+                  <ActivityPanel key={event} version={event} rows={results.rows} label={label} />
                 )}
               </ResultsArea>
             </>
