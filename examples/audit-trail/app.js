@@ -2,12 +2,15 @@
 import { readFile } from 'node:fs/promises';
 import Fastify from 'fastify';
 import { QedError, quoteValue } from 'qed-client';
-import { customerOf, find } from './customers.js';
+import { customerOf, find, findActor } from './customers.js';
+import { forgetRoute, formerMembers, removalRoutes } from './leavers.js';
+import { actorsOf, findPeople, nameOf } from './names.js';
+import { record } from './record.js';
 import { planRoutes, readerRoutes, streamRoutes } from './settings.js';
 
 const { PORT = '3000' } = process.env;
 
-const rowsOf = (table) => [...table].map(([id, name]) => ({ id, name }));
+const rowsOf = (table) => [...table].map(([id, { name }]) => ({ id, name }));
 
 const app = Fastify();
 
@@ -30,44 +33,50 @@ for (const [path, file, type] of [
 }
 
 app.get('/api/:customer/overview', (request) => {
-  const { name, accent, admin, users, documents } = customerOf(request);
-  return { name, accent, admin, users: rowsOf(users), documents: rowsOf(documents) };
+  const customer = customerOf(request);
+  const { name, accent, admin, users, keys, documents } = customer;
+  return {
+    name,
+    accent,
+    users: rowsOf(users).filter(({ id }) => id !== admin),
+    keys: rowsOf(keys),
+    documents: rowsOf(documents),
+    formerMembers: formerMembers(customer),
+  };
 });
 
 app.post('/api/:customer/documents/:id/share', async (request) => {
-  const { log, users, documents } = customerOf(request);
+  const customer = customerOf(request);
   const { id } = request.params;
-  const { user } = request.query;
-  const message = `${find(users, user)} shared ${find(documents, id)}.`;
-  // If the event cannot be recorded, this throws and the request fails.
-  await log.record({ action: 'document.shared', actor: { id: user }, targets: [{ type: 'document', id }] });
-  return { message };
+  const actor = findActor(customer, request.query.user);
+  const { name } = find(customer.documents, id);
+  await record(request, actor.id, { action: 'document.shared', targets: [{ type: 'document', id, name }] });
+  return { message: `${actor.name} shared ${name}.` };
 });
 
 const NEXT_STATUS = { draft: 'in review', 'in review': 'final', final: 'draft' };
 
 app.post('/api/:customer/documents/:id/status', async (request) => {
-  const { log, users, documents, statuses } = customerOf(request);
+  const customer = customerOf(request);
   const { id } = request.params;
-  const { user } = request.query;
-  const from = find(statuses, id);
+  const actor = findActor(customer, request.query.user);
+  const document = find(customer.documents, id);
+  const { name, status: from } = document;
   const to = NEXT_STATUS[from];
-  const message = `${find(users, user)} marked ${find(documents, id)} as ${to}.`;
-  await log.record({
+  await record(request, actor.id, {
     action: 'document.updated',
-    actor: { id: user },
-    targets: [{ type: 'document', id }],
+    targets: [{ type: 'document', id, name }],
     // The viewer shows this as "status: draft → in review".
     metadata: { changes: { status: { from, to } } },
   });
-  statuses.set(id, to);
-  return { message };
+  document.status = to;
+  return { message: `${actor.name} marked ${name} as ${to}.` };
 });
 
 app.get('/api/:customer/documents/:id/history', async (request) => {
-  const { log, users, documents } = customerOf(request);
+  const { log, tenant, documents } = customerOf(request);
   const { id } = request.params;
-  const name = find(documents, id);
+  const { name } = find(documents, id);
   // In quotes, an identifier such as * selects only itself.
   const query = `targets.id=${quoteValue(id)}`;
   const events = [];
@@ -75,21 +84,10 @@ app.get('/api/:customer/documents/:id/history', async (request) => {
   for await (const { text, eventTime, payloadStatus } of log.search(query, { limit: 20 })) {
     // An erased or expired event has no text.
     const { actor, action } = JSON.parse(text ?? '{}');
-    const who = actor ? (users.get(actor.id) ?? `Deleted user ${actor.id}`) : `(${payloadStatus})`;
+    const who = actor ? (nameOf(tenant, actor.id) ?? `Deleted user ${actor.id}`) : `(${payloadStatus})`;
     events.push({ time: eventTime, who, action });
   }
   return { name, events };
-});
-
-// Nothing is erased from the log: the user's actions remain, under an identifier without a name.
-app.delete('/api/:customer/users/:id', async (request) => {
-  const { log, users, emails, admin } = customerOf(request);
-  const { id } = request.params;
-  find(users, id);
-  await log.record({ action: 'user.deleted', actor: { id: admin }, targets: [{ type: 'user', id }] });
-  users.delete(id);
-  emails.delete(id);
-  return { message: 'The user is deleted. Their actions remain.' };
 });
 
 /** The links that a user gets within this time are recorded as one visit. */
@@ -103,7 +101,7 @@ app.post('/api/:customer/audit/link', async (request) => {
   // nobody gets a link without an event.
   const { link } = await log.createViewerToken();
   if (Date.now() - (lastVisits.get(admin) ?? 0) > VISIT_MS) {
-    await log.record({ action: 'trail.viewed', actor: { id: admin } });
+    await record(request, admin, { action: 'trail.viewed' });
     lastVisits.set(admin, Date.now());
   }
   return { link };
@@ -116,25 +114,28 @@ const exportReport = {
 };
 
 app.post('/api/:customer/audit/exports', { schema: { body: exportReport } }, async (request) => {
-  const { log, admin } = customerOf(request);
+  const { admin } = customerOf(request);
   const { format, count } = request.body;
-  await log.record({ action: 'trail.exported', actor: { id: admin }, metadata: { format, count } });
+  await record(request, admin, { action: 'trail.exported', metadata: { format, count } });
   return { message: 'The export is recorded.' };
 });
 
 app.post('/api/:customer/audit/names', (request) => {
-  const { users, documents } = customerOf(request);
-  return Object.fromEntries(request.body.ids.map((id) => [id, users.get(id) ?? documents.get(id)]));
+  const { tenant } = customerOf(request);
+  return Object.fromEntries(request.body.ids.map((id) => [id, nameOf(tenant, id)]));
 });
 
-app.post('/api/:customer/audit/people', (request) => {
-  const text = request.body.text.toLowerCase();
-  return rowsOf(customerOf(request).users).filter(({ name }) => name.toLowerCase().includes(text));
-});
+app.post('/api/:customer/audit/people', (request) =>
+  findPeople(customerOf(request).tenant, request.body.text),
+);
 
-// An erased event can still show that one of these acted. A deleted user is no longer listed.
-app.post('/api/:customer/audit/actors', (request) => [...customerOf(request).users.keys()]);
+// An erased event can still show that one of these acted. A forgotten person is no longer listed.
+app.post('/api/:customer/audit/actors', (request) =>
+  actorsOf(customerOf(request).tenant).map(({ id }) => id),
+);
 
+removalRoutes(app);
+forgetRoute(app);
 streamRoutes(app);
 planRoutes(app);
 readerRoutes(app);

@@ -5,7 +5,11 @@ import { mountViewer } from './qed-viewer.js';
 const ACTIONS = {
   'document.shared': 'shared a document',
   'document.updated': 'changed a document',
+  'document.deleted': 'deleted a document',
+  'user.signed_in': 'signed in',
+  'user.removed': 'removed a member',
   'user.deleted': 'deleted a user',
+  'api_key.revoked': 'revoked an API key',
   'plan.changed': 'changed the plan',
   'stream.saved': 'saved the stream',
   'stream.removed': 'removed the stream',
@@ -16,14 +20,15 @@ const $ = (selector) => document.querySelector(selector);
 let viewer;
 
 async function showCustomer() {
-  const { name, accent, admin, users, documents } = await call('GET', 'overview');
+  const { name, accent, users, keys, documents, formerMembers } = await call('GET', 'overview');
   $('h1').textContent = `${name} documents`;
-  fill(
-    $('#user'),
-    users.filter(({ id }) => id !== admin),
-  );
+  fill($('#user'), [...users, ...keys]);
   fill($('#document'), documents);
-  $('#share').disabled = $('#status').disabled = $('#delete').disabled = $('#user').length === 0;
+  fill($('#member'), users);
+  fill($('#key'), keys);
+  fill($('#former'), formerMembers);
+  for (const button of document.querySelectorAll('[data-needs]'))
+    button.disabled = button.dataset.needs.split(' ').some((id) => $(`#${id}`).disabled);
   $('ol').replaceChildren();
 
   viewer?.unmount();
@@ -33,6 +38,7 @@ async function showCustomer() {
     people: (text) => call('POST', 'audit/people', { text }),
     actors: () => call('POST', 'audit/actors'),
     actions: ACTIONS,
+    actorTypes: { api_key: 'API key' },
     title: `${name} activity`,
     accent,
     // The page's address holds the filter and the open event, so a view survives a reload and can be shared.
@@ -46,6 +52,7 @@ async function showCustomer() {
 
 function fill(select, rows) {
   select.replaceChildren(...rows.map(({ id, name }) => new Option(name, id, false, id === select.value)));
+  select.disabled = rows.length === 0;
 }
 
 async function change(method, path) {
@@ -73,7 +80,10 @@ $('#share').onclick = () =>
   report(change('POST', `documents/${$('#document').value}/share?user=${$('#user').value}`));
 $('#status').onclick = () =>
   report(change('POST', `documents/${$('#document').value}/status?user=${$('#user').value}`));
-$('#delete').onclick = () => report(change('DELETE', `users/${$('#user').value}`));
+$('#delete').onclick = () => report(change('DELETE', `documents/${$('#document').value}`));
+$('#remove').onclick = () => report(change('DELETE', `users/${$('#member').value}`));
+$('#revoke').onclick = () => report(change('DELETE', `keys/${$('#key').value}`));
+$('#forget').onclick = () => report(change('DELETE', `former-members/${$('#former').value}`));
 $('#history').onclick = () => report(showHistory());
 $('#settings').search = new URLSearchParams({ customer });
 await report(showCustomer());

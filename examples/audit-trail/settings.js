@@ -2,6 +2,8 @@
 // lists who has read the trail. Restrict the routes below /api to the customer's administrators.
 import { createHash, randomUUID, timingSafeEqual } from 'node:crypto';
 import { connect, customerOf, customers, find, httpError, QED_ENDPOINT } from './customers.js';
+import { detailsOf, nameOf } from './names.js';
+import { record } from './record.js';
 
 // In production, the log's public address also serves the status of a feed.
 const { QED_FEED_SECRET, FEED_URL = QED_ENDPOINT } = process.env;
@@ -30,9 +32,7 @@ export function streamRoutes(app) {
     const { tenant, ids } = request.body;
     const customer = [...customers.values()].find((one) => one.tenant === tenant);
     if (!customer?.streamsNames) return {};
-    const { users, emails, documents } = customer;
-    const detailsOf = (id) => ({ name: users.get(id) ?? documents.get(id), email: emails.get(id) });
-    return Object.fromEntries(ids.map((id) => [id, detailsOf(id)]));
+    return Object.fromEntries(ids.map((id) => [id, detailsOf(tenant, id)]));
   });
 
   app.get('/api/:customer/stream', async (request) => {
@@ -60,7 +60,7 @@ export function streamRoutes(app) {
     if (!QED_FEED_SECRET) throw httpError(501, 'Streams need QED_FEED_SECRET. See the README.');
     const customer = customerOf(request);
     // The event omits the URL, which can contain a secret.
-    const { version } = await customer.log.record({ action: 'stream.saved', actor: { id: customer.admin } });
+    const { version } = await record(request, customer.admin, { action: 'stream.saved' });
     // A new stream begins with that event. An edited one keeps its name and start, to continue.
     const { name = randomUUID(), start = version } = customer.stream ?? {};
     customer.stream = { name, start, ...destinationOf(request.body, customer) };
@@ -71,7 +71,7 @@ export function streamRoutes(app) {
   app.delete('/api/:customer/stream', async (request) => {
     const customer = customerOf(request);
     if (!customer.stream) throw httpError(404, 'No stream is set up.');
-    await customer.log.record({ action: 'stream.removed', actor: { id: customer.admin } });
+    await record(request, customer.admin, { action: 'stream.removed' });
     customer.stream = undefined;
     return { message: 'The stream is removed.' };
   });
@@ -115,18 +115,18 @@ export function planRoutes(app) {
   });
 
   app.put('/api/:customer/plan', async (request) => {
-    const { log, tenant, admin } = customerOf(request);
+    const { tenant, admin } = customerOf(request);
     const plan = request.body?.plan;
     // This throws unless the verified log has the new policy. A shorter plan applies to new events.
     await application.setRetention({ tenant, lifetimeMs: find(PLAN_DAYS, plan) * DAY_MS });
-    await log.record({ action: 'plan.changed', actor: { id: admin }, metadata: { plan } });
+    await record(request, admin, { action: 'plan.changed', metadata: { plan } });
     return { message: `Your plan is now ${plan}.` };
   });
 }
 
 export function readerRoutes(app) {
   app.get('/api/:customer/readers', async (request) => {
-    const { log, users } = customerOf(request);
+    const { log, tenant } = customerOf(request);
     const events = [];
     for await (const { text, eventTime } of log.search('action IN (trail.viewed, trail.exported)', {
       limit: 20,
@@ -134,7 +134,7 @@ export function readerRoutes(app) {
       // An erased or expired event has no text.
       if (text === undefined) continue;
       const { actor, action, metadata } = JSON.parse(text);
-      events.push({ time: eventTime, who: users.get(actor.id) ?? actor.id, action, file: metadata });
+      events.push({ time: eventTime, who: nameOf(tenant, actor.id) ?? actor.id, action, file: metadata });
     }
     return { events };
   });

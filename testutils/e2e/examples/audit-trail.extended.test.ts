@@ -1,5 +1,7 @@
 // Runs examples/audit-trail in a browser. Acme has an API key that is bound to it, and Globex the
-// application's.
+// application's. A user's first action also records their sign-in, so a trail starts with two
+// events.
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Page } from 'playwright-core';
 import { singleKey } from '../../../src/server/http-toolkit/auth.ts';
@@ -68,6 +70,7 @@ function withExample(browserPath: string, test: (example: Example) => Promise<vo
         QED_ENDPOINT: logUrl,
         QED_TRUST: writeTrustFile(directory, vkey),
         QED_API_KEY: await qed('key create app --scope application'),
+        QED_ERASE_KEY: await qed('key create privacy --scope read,erase'),
         QED_API_KEY_ACME: await qed('key create own-app --scope append,read --tenant acme'),
       };
       const example = copyExample('audit-trail', directory);
@@ -97,45 +100,145 @@ function withExample(browserPath: string, test: (example: Example) => Promise<vo
 
 const press = (page: Page, name: string) => page.getByRole('button', { name }).click();
 
+/** Searches the viewer, and expects these actions, newest first. */
+async function expectFinds(page: Page, text: string, actions: readonly string[]): Promise<void> {
+  const frame = page.frameLocator('iframe');
+  await frame.getByRole('combobox', { name: 'Search events' }).fill(text);
+  await frame.getByRole('button', { name: 'Search', exact: true }).click();
+  await waitForVerdict(
+    frame,
+    'verified',
+    new RegExp(`^${actions.length} events? for .*${text.split(' ')[0]}`),
+  );
+  expect(await frame.locator('td.what').allTextContents()).toEqual(actions);
+}
+
+async function exportCsv(page: Page): Promise<string> {
+  const frame = page.frameLocator('iframe');
+  await frame.getByRole('button', { name: 'Export' }).click();
+  const [download] = await Promise.all([
+    page.waitForEvent('download'),
+    frame.getByRole('button', { name: /^CSV/ }).click(),
+  ]);
+  await waitForText(page, 'The export is recorded');
+  return readFileSync(await download.path(), 'utf8');
+}
+
 describeInBrowser((browserPath) => {
-  it('shows who acted in an erased event, until that user is deleted', () =>
+  it('finds a removed member, a revoked key and a deleted document by name, and then forgets the member', () =>
+    withExample(browserPath, async ({ page, qed, duringOutage }) => {
+      const frame = page.frameLocator('iframe');
+      const { origin } = new URL(page.url());
+      async function step(button: string, count: number): Promise<void> {
+        await press(page, button);
+        await waitForVerdict(frame, 'verified', new RegExp(`^${count} events`));
+      }
+      async function showSignIn(): Promise<void> {
+        await frame.getByRole('row', { name: 'changed a document' }).locator('.open').click();
+        await frame.getByRole('button', { name: 'Show the sign-in' }).click();
+      }
+      await waitForVerdict(frame, 'verified', /^2 events/);
+      await step('Change status', 4);
+      await page.getByLabel('Act as').selectOption('Nightly sync');
+      await step('Share', 5);
+      await step('Remove member', 6);
+      await step('Revoke key', 7);
+      await step('Delete document', 8);
+      for (const user of ['usr_81', 'key_5'])
+        expect(
+          (await page.request.post(`${origin}/api/acme/documents/doc_4/share?user=${user}`)).status(),
+        ).toBe(404);
+
+      const byAlice = ['removed a member', 'changed a document', 'signed in'];
+      await expectFinds(page, 'Alice Ng', byAlice);
+      await expectFinds(page, 'Nightly sync', ['revoked an API key', 'shared a document']);
+      await expectFinds(page, 'Q3 forecast', [
+        'deleted a document',
+        'shared a document',
+        'changed a document',
+      ]);
+      await expectFinds(page, 'alice@acme.example', byAlice);
+      expect(await exportCsv(page)).toMatch(
+        /"Alice Ng","usr_81",,,"changed a document","document.updated","Q3 forecast"/,
+      );
+      await showSignIn();
+      await waitForVerdict(frame, 'verified', /^1 event for/);
+      await frame.getByRole('row', { name: 'signed in' }).getByText('203.0.113.81').waitFor();
+
+      // A refused attempt changes nothing, and can be repeated.
+      await qed('retention set --hold');
+      await press(page, 'Forget');
+      await waitForText(page, 'during a legal hold');
+      await qed('retention set --no-hold');
+      await duringOutage(async () => {
+        await press(page, 'Forget');
+        await waitForText(page, 'The audit log is unavailable');
+      });
+      await page.goto(origin);
+      await expectFinds(page, 'Alice Ng', byAlice);
+      await press(page, 'Forget');
+      await waitForText(page, 'The changes remain');
+
+      await page.goto(origin);
+      await waitForVerdict(frame, 'verified', /^10 events/);
+      await frame.getByRole('row', { name: 'usr_81 changed a document' }).getByText('Q3 forecast').waitFor();
+      const traces = [
+        await exportCsv(page),
+        await frame.locator('body').innerText(),
+        await qed('search --tenant acme'),
+        await (await page.request.get(`${origin}/api/acme/overview`)).text(),
+      ];
+      for (const [route, data] of Object.entries({ names: { ids: ['usr_81'] }, people: { text: 'a' } }))
+        traces.push(await (await page.request.post(`${origin}/api/acme/audit/${route}`, { data })).text());
+      expect(traces.join()).toContain('203.0.113.80');
+      expect(traces.join()).not.toMatch(/alice|203\.0\.113\.81/i);
+      await showSignIn();
+      await frame.getByText('1 event could not be searched, because its details are erased').waitFor();
+    }));
+
+  it('shows who acted in an erased event, until that user is forgotten', () =>
     withExample(browserPath, async ({ page, qed }) => {
       const frame = page.frameLocator('iframe');
       const erased = frame.locator('[data-payload=erased]');
-      await waitForVerdict(frame, 'verified', /^1 event/);
-      await press(page, 'Share');
       await waitForVerdict(frame, 'verified', /^2 events/);
+      await press(page, 'Share');
+      await waitForVerdict(frame, 'verified', /^4 events/);
       await qed('erase --tenant acme --query doc_3 --reason r17 --yes');
       await page.reload();
       await erased.getByText('Alice Ng').waitFor();
-      await Promise.all([page.waitForResponse(/audit\/actors/), press(page, 'Delete user')]);
+      await press(page, 'Remove member');
+      await frame.getByText('removed a member').waitFor();
+      await erased.getByText('Alice Ng').waitFor();
+      await Promise.all([page.waitForResponse(/audit\/actors/), press(page, 'Forget')]);
       await frame.getByText('deleted a user').waitFor();
-      await erased.locator('.who').getByText('Erased').waitFor();
+      await erased.filter({ hasText: 'shared a document' }).locator('.who').getByText('Erased').waitFor();
     }));
 
-  it('shows each customer their own events, and keeps those of a deleted user', () =>
+  it('shows each customer their own events, and keeps those of a forgotten user', () =>
     withExample(browserPath, async ({ page }) => {
       const frame = page.frameLocator('iframe');
       async function cellsWith(name: string): Promise<string[]> {
         await frame.getByText(name).first().waitFor();
         return activityCells(frame);
       }
-      await waitForVerdict(frame, 'verified', /^1 event/);
+      await waitForVerdict(frame, 'verified', /^2 events/);
       await press(page, 'History');
       await waitForText(page, 'Q3 forecast has no history yet');
       await press(page, 'Share');
       await waitForVerdict(
         frame,
         'verified',
-        /^2 events.*UTC\+09:00; completeness relies on the log's index$/,
+        /^4 events.*UTC\+09:00; completeness relies on the log's index$/,
       );
       const viewed = ['viewed the trail', ''];
+      const signedIn = ['signed in', ''];
+      const dana = ['Dana Weiss usr_80', ...viewed, 'Dana Weiss usr_80', ...signedIn];
       const shared = ['shared a document', 'Q3 forecast doc_3'];
       expect(await cellsWith('Alice Ng')).toEqual([
         'Alice Ng usr_81',
         ...shared,
-        'Dana Weiss usr_80',
-        ...viewed,
+        ...['Alice Ng usr_81', ...signedIn],
+        ...dana,
       ]);
       await frame.locator('.open').first().click();
       await frame.locator('.detail').waitFor();
@@ -144,31 +247,35 @@ describeInBrowser((browserPath) => {
       await openProof(frame);
       expect(await frame.locator('img').count()).toBe(0);
 
-      await press(page, 'Delete user');
-      await waitForVerdict(frame, 'verified', /^3 events/);
+      await press(page, 'Remove member');
+      await press(page, 'Forget');
+      await waitForVerdict(frame, 'verified', /^6 events/);
       expect(await cellsWith('Dana Weiss')).toEqual([
         ...['Dana Weiss usr_80', 'deleted a user', 'usr_81'],
+        ...['Dana Weiss usr_80', 'removed a member', 'usr_81'],
         ...['usr_81', ...shared],
-        ...['Dana Weiss usr_80', ...viewed],
+        ...['Erased', 'signed inOutcome unknown', ''],
+        ...dana,
       ]);
       await press(page, 'History');
       await waitForText(page, 'Deleted user usr_81 shared a document');
 
       await page.getByRole('link', { name: 'Globex' }).click();
-      await waitForVerdict(frame, 'verified', /^1 event/);
-      await press(page, 'Share');
       await waitForVerdict(frame, 'verified', /^2 events/);
+      await press(page, 'Share');
+      await waitForVerdict(frame, 'verified', /^4 events/);
       expect(await cellsWith('Carol')).toEqual([
         'Carol Diaz usr_91',
         shared[0],
         'Supplier list doc_7',
-        'Emil Novak usr_90',
-        ...viewed,
+        ...['Carol Diaz usr_91', ...signedIn],
+        ...['Emil Novak usr_90', ...viewed],
+        ...['Emil Novak usr_90', ...signedIn],
       ]);
 
       const link = (await page.locator('iframe').getAttribute('src'))!;
       await page.goto(link.replace(/accent=[^&]+/, 'accent=%23ffff00'));
-      await waitForVerdict(page, 'verified', /^2 events/);
+      await waitForVerdict(page, 'verified', /^4 events/);
       expect(await findA11yViolations(page)).toEqual([]);
     }));
 
@@ -185,18 +292,18 @@ describeInBrowser((browserPath) => {
   it('keeps a view in its address, lists who viewed or exported, and changes a plan', () =>
     withExample(browserPath, async ({ page }) => {
       const frame = page.frameLocator('iframe');
-      await waitForVerdict(frame, 'verified', /^1 event/);
+      await waitForVerdict(frame, 'verified', /^2 events/);
       await press(page, 'Share');
-      await frame.getByRole('button', { name: 'Alice Ng' }).click();
+      await frame.getByRole('button', { name: 'Alice Ng' }).first().click();
       await page.waitForURL(/query=.*usr_81/);
       await page.reload();
-      await waitForVerdict(frame, 'verified', /^1 event for .*usr_81/);
+      await waitForVerdict(frame, 'verified', /^2 events for .*usr_81/);
       await frame.getByRole('button', { name: 'Export' }).click();
       await frame.getByRole('button', { name: /^CSV/ }).click();
       await waitForText(page, 'The export is recorded');
 
       await page.getByRole('link', { name: 'Settings' }).click();
-      await waitForText(page, 'Dana Weiss exported 1 event as CSV');
+      await waitForText(page, 'Dana Weiss exported 2 events as CSV');
       expect(await page.getByText('Dana Weiss viewed the trail').count()).toBe(1);
       await waitForText(page, 'kept for 90 days');
       await page.getByLabel('Plan').selectOption('Enterprise');
@@ -228,6 +335,8 @@ describeInBrowser((browserPath) => {
         await waitForState('unknown');
         await post('acme/documents/doc_3/share?user=usr_81');
         await post('globex/documents/doc_7/share?user=usr_91');
+        // The feed still names a member who has left before the delivery.
+        await page.request.delete(`${origin}/api/globex/users/usr_91`, { failOnStatusCode: true });
         await (await startFeed()).waitForOutput(/(healthcheck)/);
         await waitForState('retrying');
         await page.getByLabel('Authorization').fill('Bearer demo');
@@ -301,10 +410,10 @@ describeInBrowser((browserPath) => {
       const frame = page.frameLocator('iframe');
       await waitForText(page, 'Acme documents');
       await press(page, 'Share');
-      await waitForVerdict(frame, 'verified', /^2 events/);
+      await waitForVerdict(frame, 'verified', /^4 events/);
       const expired = (await page.waitForRequest(`${logUrl}/snapshots/**`)).headers()['api-key'];
       await duringOutage(async () => {
-        await press(page, 'Delete user');
+        await press(page, 'Remove member');
         await waitForText(page, 'The audit log is unavailable');
         await waitForVerdict(frame, 'incomplete', /the node is not responding/);
         await frame.getByRole('alert').getByText('No connection').waitFor();
@@ -314,10 +423,10 @@ describeInBrowser((browserPath) => {
             : route.fallback(),
         );
       });
-      await waitForVerdict(frame, 'verified', /^2 events/);
+      await waitForVerdict(frame, 'verified', /^4 events/);
       await page.unrouteAll({ behavior: 'ignoreErrors' });
       await press(page, 'Share');
       await waitForText(page, 'Alice Ng shared Q3 forecast');
-      await waitForVerdict(frame, 'verified', /^3 events/);
+      await waitForVerdict(frame, 'verified', /^5 events/);
     }));
 });

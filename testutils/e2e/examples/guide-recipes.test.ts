@@ -3,10 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { runInThisContext } from 'node:vm';
-import { type ClientOptions } from '../../../src/client/client.ts';
-import { createClient, formatBoundCredential, quoteValue } from '../../../src/client/index-node.ts';
 import { PRESETS } from '../../../src/server/administration/label-rules/presets.ts';
-import { injectTransport } from '../../fakes/inject-transport.ts';
 import { administrators, clientOf, postAs } from '../../fixtures/api-client.ts';
 import { createKey } from '../../fixtures/logged-keys.ts';
 import { openTestApi, type TestApi } from '../../fixtures/test-node.ts';
@@ -22,68 +19,19 @@ function run(page: string, heading: string, scope: object, ending = ''): Promise
 
 let api: TestApi;
 let appKey = '';
-let actions: Record<string, string>;
 
 beforeEach(async () => {
   api = await openTestApi({ api: { access: administrators('root') } });
   await postAs(api, 'root', '/rules', { rules: PRESETS.audit });
   appKey = await createKey(api, 'app', ['application']);
-  actions = (await run('what-to-record', 'Start with these actions', {}, 'return actions')) as typeof actions;
 });
 afterEach(() => api.close());
 
 const OUTAGE = { transport: () => Promise.reject(new Error('connection refused')), timeoutMs: 50 };
 
-describe('the check for unseen actions', () => {
-  const record = (tenant: string, names: readonly string[], daysAgo = 0) => {
-    const log = clientOf(api, { apiKey: appKey });
-    const occurredAt = new Date(Date.now() - daysAgo * 86_400_000);
-    return Promise.all(names.map((action) => log.record({ tenant, action, actor: { id: 'u' }, occurredAt })));
-  };
-
-  async function check(tenants: readonly string[], options: Partial<ClientOptions> = {}) {
-    const lines: string[] = [];
-    const print = (line: string) => void lines.push(line);
-    const env = { QED_ENDPOINT: 'http://127.0.0.1', QED_TRUST: 'trust.txt', QED_API_KEY: appKey };
-    const process = { env, argv: ['node', 'unseen.mjs', ...tenants], exitCode: undefined };
-    await run('what-to-record', 'Find actions that are never recorded', {
-      actions,
-      process,
-      quoteValue,
-      console: { log: print, error: print },
-      readFileSync: () => api.node.identity.signer.vkey,
-      createClient: (given: ClientOptions) =>
-        createClient({ ...given, transport: injectTransport(api.app), discover: false, ...options }),
-    });
-    return [process.exitCode, ...lines];
-  }
-
-  it('lists what no tenant has had in 30 days', async () => {
-    const [old, own, ...others] = Object.keys(actions) as [string, string, ...string[]];
-    await record('acme', [old], 31);
-    await record('acme', [...others, 'invoice.paid'], 29);
-    await record('globex', [own]);
-    const unseen = (action: string) => `not seen in 30 days: ${action}`;
-    expect(await check(['empty', 'acme', 'globex'])).toEqual([1, unseen(old)]);
-    expect(await check([])).toEqual([2, expect.stringContaining('name at least one tenant')]);
-    expect(await check(['empty'])).toEqual([1, ...Object.keys(actions).map(unseen)]);
-
-    const tenantKey = await clientOf(api, { apiKey: 'root' }).tenantKey('acme');
-    const apiKey = formatBoundCredential(await createKey(api, 'own', ['read'], 'acme'), tenantKey);
-    expect(await check(['acme'], { apiKey })).toEqual([1, unseen(old), unseen(own)]);
-
-    await record('globex', [old]);
-    expect(await check(['acme', 'globex', 'empty'])).toEqual([0, 'Every action was seen.']);
-  });
-
-  it('reports neither an outage nor an unverified answer as success', async () => {
-    await record('acme', Object.keys(actions));
-    const unchecked = [2, expect.stringMatching(/^Could not check: /)];
-    expect(await check(['acme'], OUTAGE)).toEqual(unchecked);
-    expect(await check(['acme'], { trust: 'none' })).toEqual(unchecked);
-    expect(await check(['acme'], { apiKey: 'revoked' })).toEqual(unchecked);
-    expect(await check(['acme'])).toEqual([0, 'Every action was seen.']);
-  });
+it('gives each action to start with a text for the viewer', async () => {
+  const actions = await run('what-to-record', 'Start with these actions', {}, 'return actions');
+  expect(actions).toMatchObject({ 'user.signed_in': 'signed in', 'user.removed': 'removed a member' });
 });
 
 it('records a view only with a link, and returns a link only with an event', async () => {

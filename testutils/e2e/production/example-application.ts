@@ -48,9 +48,10 @@ export function expectExampleWorks(browserPath: string, machine: Machine): Promi
 async function useAsCustomer(page: Page, siem: RunningProcess): Promise<void> {
   const press = (name: string) => page.getByRole('button', { name }).click();
   const frame = page.frameLocator('iframe');
-  await waitForVerdict(frame, 'verified', /^1 event/);
-  await press('Share');
+  // A user's first action also records their sign-in.
   await waitForVerdict(frame, 'verified', /^2 events/);
+  await press('Share');
+  await waitForVerdict(frame, 'verified', /^4 events/);
   await press('History');
   await waitForText(page, 'Alice Ng shared a document');
 

@@ -396,4 +396,23 @@ for request in ${JSON.stringify(requests)}:
       ]);
     },
   );
+
+  itUnless(spawnSync('python3', ['-c', 'import psycopg']).status !== 0 && 'psycopg is not installed')(
+    'the helper skips a request that only notes activity, and still checks its table',
+    () => {
+      const input = `import psycopg, types
+${recipe('Fail a test that changes data without an event', 'what-to-record')}
+${recipe('Skip a request that only notes activity', 'what-to-record')}
+db = psycopg.connect("${database.app}")
+for path in ["/api/heartbeat", "/password"]:
+    try:
+        with checked(db, types.SimpleNamespace(method="POST", path=path)): db.execute("INSERT INTO invoices VALUES ('i')")
+        print("passed")
+    except AssertionError as error: print(error)`;
+      expect(execFileSync('python3', { input, encoding: 'utf8' }).trim().split('\n')).toEqual([
+        'passed',
+        "changed without an event: {'public.invoices'}",
+      ]);
+    },
+  );
 }
