@@ -13,6 +13,10 @@ import {
   type ReplicatedLog,
   type LogOptions,
 } from '../../src/server/consensus/embedded/replicated-log.ts';
+import {
+  createAdminCommands,
+  type AdminCommands,
+} from '../../src/server/consensus/embedded/admin-commands.ts';
 import { type Engine } from '../../src/server/consensus/engine.ts';
 import { hasCode, QedError, type ErrorCode } from '../../src/core/base/errors.ts';
 import { type Added, type Proposer } from '../../src/server/runtime/write/proposer.ts';
@@ -20,7 +24,13 @@ import { catchUpRoutes } from '../../src/server/runtime/catch-up/catch-up-server
 import { catchUp } from '../../src/server/runtime/catch-up/catch-up.ts';
 import { type Applier } from '../../src/server/runtime/write/applier.ts';
 import { openPipeline } from '../../src/server/runtime/write/pipeline.ts';
-import { emptyTable, type MemberRecord, type MemberTable } from '../../src/server/consensus/peers/members.ts';
+import {
+  emptyTable,
+  type MemberRecord,
+  type MemberTable,
+  type NodeRecord,
+} from '../../src/server/consensus/peers/members.ts';
+import { toQedError } from '../../src/server/consensus/peers/peer-error.ts';
 import { type Peer } from '../../src/server/consensus/peers/peer.ts';
 import { type RaftDriver } from '../../src/server/consensus/embedded/driver.ts';
 import { decodeMessage, encodeMessage } from '../../src/server/consensus/raft/codec.ts';
@@ -48,6 +58,8 @@ export interface Settings extends Pick<LogOptions, 'tickMs' | 'electionTicks' | 
   readonly syncBytes: number;
   /** The longest pause of a client before it adds something. */
   readonly thinkMs: number;
+  /** The number of events that a catch-up imports in one write. Default: as on a real node. */
+  readonly chunkEntries?: number;
 }
 
 export interface Cluster {
@@ -58,6 +70,8 @@ export interface Cluster {
   readonly members: Map<number, Member>;
   /** Without admission, all members can connect to each other and participate at once. */
   readonly hasAdmission?: boolean;
+  /** Leaders promote their learners by themselves, as on real nodes. */
+  readonly promotes?: boolean;
   /** Observes each member's replicated log. */
   readonly watcher?: LogOptions['watcher'];
 }
@@ -74,6 +88,7 @@ interface ProcessState {
 
 const signer = createLogSigner('example.org/log', privateKeyFromSeed(new Uint8Array(32).fill(1)));
 const FETCH_MS = 2_000;
+const COMMAND_MS = 5_000;
 
 export class Member {
   readonly id: number;
@@ -96,12 +111,19 @@ export class Member {
   #lives = 0;
   #log: ReplicatedLog | undefined;
   #admission: Admission | undefined;
+  #commands: AdminCommands | undefined;
   #life: ProcessState | undefined;
   /** Callbacks deferred while the process is paused. */
   #held: (() => void)[] | undefined;
 
-  constructor(id: number, cluster: Cluster, start: LogOptions['start'] = { id, members: [] }) {
-    this.record = Member.recordOf(id);
+  /** A rebuilt member has the `node` of its predecessor. */
+  constructor(
+    id: number,
+    cluster: Cluster,
+    start: LogOptions['start'] = { id, members: [] },
+    node: NodeRecord = Member.recordOf(id),
+  ) {
+    this.record = { ...node, id };
     this.id = id;
     this.cluster = cluster;
     this.#start = start;
@@ -127,6 +149,11 @@ export class Member {
   /** For the commands that an operator can give a node. Undefined while the node is down. */
   get driver(): RaftDriver | undefined {
     return this.#log?.driver;
+  }
+
+  /** The admin commands of a real node. Undefined while the node is down. */
+  get commands(): AdminCommands | undefined {
+    return this.#commands;
   }
 
   get term(): number {
@@ -192,7 +219,10 @@ export class Member {
       },
       clock,
       random: randomBytes,
-      onTick: () => this.#admission?.directory.tick(),
+      onTick: () => {
+        this.#admission?.directory.tick();
+        if (this.cluster.promotes) this.#commands?.promote();
+      },
       onMembers: () => env.count('members known'),
       onRaftEvent: (event) => this.#note(() => JSON.stringify(event)),
       watcher: this.cluster.watcher,
@@ -209,6 +239,13 @@ export class Member {
         peer,
       });
     }
+    const commands = createAdminCommands({
+      ...log,
+      electionTicks,
+      forward: (to, command) => this.#forward(to.id, command, clock),
+      isConnected: (id) => this.#isConnected(id),
+    });
+    if (isAlive()) this.#commands = hooks.commands?.(this, commands) ?? commands;
     await log.start();
     const peers = (): Peer[] => this.#peers(clock);
     const whole: Engine = { ...log, peers, resign: () => Promise.resolve() };
@@ -225,7 +262,19 @@ export class Member {
       async fetchUpTo(index, signal) {
         const primitives = { hash: nativeHash, verify: nativeVerify };
         const { verifier } = signer;
-        const upTo = await catchUp({ state, peers: peers(), index, log: verifier, signal, ...primitives });
+        const upTo = await catchUp({
+          ...primitives,
+          state,
+          peers: peers(),
+          index,
+          log: verifier,
+          signal,
+          chunkEntries: settings.chunkEntries,
+          onImportAhead(reached) {
+            env.count('import ahead of a peer');
+            engine.onImportAhead?.(reached);
+          },
+        });
         env.count('caught up');
         return upTo;
       },
@@ -267,6 +316,7 @@ export class Member {
     this.#held = undefined;
     this.#log = undefined;
     this.#admission = undefined;
+    this.#commands = undefined;
     this.#life = undefined;
     const survival = random.pick(['synced', 'written', 'any'] as const);
     this.disk.faults = { powerOffAt: this.disk.steps };
@@ -376,6 +426,25 @@ export class Member {
       if (admission && !(admission.directory.receive(m) && admission.participates)) return;
       if (admission?.directory.isMember(m.from) === false) env.count(`${m.type} from a guest`);
       this.#log?.receive(m);
+    });
+  }
+
+  /** Sends an admin command to the leader. The network may lose, delay or repeat it. */
+  #forward(to: number, command: unknown, clock: Clock): Promise<unknown> {
+    const { env, members } = this.cluster;
+    return new Promise((resolve, reject) => {
+      clock.after(COMMAND_MS, () => reject(new QedError('unreachable', `no response from ${to}`)));
+      const respond = (settle: () => void): void =>
+        env.send(to, this.id, () => 'response to a command', settle);
+      const execute = (): void =>
+        void members
+          .get(to)
+          ?.commands?.execute(this.id, command, new AbortController().signal)
+          .then(
+            (result) => respond(() => resolve(result)),
+            (error: unknown) => respond(() => reject(toQedError(error))),
+          );
+      env.send(this.id, to, () => `command ${JSON.stringify(command)}`, execute);
     });
   }
 

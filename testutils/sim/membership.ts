@@ -4,14 +4,12 @@
 import { formatMember } from '../../src/server/consensus/peers/members.ts';
 import { type Change } from '../../src/server/consensus/raft/membership.ts';
 import { NO_BYTES } from '../../src/server/consensus/raft/wal.ts';
-import { requestOf } from '../fixtures/records.ts';
 import { Member, type Cluster } from './member.ts';
+import { expectAppend, leader, retry, running } from './waiting.ts';
 
 const ROUNDS = 3;
 const CHANGES_MAX = 4;
 const VOTERS_MAX = 5;
-const LIMIT_MS = 30_000;
-const POLL_MS = 250;
 
 export async function changeMembers(base: Cluster): Promise<void> {
   const cluster = { ...base, hasAdmission: true };
@@ -106,29 +104,3 @@ async function commit(cluster: Cluster, change: Change): Promise<void> {
     return running(cluster).every(isApplied);
   });
 }
-
-/** Appends through every running member, so each has also caught up. */
-async function expectAppend(cluster: Cluster): Promise<void> {
-  await retry(cluster, 'a majority elects a leader', () => leader(cluster) !== undefined);
-  const waiting = new Set(running(cluster));
-  await retry(cluster, 'a majority appends', () => {
-    for (const member of leader(cluster) ? waiting : [])
-      member.add(requestOf({ eventDigests: cluster.env.random.bytes(32) }), (response) => {
-        if (typeof response === 'object') waiting.delete(member);
-      });
-    return waiting.size === 0;
-  });
-}
-
-async function retry({ env }: Cluster, what: string, attempt: () => boolean): Promise<void> {
-  for (let waitedMs = 0; !attempt(); waitedMs += POLL_MS) {
-    if (waitedMs > LIMIT_MS || env.failure !== undefined)
-      throw new Error(`not within ${LIMIT_MS} ms: ${what}`);
-    const next = env.clock.now() + POLL_MS;
-    await env.run(() => env.clock.now() >= next);
-  }
-}
-
-const running = ({ members }: Cluster): readonly Member[] =>
-  [...members.values()].filter(({ isRunning }) => isRunning);
-const leader = (cluster: Cluster): Member | undefined => running(cluster).find(({ leads }) => leads);

@@ -7,12 +7,16 @@ import { AppliedRecords, RECORD_ROW_BYTES } from '../../src/server/state/applied
 import { Balloon } from '../../src/server/state/balloon.ts';
 import { IdempotencyIndex } from '../../src/server/state/idempotency-index.ts';
 import { encodeHex, readU64, writeU64 } from '../../src/core/crypto/encoding.ts';
+import { type AdminCommands } from '../../src/server/consensus/embedded/admin-commands.ts';
+import { CommittedRecords } from '../../src/server/consensus/embedded/committed-records.ts';
 import { type Engine } from '../../src/server/consensus/engine.ts';
 import { decodeHead, encodeHead } from '../../src/server/runtime/catch-up/catch-up-protocol.ts';
 import { type StateMachine } from '../../src/server/state/state-machine.ts';
 import { PeerDirectory } from '../../src/server/consensus/peers/peer-directory.ts';
 import * as faulty from '../raft/faulty-steps.ts';
 import { delayResponses, floodLeader, loseDisk, stallDisk } from './situations.ts';
+import { failDuringCatchUp } from './catch-ups.ts';
+import { joinWithLateRequests } from './joins.ts';
 import { changeMembers } from './membership.ts';
 import { type Member } from './member.ts';
 import { replaceMethod } from '../fakes/replace-method.ts';
@@ -55,6 +59,32 @@ export const mutants: readonly Mutant[] = [
     () => ({ patch: () => replaceMethod(PeerDirectory.prototype, 'addReport', () => undefined) }),
     2,
     changeMembers,
+  ),
+  // Joins
+  bug(
+    'executes a late request to join under a new id',
+    () => ({ commands: joinUnderNextId }),
+    1,
+    joinWithLateRequests,
+  ),
+  // Catch-ups
+  bug(
+    'waits for the Raft snapshot of a lost leader',
+    () => ({ patch: keepHighestSnapshot }),
+    1,
+    failDuringCatchUp,
+  ),
+  bug(
+    'keeps the goal of an import after a change of leader',
+    () => ({ engine: keepImportGoal }),
+    1,
+    failDuringCatchUp,
+  ),
+  bug(
+    'withholds a Raft snapshot from an import that is ahead of the new leader',
+    () => ({ engine: (_, engine) => ({ ...engine, onImportAhead: () => undefined }) }),
+    1,
+    failDuringCatchUp,
   ),
   // Elections
   raftBug('gives a second vote in a term', faulty.votesTwice, 7),
@@ -148,6 +178,37 @@ export const mutants: readonly Mutant[] = [
   ),
   bug('repeats a record so fast that a stalled engine never recovers', () => ({ engine: repeatFast })),
 ];
+
+// --- joins and catch-ups
+
+/** Ignores the id in a request. The leader still refuses to replace a member that responds. */
+function joinUnderNextId(_: Member, commands: AdminCommands): AdminCommands {
+  return { ...commands, join: async (record) => commands.join(record, await commands.nextMemberId(record)) };
+}
+
+/** Drops a snapshot while the node lacks the state of an earlier one with a higher index. */
+function keepHighestSnapshot(): () => void {
+  const highest = new WeakMap<CommittedRecords, number>();
+  return replaceMethod(CommittedRecords.prototype, 'receiveSnapshot', function (receive, m) {
+    const held = highest.get(this) ?? 0;
+    if (m.snapshot.index < held && this.applied < held) return true;
+    highest.set(this, m.snapshot.index);
+    return receive(m);
+  });
+}
+
+function keepImportGoal(_: Member, engine: Engine): Engine {
+  let goal = 0;
+  return {
+    ...engine,
+    async committed(from) {
+      const next = await engine.committed(from);
+      if ('missing' in next) goal = next.missing;
+      return next;
+    },
+    importGoal: (from) => Math.max(goal, engine.importGoal!(from)),
+  };
+}
 
 // --- the engine
 

@@ -1,21 +1,29 @@
 // Long runs: `npm run chaos sim -- --seeds 20000 --from 1 --workers 2`. Prints progress and the
 // full trace of every failed seed. Repeat one with `--from SEED --seeds 1`. Exits with 1 if any
-// seed failed. Each seed is played in both scenarios, unless `--scenario` names one.
+// seed failed. Each seed is played in all scenarios, unless `--scenario` names some.
 import { fork } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
+import { failDuringCatchUp } from './catch-ups.ts';
+import { joinWithLateRequests } from './joins.ts';
 import { changeMembers } from './membership.ts';
 import { describeFailure, runFaults, simulate, sumUp, type Outcome } from './simulate.ts';
 
 const BATCH = 250;
-const SCENARIOS = { faults: runFaults, admission: changeMembers };
+const SCENARIOS = new Map([
+  ['faults', runFaults],
+  ['admission', changeMembers],
+  ['joins', joinWithLateRequests],
+  ['catch-ups', failDuringCatchUp],
+]);
+const NAMES = [...SCENARIOS.keys()];
 
 const { values } = parseArgs({
   options: {
     seeds: { type: 'string', default: '1000' },
     from: { type: 'string', default: '1' },
-    scenario: { type: 'string', default: Object.keys(SCENARIOS).join() },
+    scenario: { type: 'string', default: NAMES.join() },
     workers: { type: 'string', default: String(availableParallelism()) },
   },
 });
@@ -26,8 +34,9 @@ const [seeds, from, workers] = [values.seeds, values.from, values.workers].map(N
 ];
 
 const scenarios = values.scenario.split(',').map((name) => {
-  if (name !== 'faults' && name !== 'admission') throw new Error('--scenario is faults or admission');
-  return SCENARIOS[name];
+  const scenario = SCENARIOS.get(name);
+  if (!scenario) throw new Error(`--scenario is one of ${NAMES.join(', ')}`);
+  return scenario;
 });
 
 /** Divides the seeds among worker processes. */

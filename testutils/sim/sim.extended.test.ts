@@ -1,4 +1,6 @@
 // Simulates clusters under faults. No seed may violate an invariant, and every mutant must.
+import { failDuringCatchUp } from './catch-ups.ts';
+import { joinWithLateRequests } from './joins.ts';
 import { changeMembers } from './membership.ts';
 import { find, mutants } from './mutants.ts';
 import { describeFailure, simulate, sumUp, type Outcome } from './simulate.ts';
@@ -34,6 +36,19 @@ describe('a simulated cluster', () => {
       (type) => `${type} from a guest`,
     );
     expect(fromGuests.filter((what) => !sumUp(runs).has(what))).toEqual([]);
+  });
+
+  it.each([
+    ['keeps its members when requests to join are late', joinWithLateRequests, 'late join request'],
+    ['appends after the leader fails during a catch-up', failDuringCatchUp, 'import ahead of a peer'],
+  ])('%s', async (_, scenario, event) => {
+    const runs: Outcome[] = [];
+    for (let seed = 1; seed <= BATCHES * BATCH; seed += 1) {
+      const outcome = await simulate(seed, {}, false, scenario);
+      if (outcome.failure !== undefined) throw new Error(await describeFailure(outcome));
+      runs.push(outcome);
+    }
+    expect([...sumUp(runs).keys()]).toContain(event);
   });
 
   it('exercises every kind of event', () => {

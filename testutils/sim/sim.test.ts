@@ -1,4 +1,6 @@
 // A few simulated runs. sim.extended.test.ts has more seeds, and the mutants.
+import { failDuringCatchUp } from './catch-ups.ts';
+import { joinWithLateRequests } from './joins.ts';
 import { delayResponses, floodLeader, loseDisk, stallDisk } from './situations.ts';
 import { describeFailure, simulate } from './simulate.ts';
 
@@ -13,6 +15,8 @@ describe('a simulated cluster', () => {
     ['stops a member that has lost its disk', loseDisk],
     ['starts no campaign with a change that is not stored', stallDisk],
     ['ignores the responses of an earlier term', delayResponses],
+    ['keeps its members when requests to join are late', joinWithLateRequests],
+    ['appends with a majority after the leader fails during a catch-up', failDuringCatchUp],
   ])('%s', async (_, scenario) => {
     expect((await simulate(1, {}, false, scenario)).failure).toBeUndefined();
   });

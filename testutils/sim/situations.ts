@@ -4,6 +4,7 @@ import { assert } from '../../src/core/base/errors.ts';
 import { NO_BYTES } from '../../src/server/consensus/raft/wal.ts';
 import { Member, type Cluster } from './member.ts';
 import { bootstrap } from './simulate.ts';
+import { wait } from './waiting.ts';
 
 const MIB = 1024 * 1024;
 const RECORD = new Uint8Array(4 * MIB);
@@ -75,9 +76,4 @@ async function formCluster(cluster: Cluster): Promise<{ leader: Member; follower
   await wait(cluster, 500);
   const members = [...cluster.members.values()];
   return { leader: members.find(({ leads }) => leads)!, followers: members.filter(({ leads }) => !leads) };
-}
-
-function wait({ env }: Cluster, ms: number): Promise<void> {
-  const end = env.clock.now() + ms;
-  return env.run(() => env.clock.now() >= end);
 }

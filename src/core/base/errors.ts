@@ -115,6 +115,7 @@ const rows = {
   'upgrade-required': { kind: 'unavailable', status: 503 },
   'other-cluster': { kind: 'unavailable', status: 503 },
   'node-removed': { kind: 'unavailable', status: 503 },
+  'join-outdated': { kind: 'caller', status: 409 },
   diverged: { kind: 'verification', status: 500 },
 
   // --- caller: the HTTP API and the command line

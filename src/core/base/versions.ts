@@ -10,7 +10,7 @@ export const STORAGE_VERSION = 2;
  * changes any of them raises this number, and uses the change only once the cluster version has
  * reached it (runtime/cluster-version.ts).
  */
-export const PEER_VERSION = 10;
+export const PEER_VERSION = 11;
 /**
  * The oldest supported peer version. Every member supports it, so its features need no gate, even
  * while the log has recorded a lower cluster version or none.

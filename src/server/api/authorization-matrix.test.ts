@@ -73,8 +73,8 @@ const POLICIES: readonly { allowed: readonly string[]; group?: Group; get?: stri
     allowed: ADMINS,
     get: '/keys /members /status /alerts /trace /repair',
     post: `/keys /keys/:name/rotate /keys/:name/revoke /keys/confirm /rules
-      /retention/confirm-clock /join /leave /transfer-leadership /drills/delay /drills/cut /repair
-      /archive/skip-check`,
+      /retention/confirm-clock /join /join/next-id /leave /transfer-leadership /drills/delay
+      /drills/cut /repair /archive/skip-check`,
   },
 ];
 const JOB = {

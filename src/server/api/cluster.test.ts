@@ -72,13 +72,17 @@ it('removes members, transfers leadership and rejects invalid commands', () =>
     const { signer, joinMac } = a.node.identity;
     const withMac = (record: typeof nowhere) => {
       const nonce = '11'.repeat(16);
-      const body = { ...record, protocols: PEER_PROTOCOLS, vkey: signer.vkey, nonce };
-      return { ...body, mac: joinMac.ofRequest(nonce, { ...record, nodeKey: new Uint8Array(32) }) };
+      const body = { ...record, id: 4, protocols: PEER_PROTOCOLS, vkey: signer.vkey, nonce };
+      return { ...body, mac: joinMac.ofRequest(nonce, { ...record, nodeKey: new Uint8Array(32) }, 4) };
     };
     const somewhere = { ...nowhere, raftAddr: 'x:1' };
     rows.push(
       ['/join', withMac(nowhere), 400, 'bad-request'],
       ['/join', { ...withMac(somewhere), mac: '00'.repeat(32) }, 409, 'node-mismatch'],
+      ['/join', { ...withMac(somewhere), id: 5 }, 409, 'node-mismatch'],
+      ['/join', { ...withMac(somewhere), id: undefined }, 400, 'bad-request'],
+      ['/join/next-id', withMac(somewhere), 409, 'node-mismatch'],
+      ['/join/next-id', {}, 400, 'bad-request'],
       ['/join', { ...withMac(somewhere), raftAddr: 'y:1' }, 409, 'node-mismatch'],
       ['/join', { ...withMac(somewhere), protocols: ['qed peer v99'] }, 409, 'node-mismatch'],
       ['/join', { ...withMac(somewhere), nonce: '12'.repeat(16) }, 409, 'node-mismatch'],
@@ -90,7 +94,7 @@ it('removes members, transfers leadership and rejects invalid commands', () =>
         body,
         { status, json: { code } },
       ]);
-    for (const path of ['/join', '/leave', '/transfer-leadership'])
+    for (const path of ['/join', '/join/next-id', '/leave', '/transfer-leadership'])
       expect(await manage(b, path, {}, 'another key')).toMatchObject({ status: 401 });
     expect((await fetch(`http://${b.addresses.mgmtAddr ?? ''}/members`)).status).toBe(401);
 

@@ -41,15 +41,31 @@ it('rejects a join with a wrong signing key, a wrong node key or no API key', ()
     expect(b.node.cluster.members().map(({ nodeId }) => nodeId)).toEqual(['a', 'b', 'c', 'e']);
   }));
 
-it('does not join a server that cannot prove it has the signing key', () =>
-  withNodes(async (cluster) => {
-    const a = await cluster.start('a');
-    const { vkey } = a.node.identity.signer;
-    const liar = Fastify();
-    liar.get('/info', () => ({ vkey, origin: a.node.identity.origin }));
-    liar.post('/join', () => ({ id: 2, members: [], vkey, mac: '00'.repeat(32) }));
-    const address = await liar.listen({ host: '127.0.0.1', port: 0 });
-    const joins = { addresses: [address], apiKey: KEY, isTls: false };
-    expect(await codeOfPromise(cluster.start('b', { join: joins }))).toBe('node-mismatch');
-    await liar.close();
-  }));
+it.each(['/join/next-id', '/join'])(
+  'does not join a server that cannot prove it has the signing key at %s',
+  (path) =>
+    withNodes(async (cluster) => {
+      const a = await cluster.start('a');
+      const {
+        signer: { vkey },
+        joinMac,
+      } = a.node.identity;
+      const requested: string[] = [];
+      const wrong = '00'.repeat(32);
+      const liar = Fastify();
+      liar.get('/info', () => ({ vkey, origin: a.node.identity.origin }));
+      liar.post<{ Body: { nonce: string } }>('/join/next-id', ({ url, body }) => {
+        requested.push(url);
+        return { id: 2, vkey, mac: url === path ? wrong : joinMac.ofNextId(body.nonce, 2) };
+      });
+      liar.post('/join', ({ url }) => {
+        requested.push(url);
+        return { id: 2, members: [], vkey, mac: wrong };
+      });
+      const address = await liar.listen({ host: '127.0.0.1', port: 0 });
+      const joins = { addresses: [address], apiKey: KEY, isTls: false };
+      expect(await codeOfPromise(cluster.start('b', { join: joins }))).toBe('node-mismatch');
+      expect(requested.at(-1)).toBe(path);
+      await liar.close();
+    }),
+);

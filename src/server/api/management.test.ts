@@ -29,7 +29,8 @@ it('rejects unreachable peer addresses with a hint', async () => {
       protocols: PEER_PROTOCOLS,
       vkey: signer.vkey,
       nonce,
-      mac: joinMac.ofRequest(nonce, record),
+      id: 2,
+      mac: joinMac.ofRequest(nonce, record, 2),
     };
     const payload = { ...record, nodeKey: encodeHex(nodeKey), ...proof };
     const response = await app.inject({ method: 'POST', url: '/join', payload, remoteAddress });

@@ -1,7 +1,8 @@
 // The management and metrics listeners, each on its own port.
+import { type FastifyRequest } from 'fastify';
 import { z } from 'zod';
 import { QedError } from '../../core/base/errors.ts';
-import { checkNode, formatJson } from '../consensus/peers/members.ts';
+import { checkNode, formatJson, type NodeRecord } from '../consensus/peers/members.ts';
 import { type Fault } from '../consensus/peers/fault-injection.ts';
 import { createApp, sendJson, type App, type AppOptions } from '../http-toolkit/create-server.ts';
 import { healthRoutes, infoRoutes, type InfoOptions } from './info-routes.ts';
@@ -44,6 +45,9 @@ const joinBody = z.looseObject({
   vkey: z.string().max(512),
   nonce: z.string().regex(/^[0-9a-f]{32}$/),
   mac: z.string().regex(/^[0-9a-f]{64}$/),
+});
+const wantedId = z.looseObject({
+  id: z.int({ error: 'expected the ID from /join/next-id; run the same release on all nodes' }).min(1),
 });
 const leaveBody = z.strictObject({ nodeId: nodeId.optional() });
 const delayBody = z.strictObject({ nodeId: nodeId.optional(), delayMs: z.number().min(0).max(60_000) });
@@ -88,20 +92,17 @@ function memberRoutes(app: App, node: Node): void {
   const { identity } = node;
   const { admin } = node.cluster;
 
+  app.post('/join/next-id', { config }, async (request) => {
+    const { joiner, nonce } = checkJoiner(node, request);
+    const id = await admin.nextMemberId(joiner);
+    return { id, vkey: identity.signer.vkey, mac: identity.joinMac.ofNextId(nonce, id) };
+  });
+
   app.post('/join', { config }, async (request, reply) => {
-    const { protocols, vkey, nonce, mac, ...record } = optionalBody(joinBody, request.body);
-    const version = node.cluster.version();
-    if (!protocols.includes(peerProtocol(version)))
-      throw new QedError('node-mismatch', `the joining node does not support cluster version ${version}`, {
-        hint: 'Install the release that the members run.',
-      });
-    const joiner = checkNode(record);
-    checkLogKey(identity.signer.vkey, vkey, 'this address');
-    if (!macEquals(mac, identity.joinMac.ofRequest(nonce, joiner)))
-      throw new QedError('node-mismatch', `node ${joiner.nodeId} does not hold the signing key`);
-    checkReachable(node, joiner.raftAddr, request.ip);
-    const joined = await admin.join(joiner);
-    await logMembership(node, request, 'join', joiner.nodeId, identity.joinMac.saltOf(nonce, joiner));
+    const { id } = optionalBody(wantedId, request.body);
+    const { joiner, nonce } = checkJoiner(node, request, id);
+    const joined = await admin.join(joiner, id);
+    await logMembership(node, request, 'join', joiner.nodeId, identity.joinMac.saltOf(id, joiner));
     const proof = { vkey: identity.signer.vkey, mac: identity.joinMac.ofResponse(nonce, joined) };
     return sendJson(reply, formatJson({ ...joined, ...proof }));
   });
@@ -136,6 +137,27 @@ function memberRoutes(app: App, node: Node): void {
       await logMembership(node, request, 'transfer', leaderId);
     return { leaderId: after ?? null };
   });
+}
+
+/** Validates and authenticates a request to join as `id`, or without it, a request for an id. */
+function checkJoiner(
+  node: Node,
+  request: FastifyRequest,
+  id?: number,
+): { joiner: NodeRecord; nonce: string } {
+  const { identity } = node;
+  const { protocols, vkey, nonce, mac, id: _, ...record } = optionalBody(joinBody, request.body);
+  const version = node.cluster.version();
+  if (!protocols.includes(peerProtocol(version)))
+    throw new QedError('node-mismatch', `the joining node does not support cluster version ${version}`, {
+      hint: 'Install the release that the members run.',
+    });
+  const joiner = checkNode(record);
+  checkLogKey(identity.signer.vkey, vkey, 'this address');
+  if (!macEquals(mac, identity.joinMac.ofRequest(nonce, joiner, id)))
+    throw new QedError('node-mismatch', `node ${joiner.nodeId} does not hold the signing key`);
+  checkReachable(node, joiner.raftAddr, request.ip);
+  return { joiner, nonce };
 }
 
 function isMember(node: Node, nodeId: string): boolean {

@@ -70,10 +70,10 @@ it('lets the signing key and the node key of a removed member neither read nor j
     });
     expect(problems.map(({ code }) => code)).not.toContain('stranger-admitted');
 
-    const { id: _, ...record } = asNew.record;
+    const { id, ...record } = asNew.record;
     const nonce = '11'.repeat(16);
-    const mac = joinMac.ofRequest(nonce, record);
-    const join = formatJson({ ...record, protocols: PEER_PROTOCOLS, vkey: signer.vkey, nonce, mac });
+    const mac = joinMac.ofRequest(nonce, record, id);
+    const join = formatJson({ ...record, id, protocols: PEER_PROTOCOLS, vkey: signer.vkey, nonce, mac });
     expect((await send(a.addresses.httpAddr, '/events/1', undefined, '')).status).toBe(401);
     expect((await manage(a, '/join', join, '')).status).toBe(401);
     expect((await manage(a, '/join', join)).status).toBe(200);

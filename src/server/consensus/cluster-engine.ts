@@ -92,12 +92,23 @@ export interface ClusterEngine extends Engine {
   readonly quorumPeers: () => number;
   /** True if this is the only member, and no other can join without it. */
   readonly isStandalone: () => boolean;
-  /** Adds a node without a WAL. A former member gets a new id, which resets its progress. */
-  readonly join: (record: NodeRecord, signal?: AbortSignal) => Promise<JoinResponse>;
+  /**
+   * Returns an id for `join` that no member has had when the call began. Changes nothing. Rejects
+   * if the node has an old member that the others cannot do without.
+   */
+  readonly nextMemberId: (record: NodeRecord, signal?: AbortSignal) => Promise<number>;
+  /**
+   * Adds a node without a WAL under `id`, in place of its old member if it has one. A repeated
+   * request changes nothing. Rejects with `join-outdated` if another join has taken the id.
+   */
+  readonly join: (record: NodeRecord, id: number, signal?: AbortSignal) => Promise<JoinResponse>;
   /** Rejects if `remove` would be refused, as far as this node can tell. Changes nothing. */
   readonly checkRemoval: (nodeId: string) => Promise<void>;
   readonly remove: (nodeId: string, signal?: AbortSignal) => Promise<void>;
-  /** Transfers leadership to the given member, or the best candidate, and waits for completion. */
+  /**
+   * Transfers leadership to the given member, or the best candidate, and waits for completion.
+   * Rejects at once if the given member is down.
+   */
   readonly transferLeadership: (nodeId?: string, signal?: AbortSignal) => Promise<void>;
   /** Describes each configured etcd endpoint that is not healthy. Never rejects. */
   readonly checkEtcd?: () => Promise<readonly string[]>;

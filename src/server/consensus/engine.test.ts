@@ -1,5 +1,5 @@
 // The engine suite for the embedded engine, on fake disks.
-import { LOG_PRIVATE_KEY, recordOf, TICK_MS } from '../../../testutils/fixtures/engine-cluster.ts';
+import { joinAs, LOG_PRIVATE_KEY, recordOf, TICK_MS } from '../../../testutils/fixtures/engine-cluster.ts';
 import { createFakeDisk } from '../../../testutils/fakes/fake-disk.ts';
 import { newEndpoint, type NodeEndpoint } from '../../../testutils/fixtures/etcd-nodes.ts';
 import { type ClusterEngine } from './cluster-engine.ts';
@@ -16,7 +16,7 @@ function embedded(): Promise<EngineBench> {
       places.set(nodeId, place);
       const { nodeKey: _, ...self } = recordOf({ nodeId, ...place });
       let start: EmbeddedEngineOptions['start'] = known ? 'resume' : 'found';
-      if (!known && logs[0]) start = await logs[0].join(recordOf({ nodeId, ...place }));
+      if (!known && logs[0]) start = await joinAs(logs[0], recordOf({ nodeId, ...place }));
       const log = await openEmbeddedEngine({
         directory: '/raft',
         disk: place.disk,

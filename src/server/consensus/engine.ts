@@ -65,6 +65,17 @@ export interface Engine {
    */
   readonly committed: (from: number) => Promise<Committed>;
   /**
+   * Stands in for `committed` while an import is unfinished. Returns the index that the import must
+   * reach, at least `from`. A change of leader can lower it. Only an engine that needs the caller's
+   * acknowledgements to commit has this method and the next.
+   */
+  readonly importGoal?: (from: number) => number;
+  /**
+   * Takes note that an unfinished import has durably stored all events up to the record `index`,
+   * and more, so that a peer at that index cannot finish it.
+   */
+  readonly onImportAhead?: (index: number) => void;
+  /**
    * Resolves with an index. A node that has applied it sees everything that was acknowledged before
    * the call.
    */

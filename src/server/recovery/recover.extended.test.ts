@@ -178,7 +178,9 @@ describe('from an archive', () => {
       expect(codeOf(server)).toBe('read-only');
       expect((await add(server, 'two')).code).toBe('read-only');
       expect(await codeOfPromise(setRetention(node, { hold: true }))).toBe('read-only');
-      expect(await codeOfPromise(node.cluster.admin.join(node.cluster.members()[0]!))).toBe('read-only');
+      const own = node.cluster.members()[0]!;
+      expect(await codeOfPromise(node.cluster.admin.nextMemberId(own))).toBe('read-only');
+      expect(await codeOfPromise(node.cluster.admin.join(own, 2))).toBe('read-only');
       await cluster.stop(server);
       await expect(recoverIn(cluster, 'new')).rejects.toThrow('--accept-data-loss');
       await expect(recoverIn(cluster, 'new', { ...consent, isRevoked: true })).rejects.toThrow('revoked');

@@ -14,12 +14,13 @@ export function createCluster(context: NodeContext, joinError?: QedError): Clust
       .members()
       .map(({ nodeId }) => nodeId)
       .sort();
+  const refuse = joinError && (() => Promise.reject(joinError));
   let gossipAddr: string | undefined;
   context.services.push({ routes: [route(PEER_API.gossip, () => gossipAddr)] });
   return {
     ...engine,
     version: () => Math.max(state.clusterVersion, PEER_VERSION_MIN),
-    admin: joinError ? { ...engine, join: () => Promise.reject(joinError) } : engine,
+    admin: refuse ? { ...engine, nextMemberId: refuse, join: refuse } : engine,
     eventsBehind({ matchIndex = 0 }) {
       // A new leader initialises every match index to 0, meaning unknown.
       const size = matchIndex === 0 ? undefined : state.eventsBy(matchIndex);

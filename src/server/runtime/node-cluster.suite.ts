@@ -1,5 +1,5 @@
 // A cluster of complete nodes with disks in memory and real connections.
-import { recordOf } from '../../../testutils/fixtures/engine-cluster.ts';
+import { joinAs, recordOf } from '../../../testutils/fixtures/engine-cluster.ts';
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import { dumpIdempotency } from '../../../testutils/fixtures/dump-idempotency.ts';
 import { freePort } from '../../../testutils/fixtures/temp.ts';
@@ -58,7 +58,7 @@ export async function close(testMember: TestMember): Promise<void> {
 }
 
 export async function joinThrough(member: TestMember, testMember: TestMember): Promise<void> {
-  await open(testMember, await member.opened!.node.cluster.admin.join(selfOf(testMember)));
+  await open(testMember, await joinAs(member.opened!.node.cluster.admin, selfOf(testMember)));
 }
 
 export async function startThree(): Promise<[TestMember, TestMember, TestMember]> {

@@ -90,6 +90,7 @@ export async function openMember(options: MemberOptions): Promise<Member> {
   const admin = createAdminCommands({
     driver: log.driver,
     memberState: log.memberState,
+    readIndex: log.readIndex,
     electionTicks: ELECTION_TICKS,
     forward: network.forward,
     isConnected: network.isConnected,

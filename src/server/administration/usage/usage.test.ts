@@ -30,11 +30,19 @@ it('logs a join once, although the joining node has missed the response and repe
     const { signer, joinMac } = a.node.identity;
     const addresses = { raftAddr: '127.0.0.1:1', httpAddr: '127.0.0.1:2', mgmtAddr: '127.0.0.1:3' };
     const record = { nodeId: 'b', nodeKey: new Uint8Array(32).fill(7), ...addresses };
-    const nonce = '12'.repeat(16);
-    const proof = { vkey: signer.vkey, nonce, mac: joinMac.ofRequest(nonce, record) };
-    const body = { protocols: PEER_PROTOCOLS, ...record, nodeKey: encodeHex(record.nodeKey), ...proof };
-    for (let attempt = 0; attempt < 2; attempt++)
+    // The last request is a late one of an earlier start, which had another nonce.
+    for (const nonce of ['12', '12', '34'].map((byte) => byte.repeat(16))) {
+      const proof = { vkey: signer.vkey, nonce, mac: joinMac.ofRequest(nonce, record, 2) };
+      const body = {
+        protocols: PEER_PROTOCOLS,
+        ...record,
+        id: 2,
+        nodeKey: encodeHex(record.nodeKey),
+        ...proof,
+      };
       expect((await post(a.addresses.mgmtAddr, '/join', body)).status).toBe(200);
+    }
+    expect(a.node.cluster.members().map(({ id }) => id)).toEqual([1, 2]);
     expect(logged(a.node, KIND.membership)).toMatchObject([{ action: 'join', nodeId: 'b' }]);
   }));
 

@@ -108,6 +108,7 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
   const commands = createAdminCommands({
     driver,
     memberState,
+    readIndex: log.readIndex,
     electionTicks,
     forward: (to, command, signal) => transport.sendCommand(to, command, signal),
     isConnected,

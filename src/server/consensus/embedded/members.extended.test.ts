@@ -6,7 +6,6 @@ import {
   join,
   leaderOf,
   others,
-  recordOf,
   startCluster,
   startNode,
   stopAll,
@@ -49,7 +48,7 @@ describe('members', () => {
     await expect(join(follower, nonMember)).rejects.toMatchObject({ code: 'node-mismatch' });
     const squatter = { ...(await createTestNode('d')), address: c.address };
     await expect(join(follower, squatter)).rejects.toMatchObject({ code: 'node-mismatch' });
-    await expect(follower.engine!.join({ ...recordOf(c), nodeId: 'e' })).rejects.toMatchObject({
+    await expect(join(follower, { ...c, nodeId: 'e' })).rejects.toMatchObject({
       code: 'node-mismatch',
     });
 

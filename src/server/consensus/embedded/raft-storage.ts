@@ -32,6 +32,8 @@ const NO_VOTE = 0;
 const CACHE_ENTRIES = 16_384;
 
 export class WalStorage implements RaftStorage {
+  /** True while the database may receive records from peers. Nothing then ends a catch-up. */
+  isImporting = false;
   readonly #wal: WriteAheadLog;
   #memberState: MembershipSnapshot;
   /**
@@ -154,7 +156,7 @@ export class WalStorage implements RaftStorage {
     const to = tail ? this.#tailStart(end, tail) : end;
     if (tail && to <= this.#wal.firstIndex) return;
     // The log has everything that the database has, so any catch-up is over.
-    if (index <= this.#memberState.index) this.#setCatchingUp(false);
+    if (index <= this.#memberState.index && !this.isImporting) this.#setCatchingUp(false);
     await this.#writeNote();
     await this.#wal.compact(to);
   }
@@ -165,8 +167,8 @@ export class WalStorage implements RaftStorage {
   }
 
   /**
-   * Call this before a Raft snapshot is written. The database has everything up to the snapshot,
-   * and `database` is the index of its last record.
+   * Call this before a Raft snapshot is written. The log then continues a database that has
+   * reached the index `database`.
    */
   expectSnapshot(database: number): void {
     this.#database = database;
@@ -228,7 +230,8 @@ export class WalStorage implements RaftStorage {
     const table = parseTable(data);
     assert(table !== undefined, 'a Raft snapshot without members');
     const floor = { database: this.#database, log: index };
-    return { ...this.#memberState, index, term, membership, table, seeds: [], floor, isCatchingUp: false };
+    const isCatchingUp = this.isImporting;
+    return { ...this.#memberState, index, term, membership, table, seeds: [], floor, isCatchingUp };
   }
 
   #tailStart(index: number, { records, bytes }: Retention): number {

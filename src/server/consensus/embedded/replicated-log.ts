@@ -185,6 +185,8 @@ function createLog(wal: WriteAheadLog, memberState: MembershipSnapshot, options:
       return status.current().routeId !== undefined && driver.propose(record) === undefined;
     },
     committed: (from) => records.next(from),
+    importGoal: (from) => records.importGoal(from),
+    onImportAhead: (index) => records.onImportAhead(index),
     async readIndex(signal) {
       if (driver.stopReason) throw driver.stopReason;
       return readRequests.read(signal);

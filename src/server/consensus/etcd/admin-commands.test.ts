@@ -1,6 +1,17 @@
 import { type MemberRecord } from '../peers/members.ts';
 import { createAdminCommands, type AdminCommandsOptions } from './admin-commands.ts';
 
+it('refuses at once to transfer the leadership to a member that is not connected', async () => {
+  const options: Partial<AdminCommandsOptions> = {
+    ownId: 1,
+    members: () => [{ id: 2, nodeId: 'dead' } as MemberRecord],
+    leader: () => 'own',
+    isConnected: () => false,
+  };
+  const { transferLeadership } = createAdminCommands(options as AdminCommandsOptions);
+  await expect(transferLeadership('dead')).rejects.toThrow('dead is not connected');
+});
+
 it('refreshes the members before it ignores the removal of an unknown one', async () => {
   let polls = 0;
   const options: Partial<AdminCommandsOptions> = {

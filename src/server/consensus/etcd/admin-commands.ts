@@ -76,9 +76,16 @@ export function createAdminCommands(options: AdminCommandsOptions): AdminCommand
   }
 
   return {
-    async transferLeadership(nodeId = bestTransferee(), signal) {
+    async transferLeadership(given, signal) {
+      const nodeId = given ?? bestTransferee();
       if (nodeId === undefined || nodeId === leader()) return;
-      if (!isMember(nodeId)) throw new QedError('not-found', `there is no member ${nodeId}`);
+      const member = members().find((one) => one.nodeId === nodeId);
+      if (!member) throw new QedError('not-found', `there is no member ${nodeId}`);
+      // No other node leads while the hand-over lasts. A leader that resigns must go in any case.
+      if (given !== undefined && member.id !== options.ownId && !options.isConnected(member.id))
+        throw new QedError('bad-request', `cannot transfer leadership: ${nodeId} is not connected`, {
+          hint: `Check ${nodeId} with qed status, and try again when it is ready.`,
+        });
       await leaderLease.handOver(nodeId);
       await untilLeads(nodeId, signal);
     },

@@ -59,6 +59,14 @@ const PING_TICKS = 2;
 const ALARM_TICKS = 4;
 const TIMEOUT_MS = 10_000;
 
+function refuseJoin(): Promise<never> {
+  return Promise.reject(
+    new QedError('bad-request', 'cannot join through a peer: this log uses the etcd engine', {
+      hint: 'Start the node with --engine etcd and the --etcd-endpoints of this one.',
+    }),
+  );
+}
+
 export async function openEtcdEngine(options: EtcdEngineOptions): Promise<ClusterEngine> {
   const ownId = options.entered.id;
   const session = new EtcdSession(options, () => transport);
@@ -139,12 +147,8 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
     quorumPeers: () =>
       Math.min(known().length >> 1, known().filter(({ id }) => transport.isConnected(id)).length),
     isStandalone: () => false,
-    join: () =>
-      Promise.reject(
-        new QedError('bad-request', 'cannot join through a peer: this log uses the etcd engine', {
-          hint: 'Start the node with --engine etcd and the --etcd-endpoints of this one.',
-        }),
-      ),
+    nextMemberId: refuseJoin,
+    join: refuseJoin,
     // There is no local WAL. Physical erasure of records is up to etcd.
     rollSegment: () => readIndex(timeoutSignal(TIMEOUT_MS)),
     ...commands,

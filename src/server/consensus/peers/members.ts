@@ -191,6 +191,13 @@ export function checkNode(record: unknown): NodeRecord {
   throw new QedError('bad-request', `invalid node record: ${z.prettifyError(parsed.error)}`);
 }
 
+/** Validates an untrusted Raft id. Throws `bad-request`. */
+export function checkMemberId(id: unknown): number {
+  const parsed = number.safeParse(id);
+  if (parsed.success) return parsed.data;
+  throw new QedError('bad-request', `invalid member id: ${z.prettifyError(parsed.error)}`);
+}
+
 export function checkJoinResponse(response: unknown): JoinResponse {
   const parsed = joinedSchema.safeParse(response);
   if (parsed.success) return parsed.data;

@@ -37,7 +37,7 @@ import { PEER_API } from '../peer-api.ts';
 
 export interface CatchUpOptions {
   /** Default: IMPORT_ENTRIES. */
-  readonly chunkEntries?: number;
+  readonly chunkEntries?: number | undefined;
   readonly state: ImportingState;
   readonly peers: readonly Peer[];
   /** The minimum record index to reach. */
@@ -48,6 +48,8 @@ export interface CatchUpOptions {
   readonly signal: AbortSignal;
   readonly now?: (() => number) | undefined;
   readonly onProgress?: (progress: EventProgress) => void;
+  /** Called when an unfinished import already has more events than a peer at this index. */
+  readonly onImportAhead?: ((index: number) => void) | undefined;
 }
 
 type PeerHead = Awaited<ReturnType<typeof fetchHead>>;
@@ -73,6 +75,13 @@ export async function catchUp(options: CatchUpOptions): Promise<number> {
 async function catchUpFrom(peer: Peer, options: CatchUpOptions): Promise<void> {
   const { state, signal, chunkEntries: segmentEntries = IMPORT_ENTRIES } = options;
   const head = await fetchHead(peer, options);
+  if (state.balloon.size > head.size) {
+    if (state.isImporting) {
+      await state.flush({ durable: true });
+      options.onImportAhead?.(head.position);
+    }
+    throw new QedError('unreachable', `${peer.nodeId} is behind this node`);
+  }
   await verifyPrefix(peer, head, options);
   // Fetch the idempotency table first, because the peer expires its oldest rows.
   await state.importRequests(head.rowsFrom, fetchRows(peer, head, options.signal));
@@ -134,7 +143,6 @@ async function verifyPrefix(
   { state, hash, signal }: CatchUpOptions,
 ): Promise<void> {
   const { size, root } = state.balloon.view.history;
-  if (size > head.size) throw new QedError('unreachable', `${peer.nodeId} is behind this node`);
   if (size === 0 || !head.signed) return;
   const proof = await fetchProof(peer, size, head.size, signal);
   if (checkConsistency(hash, size, root, head.size, head.signed.root, proof)) return;

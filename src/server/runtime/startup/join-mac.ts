@@ -8,14 +8,15 @@ import { SYSTEM_SALT_BYTES } from '../../../core/protocol/system-events/codec.ts
 import { formatJson, type JoinResponse, type NodeRecord } from '../../consensus/peers/members.ts';
 
 export interface JoinMac {
-  /** The MAC of a join request. Like that of the response, it has 64 hex digits. */
-  readonly ofRequest: (nonce: string, record: NodeRecord) => string;
+  /** The MAC of a request to join as `id`, or without it, for an id. Each MAC has 64 hex digits. */
+  readonly ofRequest: (nonce: string, record: NodeRecord, id?: number) => string;
+  readonly ofNextId: (nonce: string, id: number) => string;
   readonly ofResponse: (nonce: string, response: JoinResponse) => string;
   /** The MACs of a lone node's question, and of the description that answers it. */
   readonly ofQuestion: (nonce: string) => string;
   readonly ofAnswer: (nonce: string, description: string) => string;
   /** The salt of the event that logs a join: the same for every retry, and never sent to anyone. */
-  readonly saltOf: (nonce: string, record: NodeRecord) => Uint8Array;
+  readonly saltOf: (id: number, record: NodeRecord) => Uint8Array;
 }
 
 const MAC_BYTES = 32;
@@ -40,13 +41,15 @@ export function createJoinMac(logKey: KeyObject): JoinMac {
       .update(`${what}\n${nonce}\n${formatJson(content)}`)
       .digest('hex');
   return {
-    ofRequest: (nonce: string, record: NodeRecord) => mac('request', nonce, fieldsOf(record)),
+    ofRequest: (nonce: string, record: NodeRecord, id?: number) =>
+      mac('request', nonce, [id ?? null, ...fieldsOf(record)]),
+    ofNextId: (nonce: string, id: number) => mac('next id', nonce, id),
     ofResponse: (nonce: string, { id, members }: JoinResponse) =>
       mac('response', nonce, [id, members.map((member) => [member.id, ...fieldsOf(member)])]),
     ofQuestion: (nonce: string) => mac('cluster question', nonce, null),
     ofAnswer: (nonce: string, description: string) => mac('cluster answer', nonce, description),
-    saltOf: (nonce: string, record: NodeRecord) =>
-      decodeHex(mac('salt', nonce, fieldsOf(record)), MAC_BYTES)!.slice(0, SYSTEM_SALT_BYTES),
+    saltOf: (id: number, record: NodeRecord) =>
+      decodeHex(mac('salt', '', [id, ...fieldsOf(record)]), MAC_BYTES)!.slice(0, SYSTEM_SALT_BYTES),
   };
 }
 

@@ -1,5 +1,6 @@
 // Joins a cluster. Tries the management addresses in turn, indefinitely: first to identify the log,
-// then to request membership. Network errors are retried; rejections are not.
+// then to request membership (consensus/peers/join-attempt.ts). Network errors are retried;
+// rejections are not.
 //
 // Both sides must prove possession of the signing key (join-mac.ts).
 import { randomBytes } from 'node:crypto';
@@ -8,8 +9,14 @@ import { z } from 'zod';
 import { backoffMs } from '../../../core/base/retry.ts';
 import { withTimeout } from '../../../core/base/clock.ts';
 import { encodeHex } from '../../../core/crypto/encoding.ts';
-import { QedError, usage } from '../../../core/base/errors.ts';
-import { checkJoinResponse, type JoinResponse, type NodeRecord } from '../../consensus/peers/members.ts';
+import { hasCode, QedError, usage } from '../../../core/base/errors.ts';
+import { JoinAttempt } from '../../consensus/peers/join-attempt.ts';
+import {
+  checkJoinResponse,
+  checkMemberId,
+  type JoinResponse,
+  type NodeRecord,
+} from '../../consensus/peers/members.ts';
 import { checkLogKey, type ClusterLogName, type Identity } from './identity.ts';
 import { macEquals } from './join-mac.ts';
 import { urlMatchesAddress, urlOf, type Address } from '../../http-toolkit/listen.ts';
@@ -117,19 +124,52 @@ export function joinCluster(
 ): Promise<JoinResponse> {
   const { signal } = joinContext;
   const nonce = randomBytes(NONCE_BYTES).toString('hex');
-  const proof = { vkey: signer.vkey, nonce, mac: joinMac.ofRequest(nonce, node) };
-  const body = { protocols: PEER_PROTOCOLS, ...node, nodeKey: encodeHex(node.nodeKey), ...proof };
-  return retryUntilResponse(options, joinContext, async (url) => {
-    const { json } = await requestManagement(`${url}/join`, body, { ...options, signal });
+  const sender = { protocols: PEER_PROTOCOLS, vkey: signer.vkey, nonce };
+
+  async function post(url: string, path: string, id?: number) {
+    const mac = joinMac.ofRequest(nonce, node, id);
+    const body = { ...node, nodeKey: encodeHex(node.nodeKey), ...sender, id, mac };
+    const { json } = await requestManagement(url + path, body, { ...options, signal });
     const parsed = joinResponse.safeParse(json);
     if (!parsed.success) throw new QedError('server-failed', 'malformed join response');
-    const { vkey, mac: found, ...rest } = parsed.data;
+    const { vkey, ...rest } = parsed.data;
     checkLogKey(vkey, signer.vkey, url);
-    const joined = checkJoinResponse(rest);
-    if (macEquals(found, joinMac.ofResponse(nonce, joined))) return joined;
-    throw new QedError('node-mismatch', `cannot join ${url}: the server does not hold the signing key`, {
-      hint: 'Check that --join-addr points to a member of this cluster.',
+    return rest;
+  }
+
+  async function nextMemberId(url: string): Promise<number> {
+    const response = await post(url, '/join/next-id').catch((error: unknown) => {
+      if (!hasCode(error, 'not-found')) throw error;
+      throw new QedError(
+        'node-mismatch',
+        `cannot join ${url}: the server does not know this release's join request`,
+        {
+          hint: 'Check that --join-addr is the management address of a member, and that all nodes run the same release.',
+        },
+      );
     });
+    const id = checkMemberId(response['id']);
+    checkMac(response.mac, joinMac.ofNextId(nonce, id), url);
+    return id;
+  }
+
+  async function join(url: string, id: number): Promise<JoinResponse> {
+    const { mac, ...rest } = await post(url, '/join', id);
+    const joined = checkJoinResponse(rest);
+    checkMac(mac, joinMac.ofResponse(nonce, joined), url);
+    return joined;
+  }
+
+  const attempt = new JoinAttempt();
+  return retryUntilResponse(options, joinContext, (url) =>
+    attempt.through({ nextMemberId: () => nextMemberId(url), join: (id) => join(url, id) }),
+  );
+}
+
+function checkMac(found: string, wanted: string, url: string): void {
+  if (macEquals(found, wanted)) return;
+  throw new QedError('node-mismatch', `cannot join ${url}: the server does not hold the signing key`, {
+    hint: 'Check that --join-addr points to a member of this cluster.',
   });
 }
 

@@ -151,6 +151,23 @@ it('finishes a partial import first', async () => {
   await applier.close();
 });
 
+it('asks the engine for the goal of a partial import before each try', async () => {
+  const { clock, engine, state, open } = openBench(2, { position: 1, isImporting: true });
+  const goals = [9, 8];
+  const requested: number[] = [];
+  const applier = await open({
+    engine: { ...engine, importGoal: () => goals.shift()! },
+    fetchUpTo(index) {
+      if (requested.push(index) === 1) return Promise.reject(new Error('the leader is lost'));
+      state.isImporting = false;
+      return Promise.resolve(index);
+    },
+  });
+  await settle(clock, applier.reach(8));
+  expect(requested).toEqual([9, 8]);
+  await applier.close();
+});
+
 it('reports a failure once and rejects waiting readers', async () => {
   const { clock, steps, submit, open } = openBench(1, { flush: () => Promise.reject(full) });
   const applier = await open();
