@@ -1,14 +1,16 @@
 // Liveness during catch-ups: the leader fails while others copy from it, and stays down. The
 // remaining majority must append. In faults.ts every member returns, which hides a wait for one.
 import { DIGEST_BYTES } from '../../src/core/crypto/hash.ts';
+import { NONCE_BYTES } from '../../src/server/state/record.ts';
 import { requestOf } from '../fixtures/records.ts';
-import { type Cluster, type Member } from './member.ts';
+import { START_TIME, type Cluster, type Member } from './member.ts';
 import { bootstrap } from './simulate.ts';
 import { expectAppend, leader, running, wait } from './waiting.ts';
 
 const ROUNDS = 3;
 const APPENDS_MAX = 20;
-const SNAPSHOT_MS = 3_000;
+/** How long the scenario waits for an event that may not happen in this run. */
+const STEP_MS = 3_000;
 const LARGE_BATCH = 48;
 /** An import takes whole batches, so its chunks must be larger than any batch. */
 const CHUNK_ENTRIES = 64;
@@ -42,8 +44,8 @@ async function loseLeader(cluster: Cluster): Promise<void> {
   );
   for (const member of lagging) member.crash();
   for (let left = 4 + random.below(APPENDS_MAX); left > 0; left--)
-    await append(cluster, [leader(cluster)], 1 + random.below(8));
-  await append(cluster, random.chance(0.3) ? [leader(cluster)] : running(cluster), LARGE_BATCH);
+    await append(cluster, 1, 1 + random.below(8));
+  await append(cluster, random.pick([1, 3, 5]), LARGE_BATCH);
 
   // A follower that crashes now has the last records, but may not know that they are committed.
   const source = leader(cluster);
@@ -51,7 +53,7 @@ async function loseLeader(cluster: Cluster): Promise<void> {
   for (const member of followers) if (random.chance(0.8)) member.crash();
   const received = (): number => env.tally.get('Raft snapshot received') ?? 0;
   const before = received();
-  const end = env.clock.now() + SNAPSHOT_MS;
+  const end = env.clock.now() + STEP_MS;
   for (const member of lagging) member.start();
   await env.run(() => received() > before || env.clock.now() >= end);
   await interruptCatchUp(cluster, lagging[0]!, source?.state?.balloon.size ?? 0);
@@ -68,7 +70,7 @@ async function loseLeader(cluster: Cluster): Promise<void> {
 
 /** Restarts a member just when its database has got records that its WAL may lack. */
 async function restartAfterImport({ env }: Cluster, member: Member): Promise<void> {
-  const end = env.clock.now() + 3 * SNAPSHOT_MS;
+  const end = env.clock.now() + 3 * STEP_MS;
   const finished = (): number => env.tally.get('caught up') ?? 0;
   const before = finished();
   await env.run(() => finished() > before || env.clock.now() >= end);
@@ -81,21 +83,25 @@ async function interruptCatchUp(cluster: Cluster, member: Member, size: number):
   const { env } = cluster;
   if (env.random.chance(0.5)) return wait(cluster, env.between(0, env.random.pick([10, 50, 300])));
   const almost = size - env.random.below(3) * LARGE_BATCH;
-  const end = env.clock.now() + SNAPSHOT_MS;
+  const end = env.clock.now() + STEP_MS;
   return env.run(() => (member.state?.balloon.size ?? 0) >= almost || env.clock.now() >= end);
 }
 
-/** Appends through the members at once. Returns at the last response, before others hear of it. */
-async function append(
-  { env }: Cluster,
-  members: readonly (Member | undefined)[],
-  events: number,
-): Promise<void> {
-  const serving = members.filter((member) => member?.state !== undefined);
-  let pending = serving.length;
-  for (const member of serving)
-    member!.add(requestOf({ eventDigests: env.random.bytes(events * DIGEST_BYTES) }), () => pending--);
-  await env.run(() => pending === 0);
+/** Proposes the records together. Returns when the leader has applied them, before the others do. */
+async function append(cluster: Cluster, records: number, events: number): Promise<void> {
+  const { clock, random } = cluster.env;
+  const { state, driver } = leader(cluster) ?? {};
+  if (!state || !driver) return;
+  const size = state.balloon.size + records * events;
+  for (let count = 0; count < records; count++) {
+    const requests = [requestOf({ eventDigests: random.bytes(events * DIGEST_BYTES) })];
+    driver.propose(
+      state.encode({ time: START_TIME + Math.floor(clock.now()), requests }, random.bytes(NONCE_BYTES))
+        .payload,
+    );
+  }
+  const end = clock.now() + STEP_MS;
+  await cluster.env.run(() => state.balloon.size >= size || clock.now() >= end);
 }
 
 function pickSome({ env }: Cluster, members: readonly Member[], count: number): readonly Member[] {

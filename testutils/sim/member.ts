@@ -87,6 +87,8 @@ interface ProcessState {
 }
 
 const signer = createLogSigner('example.org/log', privateKeyFromSeed(new Uint8Array(32).fill(1)));
+/** The Unix time, in milliseconds, at which a run begins. */
+export const START_TIME = 1_000_000;
 const FETCH_MS = 2_000;
 const COMMAND_MS = 5_000;
 
@@ -255,7 +257,7 @@ export class Member {
       state,
       clock,
       random: randomBytes,
-      now: () => 1_000_000 + Math.floor(clock.now()),
+      now: () => START_TIME + Math.floor(clock.now()),
       syncBytes,
       // Runs are short, and frequent flushes give crashes more states to interrupt.
       writeMs: 50,

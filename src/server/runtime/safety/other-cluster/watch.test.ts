@@ -392,7 +392,7 @@ describe('no other cluster', () => {
         const stopped = Promise.withResolvers<void>();
         async function forward(request: IncomingMessage): Promise<Reply> {
           const body = (await text(request)) || undefined;
-          const isInterrupted = body !== undefined && cluster.servers.has(founder);
+          const isInterrupted = request.url === '/join' && cluster.servers.has(founder);
           const reply =
             isInterrupted && when === 'before' ? undefined : await send(first.address, request.url!, body);
           if (isInterrupted) await cluster.stop(founder).then(stopped.resolve);
