@@ -140,6 +140,7 @@ export class ReplicatedLog {
       voters: members,
       quorumPeers: () => Math.floor(this.#replicas.length / 2),
       isStandalone: () => peers.length === 0,
+      nextMemberId: unsupported,
       join: unsupported,
       checkRemoval: unsupported,
       remove: unsupported,
