@@ -71,19 +71,19 @@ export const mutants: readonly Mutant[] = [
   bug(
     'waits for the Raft snapshot of a lost leader',
     () => ({ patch: keepHighestSnapshot }),
-    1,
+    2,
     failDuringCatchUp,
   ),
   bug(
     'keeps the goal of an import after a change of leader',
     () => ({ engine: keepImportGoal }),
-    1,
+    18,
     failDuringCatchUp,
   ),
   bug(
     'withholds a Raft snapshot from an import that is ahead of the new leader',
     () => ({ engine: (_, engine) => ({ ...engine, onImportAhead: () => undefined }) }),
-    1,
+    18,
     failDuringCatchUp,
   ),
   // Elections
