@@ -457,16 +457,23 @@ describe('no other cluster', () => {
     }),
   );
 
-  it('is found by a recovered log beside its old nodes', () =>
+  it.each(['a', 'new'])('is found by a recovered log beside its old nodes, on the machine %s', (name) =>
     withTestCluster(async (cluster) => {
-      const [a, b, c] = await startThree(cluster);
+      const store = name === 'new' ? memoryObjectStore() : undefined;
+      const [a, b, c] = await startThree(cluster, { archive: store && { store, everyMs: 20 } });
       await addWithRetry([a], 'first');
+      if (store) await until('the event is archived', () => (manifestIn(store)?.size ?? 0) > 0);
       await cluster.stop(a);
-      await recoverIn(cluster, 'a', { acceptsDataLoss: true });
-      await cluster.stop(await cluster.start('a', newKey(cluster)));
-      await expectUndisturbed(await cluster.start('a', { ...newKey(cluster), ...asking([b, c]) }));
+      // The old nodes keep writing the archive, so the recovery reads a copy.
+      const copy = memoryObjectStore();
+      for (const [object, bytes] of store?.content ?? []) copy.content.set(object, bytes);
+      await recoverIn(cluster, name, { acceptsDataLoss: true, ...(store && { from: archiveFiles(copy) }) });
+      await addWithRetry([b, c], 'the old nodes have a quorum');
+      await cluster.stop(await cluster.start(name, newKey(cluster)));
+      await expectUndisturbed(await cluster.start(name, { ...newKey(cluster), ...asking([b, c]) }));
       await expectUndisturbed(b);
-    }));
+    }),
+  );
 
   it('is found at a restored copy, which appends nothing, nor by that copy', () =>
     withTestCluster(async (cluster) => {
