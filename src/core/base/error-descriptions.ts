@@ -108,6 +108,8 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
     'The source of a copy or audit does not provide the payloads. Use another source, or pass `--no-payloads`.',
   busy: 'The server is overloaded or not ready, a source lags, or the request was cancelled. Nothing was proposed; retry later.',
   'outcome-unknown': 'The request may or may not have taken effect. Check the log before retrying.',
+  'not-attempted':
+    'An earlier request of the same tenant in an ordered multi append has failed. Nothing was proposed; retry after that request.',
   'key-unconfirmed':
     'The key is suspended after a restore, or the node cannot check it without a leader, a peer or its OIDC issuer. Retry later.',
   'no-leader':

@@ -105,6 +105,7 @@ const rows = {
   'payloads-unavailable': { kind: 'unavailable', status: 503 },
   busy: { kind: 'unavailable', status: 503 },
   'outcome-unknown': { kind: 'unavailable', status: 503 },
+  'not-attempted': { kind: 'unavailable', status: 503 },
   'key-unconfirmed': { kind: 'unavailable', status: 503 },
   'no-leader': { kind: 'unavailable', status: 503 },
   'clock-wrong': { kind: 'unavailable', status: 503 },

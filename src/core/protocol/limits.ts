@@ -2,6 +2,8 @@
 
 /** Maximum events per batch. */
 export const BATCH_EVENTS_MAX = 10_000;
+/** The most requests in one POST /events/multi. */
+export const MULTI_REQUESTS_MAX = 256;
 /** Maximum payload size. */
 export const EVENT_BYTES_MAX = 1024 * 1024;
 /** Maximum given labels in one request. The proposing node also counts derived labels. */

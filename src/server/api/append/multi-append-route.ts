@@ -1,5 +1,6 @@
 // POST /events/multi: independent single appends in one HTTP request. Each has its own idempotency
-// key and outcome. Those that are logged together share a receipt.
+// key and outcome. Those that are logged together share a receipt. With `ordered`, none overtakes
+// an earlier one of its tenant.
 import { type FastifyRequest } from 'fastify';
 import { z } from 'zod';
 import { badRequest, errorTable } from '../../../core/base/errors.ts';
@@ -12,7 +13,9 @@ import { bindEvents } from '../../http-toolkit/tenant-access.ts';
 import { type Node } from '../../runtime/node.ts';
 import { bulkReceiptJson, loadReceipt, withIncremental } from '../../runtime/read/receipt-json.ts';
 import { type Added } from '../../runtime/write/proposer.ts';
+import { createSequences, type Place } from '../../runtime/write/sequence.ts';
 import { randomSeed } from '../../state/request.ts';
+import { MULTI_REQUESTS_MAX } from '../../../core/protocol/limits.ts';
 import { BULK_LIMITS, readAll } from '../../ingest/http/append-bodies.ts';
 import { keyOf, rejectRequestTenant } from '../../ingest/http/append-request.ts';
 import { RequestBudget } from '../../ingest/request-budget.ts';
@@ -21,22 +24,34 @@ import { conditionalEventBody, readConditionalEvent } from './conditional-event.
 import { explainConflict } from './key-conflict.ts';
 import { withUnindexed } from './unindexed.ts';
 
-const REQUESTS_MAX = 256;
-
 const multiBody = z
   .strictObject({
     requests: z
       .array(z.strictObject({ idempotencyKey: z.string(), event: conditionalEventBody }))
       .min(1)
-      .max(REQUESTS_MAX),
+      .max(MULTI_REQUESTS_MAX),
+    ordered: z
+      .boolean()
+      .optional()
+      .describe(
+        'after a request fails with status 429 or 5xx, append no later request of its tenant ahead of it',
+      ),
   })
   .meta({
     id: 'Appends',
     examples: [{ requests: [{ idempotencyKey: 'acme/order-1', event: { event: 'paid' } }] }],
   });
 
+/** What the items of one HTTP request share. */
+interface Shared {
+  readonly seed: Uint8Array;
+  readonly budget: RequestBudget;
+  /** Returns the next place among the items of a tenant. Undefined without `ordered`. */
+  readonly nextPlace: ((tenant: string | undefined) => Place) | undefined;
+}
+
 export function multiAppendRoute(app: App, { reader, writer }: Node, access: () => Access): void {
-  async function append(request: FastifyRequest, item: unknown, seed: Uint8Array, budget: RequestBudget) {
+  async function append(request: FastifyRequest, item: unknown, { seed, budget, nextPlace }: Shared) {
     const { credential } = request;
     const text = fieldOf(item, 'idempotencyKey');
     if (!isObject(item) || typeof text !== 'string' || !text.isWellFormed() || Object.keys(item).length !== 2)
@@ -52,6 +67,7 @@ export function multiAppendRoute(app: App, { reader, writer }: Node, access: () 
       seed,
       writer: credential.name,
       ifAbsent: event.ifAbsent,
+      place: nextPlace?.(events.tenants?.[0]),
       ...events,
     });
     if (added.kind === 'conflict')
@@ -74,9 +90,9 @@ export function multiAppendRoute(app: App, { reader, writer }: Node, access: () 
       schema: {
         tags: ['add'],
         operationId: 'addIndependentEvents',
-        summary: `Add up to ${REQUESTS_MAX} independent events`,
+        summary: `Add up to ${MULTI_REQUESTS_MAX} independent events`,
         description:
-          'Each request succeeds or fails alone, and has its own idempotency key. The results are in the order of the requests: an error covers one, and a receipt one per version.',
+          'Each request succeeds or fails alone, and has its own idempotency key. The results are in the order of the requests: an error covers one, and a receipt one per version. With `ordered`, the requests of each tenant are appended in order, and those after a retryable failure get the error `not-attempted`, or one of their own.',
         headers: receiptHeaders,
         body: { content: { [JSON_TYPE]: { schema: multiBody } } },
         response: { 200: addedMultiResponse },
@@ -84,12 +100,14 @@ export function multiAppendRoute(app: App, { reader, writer }: Node, access: () 
     },
     async (request, reply) => {
       const verified = verifiedVersion(request);
-      // A receipt has one seed. The idempotency keys make the salts distinct.
-      const seed = randomSeed();
-      const budget = new RequestBudget();
-      const outcomes = await Promise.allSettled(
-        requestsOf(request).map((item) => append(request, item, seed, budget)),
-      );
+      const { requests, ordered } = bodyOf(request);
+      const shared = {
+        // A receipt has one seed. The idempotency keys make the salts distinct.
+        seed: randomSeed(),
+        budget: new RequestBudget(),
+        nextPlace: ordered ? createSequences() : undefined,
+      };
+      const outcomes = await Promise.allSettled(requests.map((item) => append(request, item, shared)));
       const results = joinAdjacent(outcomes).map(async (outcome) => {
         if (outcome.status === 'rejected') return [errorJson(request, outcome.reason)];
         const { added, tenants } = outcome.value;
@@ -142,15 +160,20 @@ function isAdjacent(last: Added, next: Added): boolean {
   );
 }
 
-function requestsOf(request: FastifyRequest): readonly unknown[] {
+function bodyOf(request: FastifyRequest): {
+  readonly requests: readonly unknown[];
+  readonly ordered: boolean;
+} {
   rejectRequestTenant(request);
   checkMedia(request.mediaType, [JSON_TYPE]);
   if (request.headers['idempotency-key'] !== undefined || request.headers['qed-gateway'] !== undefined)
     throw badRequest('this route does not support the headers Idempotency-Key and Qed-Gateway');
   const json = parseJson(bytesOf(request.body), BULK_LIMITS);
-  const requests = isObject(json) && Object.keys(json).length === 1 ? json['requests'] : undefined;
-  if (Array.isArray(requests) && requests.length > 0 && requests.length <= REQUESTS_MAX) return requests;
+  const { requests, ordered = false, ...others } = isObject(json) ? json : {};
+  const isList = Array.isArray(requests) && requests.length > 0 && requests.length <= MULTI_REQUESTS_MAX;
+  if (isList && typeof ordered === 'boolean' && Object.keys(others).length === 0)
+    return { requests, ordered };
   throw badRequest(
-    `the body must be {"requests":[…]} with 1 to ${REQUESTS_MAX} requests and no other fields`,
+    `the body must be {"requests":[…]} with 1 to ${MULTI_REQUESTS_MAX} requests, and no other field but the boolean "ordered"`,
   );
 }

@@ -4,7 +4,9 @@ import { codeOfPromise } from '../../../../testutils/fixtures/error-code.ts';
 import { MemoryState } from '../../../../testutils/fakes/memory-state.ts';
 import { virtualClock } from '../../../../testutils/fakes/virtual-clock.ts';
 import { QedError } from '../../../core/base/errors.ts';
+import { DISTINCT_LABELS_MAX } from '../../../core/protocol/limits.ts';
 import { proposerLimits, Proposer, type ProposerOptions } from './proposer.ts';
+import { createSequences } from './sequence.ts';
 import { type AppendRequest } from '../../state/request.ts';
 
 function openBench(options: Partial<ProposerOptions> = {}) {
@@ -288,4 +290,68 @@ it('settles pending requests, rejects new ones and clears timers on close', asyn
   await proposer.close();
   await time.run();
   expect(time.now()).toBe(0);
+});
+
+describe('the requests of a sequence', () => {
+  /** Adds requests 1 and 2 of one sequence, and then 3 of another. Each gets its own record. */
+  function addThree(options: Partial<ProposerOptions> = {}) {
+    const bench = openBench({ countLabels: () => DISTINCT_LABELS_MAX, ...options });
+    const nextPlace = createSequences();
+    const places = [nextPlace('acme'), nextPlace('acme'), nextPlace('globex')];
+    const codes = places.map((place, i) => codeOfPromise(bench.adds.add(request(i + 1), place)));
+    const turns = async () => {
+      for (let i = 0; i < 6; i++) await bench.turn();
+    };
+    return { ...bench, places, codes, turns };
+  }
+
+  it('continue in the next record once the earlier one is settled', async () => {
+    const { places, records, turns, apply } = addThree();
+    await turns();
+    await apply();
+    places[0]!.isSettled = true;
+    await turns();
+    expect(records).toEqual([[1], [2]]);
+  });
+
+  it('do not overtake one whose record was not admitted', async () => {
+    const full = new QedError('store-full', 'the disk is full');
+    const refusals = [full];
+    const { codes, records, turns } = addThree({
+      admit: () => (refusals.shift() ? Promise.reject(full) : Promise.resolve()),
+    });
+    await turns();
+    expect([await codes[0], await codes[1], records]).toEqual(['store-full', 'not-attempted', [[3]]]);
+  });
+
+  it('do not overtake one that the full queue has refused', async () => {
+    const { adds, records, turn } = openBench({ limits: { ...proposerLimits, eventsMax: 4 } });
+    const nextPlace = createSequences();
+    const [, ...codes] = [3, 3, 1].map((count, i) =>
+      codeOfPromise(adds.add(request(i + 1, count), nextPlace('acme'))),
+    );
+    await turn();
+    expect([await Promise.all(codes), records]).toEqual([['busy', 'not-attempted'], [[1]]]);
+  });
+
+  it.each([
+    ['whose outcome is unknown', true, 'outcome-unknown'],
+    ['that has timed out before the engine took their record', false, 'busy'],
+  ])('do not overtake one %s', async (_, takes, code) => {
+    const { adds, records, turn, change, passTo } = openBench();
+    const nextPlace = createSequences();
+    await change({ takes, routeId: takes ? 'a' : undefined });
+    const first = codeOfPromise(adds.add(request(1), nextPlace('acme')));
+    await turn();
+    await passTo(5_000);
+    const second = codeOfPromise(adds.add(request(2), nextPlace('acme')));
+    await change({ routeId: 'a' });
+    await turn();
+    await passTo(proposerLimits.waitMs);
+    await change({ takes: true });
+    await turn();
+    await passTo(proposerLimits.waitMs + 1_000);
+    expect([await first, await second]).toEqual([code, 'not-attempted']);
+    expect(records.flat()).not.toContain(2);
+  });
 });

@@ -15,6 +15,7 @@ import { type Engine } from '../../consensus/engine.ts';
 import { QedError } from '../../../core/base/errors.ts';
 import { dueAt, initialRetryState, afterRejected, afterAccepted, type RetryState } from './proposal-retry.ts';
 import { type QueueLimits, type Weight, RequestQueue, shiftWhile } from './request-queue.ts';
+import { overtakers, type Place } from './sequence.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
 import { labelCountOf } from '../../state/request-codec.ts';
 import { REQUEST_LABELS_MAX, DISTINCT_LABELS_MAX } from '../../../core/protocol/limits.ts';
@@ -76,6 +77,7 @@ export const proposerLimits: ProposerLimits = {
 
 interface Waiter extends Weight {
   readonly request: AppendRequest;
+  readonly place: Place | undefined;
   /** Counted when it is first considered for a record, so the queue holds no derived labels. */
   labels: number | undefined;
   readonly deadline: number;
@@ -86,7 +88,7 @@ interface Waiter extends Weight {
 /** The in-flight or next proposal. */
 interface Proposal {
   /** Unsettled requests, earliest deadline first. A suffix of `requests`. */
-  readonly waiters: Waiter[];
+  waiters: Waiter[];
   requests: readonly AppendRequest[];
   isAdmitted: boolean;
   /** Undefined until the engine accepts it. */
@@ -122,7 +124,8 @@ export class Proposer {
     this.#stopListening = engine.onChange(() => clock.soon(() => this.#advance()));
   }
 
-  readonly add = (request: AppendRequest): Promise<Added> => {
+  /** With a `place`, the request never overtakes an earlier one of its sequence. */
+  readonly add = (request: AppendRequest, place?: Place): Promise<Added> => {
     if (this.#failure) return Promise.reject(this.#failure);
     if (this.#closing)
       return Promise.reject(new QedError('store-closed', 'cannot append: the node is stopping'));
@@ -134,6 +137,7 @@ export class Proposer {
       const bytes = requestBytes(request);
       const waiter: Waiter = {
         request,
+        place,
         writer: request.writer,
         events,
         bytes,
@@ -287,6 +291,9 @@ export class Proposer {
   #submit(proposal: Proposal, routeId: string, now: number): void {
     let { record } = proposal;
     if (!record) {
+      // This comes last, because an earlier request can fail until the engine accepts the record.
+      rejectOvertakers(proposal);
+      if (proposal.waiters.length === 0) return;
       proposal.requests = proposal.waiters.map(requestOf);
       try {
         record = this.#options.makeRecord(proposal.requests);
@@ -366,6 +373,20 @@ function rejectAll(waiters: readonly Waiter[], makeError: () => unknown): void {
   if (waiters.length === 0) return;
   const error = makeError();
   for (const { reject } of waiters) reject(error);
+}
+
+function rejectOvertakers(proposal: Proposal): void {
+  const rejected = overtakers(proposal.waiters);
+  if (rejected.length === 0) return;
+  const isRejected = new Set(rejected);
+  proposal.waiters = proposal.waiters.filter((waiter) => !isRejected.has(waiter));
+  rejectAll(rejected, notAttempted);
+}
+
+function notAttempted(): QedError {
+  return new QedError('not-attempted', 'cannot append: an earlier request of the same tenant has failed', {
+    hint: 'Nothing was logged. Retry that request first.',
+  });
 }
 
 function hasTooManyLabels({ request, labels }: Waiter): boolean {

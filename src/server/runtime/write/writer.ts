@@ -7,6 +7,7 @@ import { QedError } from '../../../core/base/errors.ts';
 import { type Backpressure } from './backpressure.ts';
 import { createInitializer } from './initial-settings.ts';
 import { proposerLimits, type Added } from './proposer.ts';
+import { type Place } from './sequence.ts';
 import { checkRequest } from './validate-request.ts';
 import { type NodeContext, type Sender, type Writer } from '../node.ts';
 import { type AppendRequest, randomSeed, systemRequest } from '../../state/request.ts';
@@ -21,7 +22,9 @@ import { createTenantShares } from './tenant-shares.ts';
 export function createWriter(context: NodeContext, backpressure: Pick<Backpressure, 'wait'>): Writer {
   const { state, engine, hash, health, metrics, tracing, pipeline } = context;
   const createLimit = () =>
-    context.tenantRateMax ? createTenantRateLimit(context.tenantRateMax, nodeClock.now) : undefined;
+    context.tenantRateMax
+      ? createTenantRateLimit(context.tenantRateMax, context.monotonic ?? nodeClock.now)
+      : undefined;
   const charge = createLimit();
   const chargeErasure = createLimit();
   const withinShares = createTenantShares({
@@ -33,23 +36,29 @@ export function createWriter(context: NodeContext, backpressure: Pick<Backpressu
   let loggingSecret: Promise<unknown> | undefined;
 
   /** May throw synchronously. Each `async` function on this path costs every append. */
-  function propose(request: AppendRequest): Promise<Added> {
+  function propose(request: AppendRequest, place?: Place): Promise<Added> {
     health.checkWritable();
     checkRequest(request);
     // Rejected before it is proposed, so that the client can safely retry on another node.
     const { alarm } = engine.status();
     if (alarm) throw alarm;
     const initializing = logInitialSettings();
-    if (initializing) return initializing.then(() => propose(request));
+    if (initializing) return initializing.then(() => propose(request, place));
     const { add } = pipeline().proposer;
     const lacksSecret = request.tenants?.some(Boolean) && !state.view.tenantSecret;
-    return lacksSecret ? logTenantSecret(request.writer).then(() => add(request)) : add(request);
+    return lacksSecret
+      ? logTenantSecret(request.writer).then(() => add(request, place))
+      : add(request, place);
   }
 
-  function proposeAfterWait(request: AppendRequest, sender: Sender | undefined): Promise<Added> {
+  function proposeAfterWait(
+    request: AppendRequest,
+    sender: Sender | undefined,
+    place: Place | undefined,
+  ): Promise<Added> {
     const proposeTraced = () => {
       tracing?.recorder.add(request.gateway ? 'gateway' : 'client', entryCountOf(request));
-      return propose(request);
+      return propose(request, place);
     };
     return backpressure.wait(request, sender)?.then(proposeTraced) ?? proposeTraced();
   }
@@ -58,10 +67,14 @@ export function createWriter(context: NodeContext, backpressure: Pick<Backpressu
    * Charges the request before it waits, so that one above the limit is refused at once. Retries
    * are refunded, or an OTLP export in several parts would never get past the first.
    */
-  async function proposeLimited(request: AppendRequest, sender: Sender | undefined): Promise<Added> {
+  async function proposeLimited(
+    request: AppendRequest,
+    sender: Sender | undefined,
+    place: Place | undefined,
+  ): Promise<Added> {
     const refund = charge?.(request.eventDigests.length / DIGEST_BYTES, request.tenants);
     try {
-      const added = await proposeAfterWait(request, sender);
+      const added = await proposeAfterWait(request, sender, place);
       if (added.kind !== 'logged') refund?.();
       return added;
     } catch (error) {
@@ -119,19 +132,22 @@ export function createWriter(context: NodeContext, backpressure: Pick<Backpressu
       gateway,
       ifAbsent,
       sender,
+      place,
     }) {
       try {
         const count = eventDigests.length / DIGEST_BYTES;
         const request = { key, seed, writer, eventDigests, tenants, labels, events, gateway, ifAbsent };
-        const append = () => (charge ? proposeLimited : proposeAfterWait)(request, sender);
+        const append = () => (charge ? proposeLimited : proposeAfterWait)(request, sender, place);
         const boundTenant = state.view.credentials.get(writer)?.tenant;
         const added = await (boundTenant ? withinShares(boundTenant, request, append) : append());
+        if (place) place.isSettled = true;
         if (added.kind === 'present') throw digestPresent();
         if (added.kind === 'rejected')
           throw new QedError('bad-request', `cannot append: ${reasonFor(added)}`);
         if (added.kind === 'logged') metrics.added.inc(count);
         return added;
       } catch (error) {
+        if (place && error instanceof QedError && error.kind === 'caller') place.isSettled = true;
         metrics.refused.inc({ code: error instanceof QedError ? error.code : 'bug' });
         throw error;
       }
