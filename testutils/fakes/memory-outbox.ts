@@ -1,5 +1,6 @@
 // The relay's outbox in memory. Its clock advances only with `makeDue`.
 import { randomBytes } from 'node:crypto';
+import { MEMBERSHIPS_MAX } from '../../src/core/protocol/proofs/multiproof.ts';
 import { REJECTED, type Outbox, type OutboxRow } from '../../src/delivery/relay/outbox.ts';
 
 /** An outbox, and what the application and the administrator do to its database. */
@@ -14,6 +15,21 @@ export interface TestOutbox extends Outbox {
 
 type StoredRow = OutboxRow & { readonly isDue: boolean; readonly error?: string | undefined };
 
+const isQueued = ({ position, error }: StoredRow): boolean => !position && !error?.startsWith(REJECTED);
+
+/** The rows that a claim may take, with the queues taking turns. */
+function claimable(rows: readonly StoredRow[]): readonly StoredRow[] {
+  const queues = Map.groupBy(rows.filter(isQueued), ({ tenant }) => tenant).values();
+  const fronts = Array.from(queues, (queue) => {
+    const end = queue.findIndex(({ isDue }) => !isDue);
+    return end < 0 ? queue : queue.slice(0, end);
+  });
+  return [...fronts, rows.filter((row) => row.isDue && !isQueued(row))]
+    .flatMap((front) => front.map((row, place) => ({ row, place })))
+    .sort((a, b) => a.place - b.place)
+    .map(({ row }) => row);
+}
+
 export function memoryOutbox(): TestOutbox {
   let rows = new Map<string, StoredRow>();
   const all = (): StoredRow[] => [...rows.values()];
@@ -22,10 +38,10 @@ export function memoryOutbox(): TestOutbox {
     return row;
   }
   return {
-    claim({ tenant: only, excludedTenants }) {
-      const due = all().filter(
-        ({ isDue, tenant }) => isDue && tenant === (only ?? tenant) && !excludedTenants.includes(tenant),
-      );
+    claim({ tenant: only }) {
+      const wanted = all().filter(({ tenant }) => tenant === (only ?? tenant));
+      const taken = new Set(claimable(wanted).slice(0, MEMBERSHIPS_MAX));
+      const due = wanted.filter((row) => taken.has(row));
       return Promise.resolve(due.map((row) => put({ ...row, attempts: row.attempts + 1, isDue: false })));
     },
     postpone(postponements) {

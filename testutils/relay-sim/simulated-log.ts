@@ -10,7 +10,7 @@ import { administrators } from '../fixtures/api-client.ts';
 import { newKey, recoverIn } from '../fixtures/recovery.ts';
 import { isReady, joining, OPERATOR_KEY, type TestCluster } from '../fixtures/servers.ts';
 import { NATIVE } from '../fixtures/signed-log.ts';
-import { untilUpgraded } from '../fixtures/test-node.ts';
+import { beforeEachAppend, untilUpgraded } from '../fixtures/test-node.ts';
 import { until } from '../fixtures/wait-until.ts';
 
 export const NODES = 3;
@@ -18,6 +18,8 @@ export const API_KEYS = ['first', 'second', 'third'];
 export const ENDPOINT = 'http://127.0.0.1';
 /** The node whose directory is copied and recovered. */
 const FOUNDER = 'founder';
+/** The events per second of one tenant on one node. */
+const TENANT_RATE = 3;
 
 export class SimulatedLog {
   readonly #cluster: TestCluster;
@@ -29,12 +31,19 @@ export class SimulatedLog {
   /** The text of the trust file. */
   trust = '';
   archivedSize = 0;
+  /** Called before each append, even between those of one request. */
+  onAppend = (): undefined => undefined;
 
   constructor(cluster: TestCluster) {
     this.#cluster = cluster;
   }
 
   readonly now = (): number => Date.now() + this.#skippedMs;
+
+  /** Advances the clock until each tenant may append at least one more event. */
+  refill(): void {
+    this.#skippedMs += 1_000;
+  }
 
   /** Sends each request to the node that has this number by then. */
   transportTo(node: number): Transport {
@@ -121,7 +130,9 @@ export class SimulatedLog {
       access: administrators(OPERATOR_KEY, ...API_KEYS),
       now: this.now,
       monotonic: this.now,
+      tenantRateMax: TENANT_RATE,
     });
+    beforeEachAppend(server.node, () => this.onAppend());
     await until(`${name} is ready`, () => isReady(server));
     return server;
   }

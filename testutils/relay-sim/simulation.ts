@@ -1,7 +1,9 @@
 // Relays with different API keys deliver one outbox, while their requests and their own steps are
 // delayed without bound. The seed chooses the faults and their order; the nodes run in real time.
+import assert from 'node:assert/strict';
+import { sleep } from '../../src/core/base/sleep.ts';
 import { type Transport } from '../../src/client/transport/transport.ts';
-import { deliverBatch } from '../../src/delivery/relay/delivery.ts';
+import { deliverBatch, type BatchResult } from '../../src/delivery/relay/delivery.ts';
 import { createLogClient, type LogClient } from '../../src/delivery/relay/log-client.ts';
 import { type Outbox } from '../../src/delivery/relay/outbox.ts';
 import { memoryOutbox } from '../fakes/memory-outbox.ts';
@@ -16,6 +18,7 @@ const FAULTS = [
   'lost response',
   'pause after lookup',
   'pause before removal',
+  'crash',
 ] as const;
 type Fault = (typeof FAULTS)[number];
 
@@ -36,13 +39,16 @@ export class Simulation {
   constructor(log: SimulatedLog, random: Random) {
     this.#log = log;
     this.#random = random;
+    log.onAppend = () => {
+      if (random.chance(0.15)) log.refill();
+    };
   }
 
   async run(rounds: number): Promise<void> {
     const random = this.#random;
     for (let round = 0; round < rounds; round++) {
       if (random.chance(0.7)) this.#commit();
-      await this.#deliver(random.pick(FAULTS));
+      await Promise.all([this.#deliver(random.pick(FAULTS)), random.chance(0.3) && this.#deliver('none')]);
       if (random.chance(0.6)) this.#outbox.makeDue();
       if (random.chance(0.2)) this.#failOver();
       const released = random.chance(0.3) ? this.#release(2) : undefined;
@@ -50,15 +56,21 @@ export class Simulation {
     }
   }
 
+  /** Delivers without faults, until the log has every row. */
+  async catchUp(): Promise<void> {
+    await until('no row is waiting', async () => {
+      this.#outbox.makeDue();
+      this.#log.refill();
+      const batch = await this.#deliver('none');
+      return batch !== 'paused' && !batch.failure && (await this.#outbox.backlog()).waiting === 0;
+    });
+  }
+
   /** Empties the outbox without faults. Only then does all that is still delayed arrive. */
   async finish(): Promise<void> {
     this.#log.archivedSize = Infinity;
-    await until('the outbox is empty', async () => {
-      this.#outbox.makeDue();
-      await this.#deliver('none');
-      const { waiting, retained } = await this.#outbox.backlog();
-      return waiting + retained === 0;
-    });
+    await this.catchUp();
+    assert.equal((await this.#outbox.backlog()).retained, 0);
     await this.#log.passIdempotencyWindow();
     await this.#release(this.#delayed.length);
   }
@@ -67,7 +79,7 @@ export class Simulation {
     const tenant = this.#random.pick(TENANTS);
     const actions = this.committed.get(tenant)!;
     const added = Array.from(
-      { length: 1 + this.#random.below(2) },
+      { length: 1 + this.#random.below(8) },
       (_, at) => `action.${actions.length + at}`,
     );
     actions.push(...added);
@@ -91,7 +103,7 @@ export class Simulation {
   }
 
   /** Runs one batch of a new relay, until it ends or is paused. */
-  #deliver(fault: Fault): Promise<unknown> {
+  #deliver(fault: Fault): Promise<BatchResult | 'paused'> {
     return new Promise((resolve, reject) => {
       const pause = () =>
         new Promise<void>((resume) => {
@@ -111,7 +123,10 @@ export class Simulation {
         if (fault === 'pause before removal') await pause();
         await this.#outbox.remove(rows);
       };
-      const batch = deliverBatch({ ...this.#outbox, remove }, { ...client, lookUp });
+      // A relay that crashes after its appends leaves its rows leased.
+      const lost = () => Promise.resolve();
+      const settle = fault === 'crash' ? { remove: lost, postpone: lost } : { remove };
+      const batch = deliverBatch({ ...this.#outbox, ...settle }, { ...client, lookUp });
       batch.then(resolve, reject);
     });
   }
@@ -125,6 +140,7 @@ export class Simulation {
         this.#delayed.push(() => send(...request));
         return NO_RESPONSE;
       }
+      await sleep(this.#random.below(10));
       const response = await send(...request);
       return isAppend && fault === 'lost response' ? NO_RESPONSE : response;
     };

@@ -68,7 +68,7 @@ export async function add(
   session: Session,
   coalesce: Coalesce,
   event: Payload,
-  options: AddOptions & Condition = {},
+  options: AddOptions = {},
 ): Promise<Added> {
   return addedOf(await sendOne(session, coalesce, event, options, false));
 }
@@ -78,7 +78,7 @@ export async function addWithReport(
   session: Session,
   coalesce: Coalesce,
   event: Payload,
-  options: AddOptions & Condition,
+  options: AddOptions,
 ): Promise<Added & IndexReport> {
   const result = await sendOne(session, coalesce, event, options, true);
   return { ...addedOf(result), unindexed: result.unindexed! };
@@ -88,7 +88,7 @@ function sendOne(
   session: Session,
   coalesce: Coalesce,
   event: Payload,
-  { idempotencyKey, labels, tenant, keyCreatedAt, ifAbsent }: AddOptions & Condition,
+  { idempotencyKey, labels, tenant, keyCreatedAt }: AddOptions,
   reportsUnindexed: boolean,
 ) {
   // The fields are listed, because rest and spread syntax would take a twentieth of the call's
@@ -98,11 +98,23 @@ function sendOne(
     labels: labels && [labels],
     tenant,
     keyCreatedAt,
-    ifAbsent,
     reportsUnindexed,
   };
   const call = callOf(session, eventItems(session, [event], options), options);
   return call.item !== undefined ? coalesce(call) : sendAlone(session, call);
+}
+
+/**
+ * The call for one event, for a sender that makes its own multi appends. The call has an `item` at
+ * any size, and asks which label rules could not index the event.
+ */
+export function singleCall(
+  session: Session,
+  event: Payload,
+  { idempotencyKey, tenant, ifAbsent }: Pick<AddOptions, 'idempotencyKey' | 'tenant'> & Condition,
+): Call {
+  const options = { idempotencyKey, tenant, ifAbsent, reportsUnindexed: true };
+  return callOf(session, eventItems(session, [event], options), options, Infinity);
 }
 
 function addedOf(result: AddedBulk): Added {
@@ -199,7 +211,12 @@ function formatItem({ payload, payloadDigest, labels, tenant, ifAbsent }: Item):
   };
 }
 
-function callOf(session: Session, items: readonly Item[], options: CallOptions): Call {
+function callOf(
+  session: Session,
+  items: readonly Item[],
+  options: CallOptions,
+  itemBytesMax = COALESCED_BYTES_MAX,
+): Call {
   const key = options.idempotencyKey ?? session.random(IDEMPOTENCY_KEY_BYTES);
   const createdAt = options.idempotencyKey === undefined ? session.now() : options.keyCreatedAt;
   let json: string | undefined;
@@ -210,7 +227,7 @@ function callOf(session: Session, items: readonly Item[], options: CallOptions):
     typeof key === 'string' ? idempotencyKeyFromText(session.primitives.hash, encodeUtf8(key)) : key;
   // Encode the item now, because the caller may reuse the event's buffer.
   const item =
-    items.length === 1 && request.body!.length <= COALESCED_BYTES_MAX
+    items.length === 1 && request.body!.length <= itemBytesMax
       ? `{"idempotencyKey":"${encodeHex(idempotencyKey)}","event":${itemsJson().slice(1, -1)}}`
       : undefined;
   const { reportsUnindexed = false } = options;

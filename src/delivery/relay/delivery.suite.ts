@@ -1,26 +1,36 @@
 // Delivery to a real node, for every implementation of the outbox.
+import { jsonResponse } from '../../../testutils/fakes/log-transport.ts';
 import { injectTransport } from '../../../testutils/fakes/inject-transport.ts';
 import { type TestOutbox } from '../../../testutils/fakes/memory-outbox.ts';
 import { administrators, clientOf, postAs } from '../../../testutils/fixtures/api-client.ts';
 import { createBoundKey } from '../../../testutils/fixtures/bound-key.ts';
-import { dropPayloads, openTestApi, type TestApi } from '../../../testutils/fixtures/test-node.ts';
+import { seededRandom, testSeed, type Random } from '../../../testutils/fixtures/random.ts';
+import { seedList } from '../../../testutils/fixtures/seeds.ts';
+import {
+  beforeEachAppend,
+  dropPayloads,
+  openTestApi,
+  type TestApi,
+} from '../../../testutils/fixtures/test-node.ts';
+import { until } from '../../../testutils/fixtures/wait-until.ts';
 import { Cleanup } from '../../core/base/cleanup.ts';
 import { QedError } from '../../core/base/errors.ts';
 import { fieldOf } from '../../core/base/json.ts';
+import { sleep } from '../../core/base/sleep.ts';
 import { type Client } from '../../client/client.ts';
-import { type Transport } from '../../client/transport/transport.ts';
+import { type Transport, type TransportResponse } from '../../client/transport/transport.ts';
 import { nativeDigest, nativeHash } from '../../core/crypto/hash-node.ts';
 import { blind } from '../../core/protocol/tenant.ts';
 import { deliverBatch, LEASE_MS } from './delivery.ts';
 import { createLogClient, type LogClient } from './log-client.ts';
-import { type OutboxRow } from './outbox.ts';
+import { REJECTED, type OutboxRow, type Postponement } from './outbox.ts';
 
-/** The sorted actions of a tenant's events; for one without a payload, the reason. */
+/** The actions of a tenant's events, in the log's order; for one without a payload, the reason. */
 export async function actionsIn(client: Client, tenant = 'acme'): Promise<string[]> {
   const actions: string[] = [];
   for await (const { text, payloadStatus } of client.list({ tenant }))
     actions.push(text === undefined ? payloadStatus : String(fieldOf(JSON.parse(text), 'action')));
-  return actions.sort();
+  return actions;
 }
 
 let outbox: TestOutbox;
@@ -30,8 +40,10 @@ let skippedMs = 0;
 
 const now = (): number => Date.now() + skippedMs;
 const admin = (): Client => clientOf(api, { apiKey: 'admin', now });
-const deliver = (log = logClient(), excluded?: string[]) => deliverBatch(outbox, log, excluded);
-const claim = (leaseMs = LEASE_MS) => outbox.claim({ leaseMs, tenant: undefined, excludedTenants: [] });
+const deliver = (log = logClient()) => deliverBatch(outbox, log);
+const claim = (leaseMs = LEASE_MS) => outbox.claim({ leaseMs, tenant: undefined });
+/** What a proxy returns when it gives up. */
+const NO_RESPONSE = { status: 500, headers: {}, bytes: new Uint8Array() };
 const EMPTY = { waiting: 0, retained: 0, rejected: 0, oldestSeconds: 0 };
 
 async function openLog(options: Parameters<typeof openTestApi>[0] = {}): Promise<void> {
@@ -63,6 +75,8 @@ export function describeDelivery(open: () => TestOutbox): void {
   describe('duplicates', duplicates);
   describe('conditional appends', conditionalAppends);
   describe('errors', errors);
+  describe('queues', queues);
+  describe('order', order);
 }
 
 function normalDelivery(): void {
@@ -71,7 +85,7 @@ function normalDelivery(): void {
     if (state !== 'is empty') await admin().add('first');
     outbox.commit('acme', 'a', 'a');
     outbox.commit('globex', 'b');
-    expect(await deliver()).toEqual({ claimed: 3, appended: 3, throttled: [], unindexed: [] });
+    expect(await deliver()).toEqual({ claimed: 3, appended: 3, unindexed: [] });
     expect([await actionsIn(admin()), await actionsIn(admin(), 'globex')]).toEqual([['a', 'a'], ['b']]);
     expect(await outbox.backlog()).toEqual(EMPTY);
   });
@@ -82,9 +96,9 @@ function normalDelivery(): void {
     outbox.commit('acme', 'a');
     outbox.commit('globex', 'b');
     const restore = outbox.backUp();
-    expect(await deliver(log)).toEqual({ claimed: 1, appended: 1, throttled: [], unindexed: [] });
+    expect(await deliver(log)).toEqual({ claimed: 1, appended: 1, unindexed: [] });
     restore();
-    expect(await deliver(log)).toEqual({ claimed: 1, appended: 0, throttled: [], unindexed: [] });
+    expect(await deliver(log)).toEqual({ claimed: 1, appended: 0, unindexed: [] });
     expect(await deliver()).toMatchObject({ claimed: 1, appended: 1 });
   });
 
@@ -196,12 +210,11 @@ function duplicates(): void {
       await admin().addBulk(['{}', '{}', '{}'], { tenant: 'acme' });
       outbox.makeDue();
       const restore = outbox.backUp();
-      expect(await deliver()).toEqual({ claimed: 1, appended: 1, throttled: [], unindexed: [] });
+      expect(await deliver()).toEqual({ claimed: 1, appended: 1, unindexed: [] });
       restore();
       expect(await deliver(logClient('other'))).toEqual({
         claimed: 1,
         appended: 0,
-        throttled: [],
         unindexed: [],
       });
     },
@@ -215,7 +228,7 @@ function delayedClient() {
   const log = logClient('admin', (...request) => {
     if (!request[1].includes('/events')) return send(...request);
     delayed.push(request);
-    return Promise.resolve({ status: 500, headers: {}, bytes: new Uint8Array() });
+    return Promise.resolve(NO_RESPONSE);
   });
   return { log, arrive: () => Promise.all(delayed.map((request) => send(...request))) };
 }
@@ -253,12 +266,11 @@ function conditionalAppends(): void {
     expect(await deliver({ ...log, lookUp })).toEqual({
       claimed: 1,
       appended: 0,
-      throttled: [],
       unindexed: [],
     });
     expect(outbox.errors()).toEqual([expect.stringContaining('(digest-present)')]);
     outbox.makeDue();
-    expect(await deliver()).toEqual({ claimed: 1, appended: 1, throttled: [], unindexed: [] });
+    expect(await deliver()).toEqual({ claimed: 1, appended: 1, unindexed: [] });
     expect(await actionsIn(admin())).toContain('a');
   });
 
@@ -274,10 +286,19 @@ function conditionalAppends(): void {
     expect(await deliver(logClient('other'))).toEqual({
       claimed: 1,
       appended: 0,
-      throttled: [],
       unindexed: [],
     });
   });
+}
+
+/** A client whose proxy gives this response to every append that contains the text. */
+function behindProxy(text: string, response: TransportResponse): LogClient {
+  const send = injectTransport(api.app);
+  return logClient('admin', (...request) =>
+    request[1].includes('/events') && Buffer.from(request[3] ?? []).includes(text)
+      ? Promise.resolve(response)
+      : send(...request),
+  );
 }
 
 function errors(): void {
@@ -304,23 +325,24 @@ function errors(): void {
     await openLog({ tenantRateMax: 2, now: () => frozen });
     outbox.commit('acme', 'a', 'b', 'c');
     outbox.commit('globex', 'd');
-    expect(await deliver()).toEqual({ claimed: 4, appended: 3, throttled: ['acme'], unindexed: [] });
+    expect(await deliver()).toEqual({ claimed: 4, appended: 3, unindexed: [] });
     expect(outbox.errors()).toEqual([expect.stringContaining('(rate-limited)')]);
-    outbox.makeDue();
-    expect(await deliver(logClient(), ['acme'])).toMatchObject({ claimed: 0 });
+    outbox.commit('acme', 'e');
+    outbox.commit('globex', 'f');
+    // On a slow machine, the tenant's pause may be over.
+    expect(await deliver()).toMatchObject({ appended: 1, failure: undefined });
+    expect(await actionsIn(admin(), 'globex')).toEqual(['d', 'f']);
   });
 
   it('records a rejection in its row, and delivers the others', async () => {
     await openLog();
     outbox.commit('acme', 'a', 'huge', 'c');
-    const log = logClient();
     const rejection = new QedError('body-too-large', 'too large');
-    const append: LogClient['append'] = (row, condition) =>
-      row.payload.includes('huge') ? Promise.reject(rejection) : log.append(row, condition);
-    expect(await deliver({ ...log, append })).toEqual({
+    expect(
+      await deliver(behindProxy('huge', jsonResponse(413, { code: rejection.code, message: 'too large' }))),
+    ).toEqual({
       claimed: 3,
       appended: 2,
-      throttled: [],
       unindexed: [],
       rejection,
     });
@@ -345,4 +367,226 @@ function errors(): void {
     expect((await deliver()).failure?.code).toBe('payload-not-stored');
     expect(await outbox.backlog()).toMatchObject({ waiting: 1 });
   });
+}
+
+const steps = (length: number, from = 0): string[] => Array.from({ length }, (_, i) => `step.${from + i}`);
+const actionsOf = (rows: readonly OutboxRow[]): unknown[] =>
+  rows.map(({ payload }) => fieldOf(JSON.parse(payload), 'action'));
+
+function queues(): void {
+  const postpone = (row: OutboxRow, change: Partial<Postponement>) =>
+    outbox.postpone([{ row, delayMs: LEASE_MS, position: undefined, error: undefined, ...change }]);
+
+  it('holds back only the tenant of a crashed relay, until the lease ends', async () => {
+    outbox.commit('acme', 'a');
+    await claim();
+    outbox.commit('acme', 'b');
+    outbox.commit('globex', 'c');
+    expect(actionsOf(await claim())).toEqual(['c']);
+    outbox.makeDue();
+    expect(actionsOf(await claim())).toEqual(['a', 'b', 'c']);
+  });
+
+  it('claims a queue only up to its first row that is not due', async () => {
+    outbox.commit('acme', 'a', 'b', 'c');
+    const [a, , c] = await claim();
+    for (const row of [a!, c!]) await postpone(row, { delayMs: 0 });
+    expect(actionsOf(await claim())).toEqual(['a']);
+  });
+
+  it.each([
+    ['the log has rejected', { error: `${REJECTED}too large` }],
+    ['awaits the archive', { position: { version: 1, time: 1 } }],
+  ])('holds back nothing behind a row that %s, even while it is tried again', async (_, change) => {
+    outbox.commit('acme', 'a');
+    await postpone((await claim())[0]!, { ...change, delayMs: 0 });
+    expect(actionsOf(await claim())).toEqual(['a']);
+    outbox.commit('acme', 'b');
+    expect(actionsOf(await claim())).toEqual(['b']);
+  });
+
+  it('does not fill a claim with the backlog of one tenant, whether blocked or not', async () => {
+    outbox.commit('acme', ...steps(2_100));
+    outbox.commit('globex', 'a');
+    expect(actionsOf(await claim())).toEqual([...steps(999), 'a']);
+    outbox.commit('initech', 'b');
+    expect(actionsOf(await claim())).toEqual(['b']);
+  });
+
+  it('leaves half of a claim to the queues while rejected rows are due', async () => {
+    outbox.commit('acme', ...steps(1_000));
+    const error = `${REJECTED}too large`;
+    await outbox.postpone((await claim()).map((row) => ({ row, delayMs: 0, position: undefined, error })));
+    outbox.commit('globex', ...steps(1_000));
+    expect((await claim()).filter(({ tenant }) => tenant === 'globex')).toHaveLength(500);
+  });
+}
+
+/** A network that delays every request, and with `faults` also fails appends at random. */
+function randomNetwork(random: Random, faults: number) {
+  const send = injectTransport(api.app);
+  const late: Parameters<Transport>[] = [];
+  const transport: Transport = async (...request) => {
+    await sleep(random.below(15));
+    if (late.length > 0 && random.chance(0.2)) await send(...late.splice(random.below(late.length), 1)[0]!);
+    if (!request[1].includes('/events') || !random.chance(faults)) return send(...request);
+    if (random.chance(0.5)) late.push(request);
+    else await send(...request);
+    // After a gateway timeout, the client retries by itself.
+    return { ...NO_RESPONSE, status: random.pick([500, 504]) };
+  };
+  return { transport, arrive: () => Promise.all(late.splice(0).map((request) => send(...request))) };
+}
+
+/** Runs two relays with different API keys until the outbox is empty. */
+async function runTwoRelays(step: (apiKey: string) => Promise<unknown>): Promise<void> {
+  const run = (apiKey: string) =>
+    until(
+      'the outbox is empty',
+      async () => {
+        await step(apiKey);
+        return (await outbox.backlog()).waiting === 0;
+      },
+      120_000,
+    );
+  await Promise.all([run('admin'), run('other')]);
+}
+
+function order(): void {
+  it('holds with two healthy relays and varying delays', async () => {
+    await openLog();
+    const { transport } = randomNetwork(seededRandom(testSeed()), 0);
+    outbox.commit('acme', ...steps(1_300));
+    outbox.commit('globex', ...steps(300));
+    await runTwoRelays((apiKey) => deliver(logClient(apiKey, transport)));
+    expect(await actionsIn(admin())).toEqual(steps(1_300));
+    expect(await actionsIn(admin(), 'globex')).toEqual(steps(300));
+  });
+
+  it('holds if the rate limit refills during a request', async () => {
+    let time = Date.now();
+    await openLog({ tenantRateMax: 2, now: () => time });
+    let appends = 0;
+    // The third row is refused, and the fourth finds a token again.
+    beforeEachAppend(api.node, () => void (time += ++appends === 4 ? 1_000 : 0));
+    outbox.commit('acme', 'a', 'b', 'c', 'd');
+    outbox.commit('globex', 'e');
+    expect(await deliver()).toMatchObject({ appended: 3, failure: undefined });
+    outbox.makeDue();
+    await deliver();
+    expect(await actionsIn(admin())).toEqual(['a', 'b', 'c', 'd']);
+  });
+
+  it.each(['before', 'after'])('holds if a request times out, and arrives %s the retry', async (when) => {
+    await openLog();
+    outbox.commit('acme', ...steps(300));
+    const send = injectTransport(api.app);
+    let late: Parameters<Transport> | undefined;
+    const log = logClient('admin', (...request) => {
+      if (late || !request[1].includes('/events')) return send(...request);
+      late = request;
+      return Promise.resolve(NO_RESPONSE);
+    });
+    expect(await deliver(log)).toMatchObject({ appended: 0, failure: { code: 'outcome-unknown' } });
+    outbox.commit('acme', ...steps(2, 300));
+    if (when === 'before') await send(...late!);
+    await deliver(logClient('other'));
+    if (when === 'after') await send(...late!);
+    expect(await actionsIn(admin())).toEqual(steps(302));
+  });
+
+  it('holds if a relay loses its lease, and goes on', async () => {
+    await openLog();
+    outbox.commit('acme', ...steps(300));
+    const log = logClient();
+    let rival: Promise<unknown> | undefined;
+    async function lookUp(rows: readonly OutboxRow[]) {
+      const found = await log.lookUp(rows);
+      outbox.commit('acme', ...steps(2, 300));
+      outbox.makeDue();
+      rival = deliver(logClient('other'));
+      return found;
+    }
+    await deliver({ ...log, lookUp });
+    await rival;
+    outbox.makeDue();
+    await deliver();
+    expect(await actionsIn(admin())).toEqual(steps(302));
+  });
+
+  it('holds while a row that the node has refused is retried', async () => {
+    await openLog();
+    const refusals = [false, true, false, true, false];
+    beforeEachAppend(api.node, () => (refusals.shift() ? new QedError('no-leader', 'no leader') : undefined));
+    outbox.commit('acme', ...steps(5));
+    // A slow machine may run out of time for the retry.
+    await until('the outbox is empty', async () => (await deliver()).claimed === 0);
+    expect(await actionsIn(admin())).toEqual(steps(5));
+  });
+
+  it.each([
+    ['a proxy lacks the route', jsonResponse(404, {})],
+    ['a node lacks the option', jsonResponse(400, { code: 'bad-request', message: 'unknown field' })],
+  ])('holds if %s for ordered appends', async (_, response) => {
+    await openLog();
+    outbox.commit('acme', ...steps(20));
+    outbox.commit('globex', ...steps(3));
+    expect(await deliver(behindProxy('"ordered"', response))).toMatchObject({
+      appended: 23,
+      failure: undefined,
+    });
+    expect([await actionsIn(admin()), await actionsIn(admin(), 'globex')]).toEqual([steps(20), steps(3)]);
+  });
+
+  it('holds back only the tenant of an event that makes every request fail', async () => {
+    await openLog();
+    outbox.commit('acme', 'poison', 'a');
+    outbox.commit('globex', 'b');
+    const log = behindProxy('poison', NO_RESPONSE);
+    await deliver(log);
+    expect(await deliver(log)).toMatchObject({ appended: 1, failure: { code: 'outcome-unknown' } });
+    expect([await actionsIn(admin()), await actionsIn(admin(), 'globex')]).toEqual([[], ['b']]);
+  });
+
+  it('holds for events that are too large to share a request', async () => {
+    await openLog();
+    const actions = [20_000, 150_000, 1, 150_000, 300_000, 1].map((length, i) => String(i).repeat(length));
+    outbox.commit('acme', ...actions);
+    expect(await deliver()).toMatchObject({ appended: 6 });
+    expect((await actionsIn(admin())).map(([first]) => first)).toEqual(['0', '1', '2', '3', '4', '5']);
+  });
+
+  it.each(seedList(2, testSeed()))(
+    'holds under random delays, faults, rate limits and restarts, seed %i',
+    async (seed) => {
+      const random = seededRandom(seed);
+      let time = Date.now();
+      await openLog({ tenantRateMax: 40, now: () => time });
+      beforeEachAppend(api.node, () => void (time += random.chance(0.05) ? 200 : 0));
+      const { transport, arrive } = randomNetwork(random, 0.3);
+      const counts = new Map([
+        ['acme', 0],
+        ['globex', 0],
+        ['initech', 0],
+      ]);
+      function commit(tenant: string, length: number): void {
+        outbox.commit(tenant, ...steps(length, counts.get(tenant)));
+        counts.set(tenant, counts.get(tenant)! + length);
+      }
+      commit('acme', 300);
+      let commits = 12;
+      await runTwoRelays(async (apiKey) => {
+        if (commits-- > 0) commit(random.pick([...counts.keys()]), 1 + random.below(50));
+        // A relay that crashes settles nothing. Each batch has a new client, as after a restart.
+        const lost = () => Promise.resolve();
+        const own = random.chance(0.2) ? { ...outbox, postpone: lost, remove: lost } : outbox;
+        await deliverBatch(own, logClient(apiKey, transport));
+        time += 500;
+        if (random.chance(0.5)) outbox.makeDue();
+      });
+      await arrive();
+      for (const [tenant, count] of counts) expect(await actionsIn(admin(), tenant)).toEqual(steps(count));
+    },
+    150_000,
+  );
 }

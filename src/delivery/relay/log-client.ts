@@ -2,9 +2,7 @@
 import { z } from 'zod';
 import { QedError } from '../../core/base/errors.ts';
 import { isApplicationKey } from '../../core/protocol/api-key.ts';
-import { addWithReport } from '../../client/append/append.ts';
-import { createCoalescer } from '../../client/append/coalesce.ts';
-import { type IndexReport } from '../../client/append/send.ts';
+import { type CallResult, type IndexReport } from '../../client/append/send.ts';
 import { openSession } from '../../client/client.ts';
 import { withOrigin, type Session } from '../../client/session.ts';
 import { deadline, tenantName } from '../../core/verify/live/session.ts';
@@ -15,6 +13,7 @@ import { rememberValid } from '../../core/crypto/ed25519.ts';
 import { nativeVerify } from '../../core/crypto/ed25519-node.ts';
 import { nativeHash } from '../../core/crypto/hash-node.ts';
 import { APPLY_SETTINGS } from '../../server/http-toolkit/apply-settings.ts';
+import { appendInOrder, type Append, type Outcome } from './append-in-order.ts';
 import { lookUp, type Lookup } from './lookup.ts';
 import { type LogPosition, type OutboxRow } from './outbox.ts';
 
@@ -34,11 +33,8 @@ export interface LogClient {
   /** A lower bound of the archived entries, by the node's word. Infinity without an archive. */
   readonly archivedSize: () => Promise<number>;
   readonly lookUp: (rows: readonly OutboxRow[]) => Promise<readonly Lookup[]>;
-  /** With `ifAbsent`, rejects with `digest-present` if the log has the event's digest by then. */
-  readonly append: (
-    row: OutboxRow,
-    condition: { readonly ifAbsent: boolean },
-  ) => Promise<LogPosition & IndexReport>;
+  /** Makes one request, in which no row overtakes an earlier one of its tenant. */
+  readonly append: (appends: readonly Append[]) => Promise<readonly Outcome<LogPosition & IndexReport>[]>;
 }
 
 const REQUEST_MS = 10_000;
@@ -96,24 +92,20 @@ export function createLogClient(connection: Connection, trust: string): LogClien
       timeoutMs: REQUEST_MS,
     }),
   );
-  const coalesce = createCoalescer(session);
   return {
     tenant: tenantName(session.tenant),
     archivedSize: () => readArchivedSize(session),
     lookUp: (rows) => lookUp(session, rows),
-    async append({ tenant, salt, payload }, { ifAbsent }) {
-      const options = { tenant, idempotencyKey: Buffer.from(salt, 'hex'), ifAbsent };
-      const { version, time, verdict, unindexed } = await addWithReport(
-        session,
-        coalesce,
-        Buffer.from(payload),
-        options,
-      );
-      // A wrong log time also makes a receipt incomplete, but appending again would not correct it.
-      if (verdict.checks.some(({ code }) => code === 'payload-not-stored')) throw payloadsNotStored();
-      return { version, time, unindexed };
-    },
+    append: async (appends) => (await appendInOrder(session, appends)).map(requirePayload),
   };
+}
+
+function requirePayload(outcome: Outcome<CallResult>): Outcome<LogPosition & IndexReport> {
+  if (!outcome || 'error' in outcome) return outcome;
+  const { versionFirst: version, time, verdict, unindexed } = outcome.result;
+  // A wrong log time also makes a receipt incomplete, but appending again would not correct it.
+  if (verdict.checks.some(({ code }) => code === 'payload-not-stored')) return { error: payloadsNotStored() };
+  return { result: { version, time, unindexed: unindexed! } };
 }
 
 async function readArchivedSize(session: Session): Promise<number> {

@@ -29,7 +29,6 @@ export interface Claim {
   readonly leaseMs: number;
   /** The only tenant whose rows are wanted. Undefined for all. */
   readonly tenant: string | undefined;
-  readonly excludedTenants: readonly string[];
 }
 
 /** The new state of a claimed row that stays in the outbox. */
@@ -56,7 +55,13 @@ export interface Backlog {
 
 /** Each call is atomic, and holds no lock afterwards. A call that rejects may have taken effect. */
 export interface Outbox {
-  /** Leases the rows that have been due longest, at most as many as one membership proof covers. */
+  /**
+   * Leases rows that are due, at most as many as one membership proof covers, and returns them in
+   * the outbox's order. Tenants take turns.
+   *
+   * The rows of a tenant that are neither logged nor rejected form its queue. A claim takes only
+   * the front of a queue, without a gap, so a leased or postponed row holds back those behind it.
+   */
   readonly claim: (claim: Claim) => Promise<readonly OutboxRow[]>;
   /**
    * Makes rows due again later. Skips rows that were claimed again, so that a late relay cannot end

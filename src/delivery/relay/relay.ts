@@ -6,7 +6,7 @@ import { backoffMs } from '../../core/base/retry.ts';
 import { repeat, stopAll, sleep } from '../../core/base/sleep.ts';
 import { RULE_LABELS_MAX } from '../../core/protocol/label-rules/derive.ts';
 import { unparseableAs } from '../../core/verify/live/unparseable.ts';
-import { deliverBatch, isViolation, THROTTLE_MS, toQedError } from './delivery.ts';
+import { deliverBatch, isViolation, toQedError } from './delivery.ts';
 import { createLogClient, createNodeCheck, type Connection, type LogClient } from './log-client.ts';
 import { type Backlog, type Outbox } from './outbox.ts';
 
@@ -45,8 +45,6 @@ export class Relay {
   readonly #options: RelayOptions;
   readonly #checkNode: () => Promise<string>;
   readonly #loops: readonly (() => Promise<void>)[];
-  /** Until when each tenant that has reached its rate limit is skipped. */
-  readonly #throttledUntil = new Map<string, number>();
   /** The client for the current trust file, and the error that has stopped its delivery. */
   #log: { readonly trust: string; readonly client: LogClient; violation?: QedError } | undefined;
   #checkedAt = 0;
@@ -126,13 +124,11 @@ export class Relay {
 
   /** Returns the number of claimed rows. */
   async #deliver(log: LogClient): Promise<number> {
-    const { outbox, connection, logger } = this.#options;
-    const { now } = connection;
-    for (const [tenant, until] of this.#throttledUntil)
-      if (until <= now()) this.#throttledUntil.delete(tenant);
-    const batch = await deliverBatch(outbox, log, [...this.#throttledUntil.keys()]);
+    const { outbox, logger } = this.#options;
+    const batch = await deliverBatch(outbox, log);
     this.#appended += batch.appended;
-    for (const tenant of batch.throttled) this.#throttledUntil.set(tenant, now() + THROTTLE_MS);
+    // A failure that lasts for one tenant must not slow down the backlog of the others.
+    if (this.#failure && batch.appended > 0) this.#failure = { ...this.#failure, retries: 0 };
     for (const event of batch.unindexed) logger.warn(event, UNINDEXED_WARNING);
     if (batch.rejection)
       logThrottled(logger, 'error', 'the log rejected an event; it stays in qed.outbox', batch.rejection);

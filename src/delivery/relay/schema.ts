@@ -12,6 +12,10 @@ import {
   VALUE_NAMES,
 } from '../../core/protocol/mask-secrets.ts';
 import { TENANT_NAME_BYTES_MAX } from '../../core/protocol/tenant.ts';
+import { REJECTED } from './outbox.ts';
+
+/** The condition for a row in its tenant's queue. A query must repeat it to use the index. */
+export const IS_QUEUED = `(version IS NULL AND coalesce(error, '') NOT LIKE '${REJECTED}%')`;
 
 const PASSWORDS = PASSWORD_NAMES.map(foldName);
 const SECRETS = SECRET_NAMES.map(foldName);
@@ -33,7 +37,12 @@ CREATE TABLE IF NOT EXISTS qed.outbox (
   version bigint,                      -- set while the event is logged, but not yet archived
   log_time bigint                      -- the time of that version, in Unix milliseconds
 );
-CREATE INDEX IF NOT EXISTS outbox_due ON qed.outbox (due);
+-- Each tenant's waiting rows are delivered in order. Logged and rejected rows hold back nothing.
+CREATE INDEX IF NOT EXISTS outbox_queued ON qed.outbox (tenant, id)
+  WHERE ${IS_QUEUED};
+CREATE INDEX IF NOT EXISTS outbox_unqueued ON qed.outbox (due)
+  WHERE NOT ${IS_QUEUED};
+DROP INDEX IF EXISTS qed.outbox_due;
 
 CREATE OR REPLACE FUNCTION qed.reject(reason text) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN

@@ -236,11 +236,10 @@ function table(): void {
     psql(
       database.owner,
       `INSERT INTO qed.outbox (tenant, salt, payload, created_at, due)
-      SELECT 'acme', gen_random_uuid(), repeat('x', 1 << 20), now() - interval '1 h', now() FROM generate_series(1, 9)`,
+      SELECT 'org_' || n, gen_random_uuid(), repeat('x', 1 << 20), now() - interval '1 h', now() FROM generate_series(1, 9) AS n`,
     );
     const outbox = openPostgresOutbox(database.relay);
-    const claim = async () =>
-      (await outbox.claim({ leaseMs: 60_000, tenant: undefined, excludedTenants: [] })).length;
+    const claim = async () => (await outbox.claim({ leaseMs: 60_000, tenant: undefined })).length;
     try {
       expect([await claim(), await claim()]).toEqual([8, 1]);
       expect((await outbox.backlog()).oldestSeconds).toBeCloseTo(3_600, -3);
