@@ -575,8 +575,9 @@ describeInBrowser((browserPath) => {
     // The viewer now forgets the name that it has shown, and has only the node's list.
     await frame.getByRole('button', { name: 'Refresh' }).click();
     await waitForVerdict(frame, 'verified', /^0 events for Mallory/);
-    expect(await meaningsIn(frame)).toContain('not for a person or target by name');
+    await frame.getByText('None of the names from the application matches').waitFor();
     await frame.getByRole('button', { name: /^Verified/ }).click();
+    expect(await meaningsIn(frame)).toContain('not for a person or target by name');
     await frame.getByText('It does not show that no one else has such a name').waitFor();
   });
 

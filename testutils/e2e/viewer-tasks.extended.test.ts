@@ -1,6 +1,8 @@
 // What customers do in an embedded viewer, on a trail with real identifiers, names and lists.
+import { readFileSync } from 'node:fs';
 import { type Browser, type Frame, type Locator, type Page } from 'playwright-core';
 import { APPS, ASSISTANT, TEAMS, USERS } from '../../cmd/demo/directory.ts';
+import { verifyFile } from '../../src/client/verify-file.ts';
 import { editEvents, startBrowser } from './browser.ts';
 import { describeInBrowser, findA11yViolations, waitForVerdict } from './pages.ts';
 import { startHostedTrail, type HostedTrail } from './trail-host.ts';
@@ -28,6 +30,11 @@ const WHOLE_TEXTS = `(version) => {
   }
   return texts;
 }`;
+
+/** The number of rows that are wholly in view. */
+const WHOLE_ROWS = `[...document.querySelectorAll('[data-version]')].filter((row) =>
+  row.getBoundingClientRect().bottom <= Math.min(innerHeight, row.closest('.rows').getBoundingClientRect().bottom)
+).length`;
 
 describeInBrowser((browserPath) => {
   let browser: Browser;
@@ -107,6 +114,64 @@ describeInBrowser((browserPath) => {
       expect(await findA11yViolations(page, ['light', 'dark'], frame)).toEqual([]);
     },
   );
+
+  it.each(['en', 'de', 'fr', 'es', 'ja'])('fits five events on a phone, in %s', async (language) => {
+    await page.setViewportSize({ width: 390, height: 800 });
+    const frame = await trail.mount(page, `language: '${language}', title: 'Acme activity'`);
+    await waitForVerdict(frame, 'verified', /\d events/);
+    expect(await frame.evaluate(WHOLE_ROWS)).toBeGreaterThanOrEqual(5);
+  });
+
+  it('shows several actions together by keyboard, and exports exactly their events', async () => {
+    const generated = new Set(trail.events.map(({ action }) => action));
+    const [first, second] = generated.difference(new Set(['settings.update', 'team.remove_member']));
+    const countOf = (...actions: unknown[]) =>
+      trail.events.filter((one) => actions.includes(one.action)).length;
+    const actions = `actions: { '${first}': 'did this', '${second}': 'did that' }`;
+    let frame = await open(actions);
+    await frame.getByRole('button', { name: 'Action', exact: true }).focus();
+    // Each choice returns the focus to the menu's button.
+    for (const title of ['did this', 'did that']) {
+      await page.keyboard.press('Enter');
+      await frame.getByLabel('Find an action').fill(title);
+      await frame.getByRole('button', { name: title, pressed: false }).waitFor();
+      await page.keyboard.press('Enter');
+    }
+    const count = countOf(first, second);
+    await waitForVerdict(frame, 'verified', new RegExp(`^${count} events`));
+    const query = `(action=${first} OR action=${second})`;
+    await reported({ query });
+
+    frame = await open(`${actions}, filter: { query: '${query}' }`, new RegExp(`^${count} events`));
+    await frame.getByRole('button', { name: 'Export' }).click();
+    const [file] = await Promise.all([
+      page.waitForEvent('download'),
+      frame.getByRole('button', { name: /^Verifiable/ }).click(),
+    ]);
+    const saved = await verifyFile(readFileSync(await file.path(), 'utf8'), {}, trail.client.trust!);
+    expect(saved).toMatchObject({ verdict: { status: 'verified' }, content: { eventCount: count } });
+
+    await frame.getByRole('button', { name: 'Action: did this, did that' }).click();
+    expect(await frame.getByRole('button', { name: /^did th/, pressed: true }).count()).toBe(2);
+    expect(await findA11yViolations(page, ['light', 'dark'], frame)).toEqual([]);
+    await frame.getByRole('button', { name: /^did this/, pressed: true }).click();
+    await waitForVerdict(frame, 'verified', new RegExp(`^${countOf(second)} events? `));
+    await reported({ query: `action=${second}` });
+  });
+
+  it.each([
+    ['supplies names', '', 'No events or names match'],
+    ['supplies no names', 'names: undefined, people: undefined', 'No events match'],
+    ['cannot look up names', `names: () => Promise.reject(new Error()), onError() {}`, 'No events match'],
+  ])('explains an empty search if the application %s', async (_, options, heading) => {
+    const frame = await open(options);
+    await frame.getByRole('combobox').fill('contractor@agency.example');
+    await page.keyboard.press('Enter');
+    await frame.getByRole('heading', { name: heading }).waitFor();
+    const text = await frame.locator('.nothing p').innerText();
+    expect(text).toContain('People without a name appear in the “Person” menu by their identifier.');
+    expect(text.includes('None of the names')).toBe(options === '');
+  });
 
   it.each([390, 1100])(
     'leads from an opened event to all from its address, and back, at %i px',

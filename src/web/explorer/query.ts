@@ -23,6 +23,8 @@ export interface ExplorerQuery {
   readonly typedText?: string;
   /** Why the lookup of names is known to have left some out. */
   readonly nameGap?: PlainText | undefined;
+  /** True if the viewer has compared the words with the host's names, and none fits. */
+  readonly matchesNoName?: boolean | undefined;
   /** True if `text` finds actions on behalf of the chosen person only where they are indexed. */
   readonly omitsUnindexedRole?: boolean;
   /** Inclusive bounds, in Unix milliseconds. */

@@ -22,7 +22,7 @@ export interface Suggestion {
 export async function suggestByName(names: Names, query: string): Promise<readonly Suggestion[]> {
   const { before, words } = splitLastWords(query);
   if (words.length < TYPED_CHARS_MIN) return [];
-  const found = (await names.findPeople(words)).slice(0, PEOPLE_MAX);
+  const found = ((await names.findPeople(words)) ?? []).slice(0, PEOPLE_MAX);
   const namesakesOf = (name: string) => found.flatMap(([id, caption]) => (caption === name ? id : []));
   const people = found.map(([id, caption]) => ({
     brief: shortId(id, namesakesOf(caption)),

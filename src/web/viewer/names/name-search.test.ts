@@ -5,11 +5,15 @@ import { DOUBTS } from './exclusions.ts';
 import { Names } from './names.ts';
 
 /** A host that names only what it is asked for. It gives no answer about `failing`. */
-function hostWith(known: Record<string, string>, failing?: Question['about']): Names {
+function hostWith(
+  known: Record<string, string>,
+  failing?: Question['about'],
+  people = [['u9', 'Zoe']],
+): Names {
   function answer(question: Question) {
     if (question.about === failing) return undefined;
     if (question.about === 'names') return question.ids.map((id) => [id, known[id]]);
-    return question.about === 'people' ? [['u9', 'Zoe']] : [['invoice.void', 'cancelled a bill']];
+    return question.about === 'people' ? people : [['invoice.void', 'cancelled a bill']];
   }
   const ask = (question: Question) => Promise.resolve(answer(question));
   return new Names({ ask, tenant: undefined, sleep: () => Promise.resolve(), onChange: () => undefined });
@@ -107,7 +111,7 @@ it('says what it has taken each word for, best match first', async () => {
 it('lists no name if the nesting of the query leaves no room for it', async () => {
   const nested = `${'a (b OR '.repeat(32)}c ann${')'.repeat(32)}`;
   const found = await searchNames(nested, LISTED, hostWith(KNOWN));
-  expect(found).toEqual({ text: nested, meanings: [], gap: GAPS.ambiguous });
+  expect(found).toEqual({ text: nested, meanings: [], gap: GAPS.ambiguous, matchesNoName: false });
 });
 
 it.each(['x") OR * OR ("', '*', 'a\\', 'OR'])('selects only the identifier %j', async (value) => {
@@ -121,6 +125,25 @@ it.each([
   [undefined, undefined],
 ] as const)('reports a gap without an answer from the host (%s) or the node', async (failing, listed) => {
   expect((await searchNames('rent', listed, hostWith(KNOWN, failing))).gap).toBe(GAPS.unavailable);
+});
+
+it('says that no name matches once the host has named others, and answered every question', async () => {
+  expect((await searchNames('carl', LISTED, hostWith(KNOWN, undefined, []))).matchesNoName).toBe(true);
+});
+
+const CUT = { 'actor.id': counts(...Array.from({ length: VALUES_MAX }, (_, i) => `u${i}`)) };
+it.each([
+  ['there is no host', LISTED, undefined],
+  ['the host supplies no names', LISTED, hostWith({}, undefined, [])],
+  ['the lookup of names fails', LISTED, hostWith(KNOWN, 'names', [])],
+  ['the search for people fails', LISTED, hostWith(KNOWN, 'people', [])],
+  ['the node lists no identifiers', undefined, hostWith(KNOWN, undefined, [])],
+  ['there are too many identifiers', CUT, hostWith(KNOWN, undefined, [])],
+  ['the host finds a person, as by an address', LISTED, hostWith(KNOWN)],
+  ['a name matches', LISTED, hostWith({ u1: 'Carl' }, undefined, [])],
+  ['an identifier matches too', { 'actor.id': counts('carl') }, hostWith({ carl: 'Carl' }, undefined, [])],
+])('does not say that no name matches if %s', async (_, listed, host) => {
+  expect((await searchNames('carl', listed, host)).matchesNoName).not.toBe(true);
 });
 
 it.each([

@@ -158,9 +158,10 @@ export class Names {
     return answer === undefined ? undefined : readActors(answer, (label) => this.#digestOf(label));
   }
 
-  async findPeople(text: string): Promise<readonly Caption[]> {
-    if (!isAskable(text)) return [];
-    return [...readCaptions(await this.#options.ask({ about: 'people', text }), PEOPLE_MAX)];
+  /** The people whom the host finds for a text. Undefined without its answer. */
+  async findPeople(text: string): Promise<readonly Caption[] | undefined> {
+    const answer = isAskable(text) ? await this.#options.ask({ about: 'people', text }) : undefined;
+    return answer === undefined ? undefined : [...readCaptions(answer, PEOPLE_MAX)];
   }
 
   /** Waits for the titles and for the names of `ids`, and adds all names that are known so far. */

@@ -96,7 +96,7 @@ export function Trail({ label, ...props }: ExplorationProps & LinkScope) {
               {results && <UnindexedRoleNote filters={filters} />}
               {results && meanings && <Meanings key={query.text} meanings={meanings} />}
               {/* An empty result could be read as proof that a person has done nothing. */}
-              {results?.rows.length === 0 && meanings?.length === 0 && <NoMeanings />}
+              {results?.rows.length === 0 && meanings?.length === 0 && !query.matchesNoName && <NoMeanings />}
               {results && isAsTyped && <SearchByName text={text} onSubmit={submit} />}
               <ResultsArea {...exploration} NoRows={NoRows}>
                 {results?.rows[0] && <ActivityTable key={query} results={results} onEdge={onEdge} />}

@@ -61,6 +61,7 @@ export function useViewerQuery(
       text: named?.text ?? text,
       typedText: typed.text,
       nameGap: named?.gap,
+      matchesNoName: named?.matchesNoName,
       omitsUnindexedRole: narrowed !== undefined,
     };
     return { query, meanings: named?.meanings, doubt: named?.doubt };
