@@ -120,6 +120,7 @@ async function eraseByVersion(flags: Flags, ranges: Ranges, context: ProcessCont
     { ...connectionFlagsOf(flags), 'api-key': secret, tenant: undefined },
     context,
   );
+  await checkAddress(reader, flags, context);
   if (flags.verify && (await hasNoEvent(reader, tenant, ranges)))
     throw usage(`${owner} has no client event in versions ${formatRanges(ranges)}`, {
       hint: `No erasure was logged. To see the tenants of the events, run qed search --since ${ranges[0]![0]} --until ${ranges.at(-1)![1]}, then pass --tenant.`,
@@ -167,6 +168,18 @@ async function eraseByVersion(flags: Flags, ranges: Ranges, context: ProcessCont
     { ...json, archived, revertible, purge, outage, locked, oldData, guessable },
     [...lines, text].join('\n'),
   );
+}
+
+/** The public address serves everything that a preview needs, but not the erasure after it. */
+async function checkAddress(client: Client, flags: Flags, context: ProcessContext): Promise<void> {
+  const { origin, nodeId } = await client.info();
+  // The public address describes the log, but not the node.
+  if (origin === '' || nodeId !== '') return;
+  const problem = "the endpoint is the log's public address, which does not accept erasures";
+  const hint =
+    "Set --endpoint or QED_ENDPOINT to a node's private address, by default port 8800, and use an API key with the scopes erase and read.";
+  if (!flags['dry-run']) throw usage(`cannot erase: ${problem}`, { hint });
+  context.err(wrap(`Only a preview is possible: ${problem}. ${hint}`));
 }
 
 /**
@@ -245,7 +258,9 @@ async function eraseByQuery(flags: Flags, text: string, context: ProcessContext)
   if (!flags.verify) throw usage('--no-verify cannot be combined with --query');
   checkSavePaths(flags);
   const connection = { ...connectionFlagsOf(flags), 'api-key': secret, tenant: undefined };
-  const session = openSession((await connect(connection, context)).clientOptions);
+  const { client, clientOptions } = await connect(connection, context);
+  await checkAddress(client, flags, context);
+  const session = openSession(clientOptions);
   const { quick } = flags;
   const scope = {
     ...tenantOrAll(tenant),
