@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"time"
 
 	qed "example.org/qed/sdk/go"
 )
@@ -112,4 +113,12 @@ func ExampleClient_CreateViewerToken() {
 		log.Fatal(err)
 	}
 	fmt.Println(token.Link)
+}
+
+func ExampleClient_SetRetention() {
+	plan, err := trail.SetRetention(ctx, qed.Tenant{Name: "acme"}, 365*24*time.Hour)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("new events are kept for", plan.Policy.Lifetime)
 }

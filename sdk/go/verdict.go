@@ -81,6 +81,11 @@ func (i Incremental) Verdict() Verdict {
 	return Verdict{Status: VerdictVerified, NotChecked: slices.Clone(i.skipped)}
 }
 
+// Verdict is always verified, because any other outcome is an error.
+func (r LoggedRetention) Verdict() Verdict {
+	return Verdict{Status: VerdictVerified, NotChecked: append(slices.Clone(r.skipped), CaveatLogIndex), ReliesOnIndex: IndexCompleteness}
+}
+
 func unlessIncomplete(status VerdictStatus, incomplete error) VerdictStatus {
 	if incomplete != nil {
 		return VerdictIncomplete

@@ -23,6 +23,7 @@ from .payloads import Erasure, LoggedEvent
 from .proofs import SignedSnapshot, Snapshot
 from .receipts import Added, Event
 from .results import Incremental, LabelResult, Membership
+from .retention import LoggedRetention, RetentionPolicy
 from .saved import Verifier
 from .search_results import Match, QuickSearchResult, QuickStats
 from .verdict import Verdict
@@ -41,12 +42,14 @@ __all__ = [
     "Kind",
     "LabelResult",
     "LoggedEvent",
+    "LoggedRetention",
     "Match",
     "Membership",
     "QedError",
     "Queued",
     "QuickSearchResult",
     "QuickStats",
+    "RetentionPolicy",
     "SignedSnapshot",
     "Snapshot",
     "Tenant",

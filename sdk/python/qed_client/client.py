@@ -49,6 +49,7 @@ from .receipts import (
     read_append,
 )
 from .results import Incremental, LabelResult, Membership, SnapshotPair, membership_of
+from .retention import LoggedRetention, confirm_plan, may_be_in_effect, send_plan
 from .rules import explain_empty
 from .search import NodeSearch, Owner, Position, Sort, TimeKind, parse_cursor
 from .search_results import QuickSearchResult, QuickStats
@@ -185,6 +186,39 @@ class Client:
         resolved = self._resolve(wanted, deadline, refetch=True)
         url = console_url or answered[-1]
         return read_viewer_token(response, resolved, only, self._head.live_key.vkey, url)
+
+    def set_retention(
+        self, *, lifetime: float, tenant: str | Tenant | None = None
+    ) -> LoggedRetention:
+        """Sets for how many seconds a tenant's payloads are kept, as when its plan changes.
+
+        It returns once it has verified that the log has the policy, and that no other setting
+        changed with it. Otherwise it raises an error, even with `allow_incomplete`.
+
+        An API key with the scope `application` can set a lifetime from the log's default up to 30
+        years. A longer lifetime also keeps the earlier events that have not expired, and a shorter
+        one applies only to new events. A lifetime of 0 means forever, and needs the scope `admin`.
+
+        >>> log.set_retention(lifetime=365 * 86_400).policy.lifetime
+        31536000.0
+        """
+        deadline, wanted = self._deadline(), self._tenant if tenant is None else tenant
+        # A missing name must not change the default of all tenants.
+        if not isinstance(wanted, str | Tenant):
+            message = "cannot set the retention policy: no tenant is named"
+            hint = "To change the log's default, run qed retention set."
+            raise QedError("bad-request", message, hint)
+        name = wanted if isinstance(wanted, str) else wanted.name
+        change = send_plan(self._session, name, lifetime, deadline)
+        try:
+            # After the request, which logs the tenant secret of a new log.
+            keyed = self._derive(name, deadline, False) if isinstance(wanted, str) else wanted
+            policy = confirm_plan(self._session, keyed, change, deadline)
+        except VerificationError:
+            raise
+        except QedError as error:
+            raise may_be_in_effect(error) from error
+        return LoggedRetention(change.version, policy, self._skipped)
 
     def _resolve(
         self, tenant: str | Tenant | DefaultTenant | None, deadline: float, refetch: bool = False

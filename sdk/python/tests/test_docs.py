@@ -20,6 +20,7 @@ COMMON = [
     Client.membership,
     Client.incremental,
     Client.create_viewer_token,
+    Client.set_retention,
 ]
 
 
