@@ -1,9 +1,11 @@
 // What the public address passes, and to whom. A route that is not listed here must be private.
 import { once } from 'node:events';
 import { createServer } from 'node:http';
+import { reportHealth } from '../../../src/server/http-toolkit/monitoring-routes.ts';
 import { describeUnless } from '../../fixtures/prerequisites.ts';
 import { OPERATOR_KEY } from '../../fixtures/servers.ts';
 import { freePort } from '../../fixtures/temp.ts';
+import { until } from '../../fixtures/wait-until.ts';
 import { withProcesses } from '../harness/processes.ts';
 import { noCaddy, startCaddy, type ProxyResponse } from './caddy.ts';
 import { createApplicationKey, withProxiedLog } from './proxied-log.ts';
@@ -60,6 +62,7 @@ const EVENT = { action: 'user.login', actor: { id: 'usr_81' } };
 const JSON_TYPE = { 'content-type': 'application/json' };
 const ADMIN = { 'api-key': OPERATOR_KEY };
 const SECRET = 'secret-of-the-monitor';
+const HEALTHY = JSON.stringify(reportHealth([])[1]);
 const SERVICES = ['node', 'relay', 'feed', 'backup', 'audit'];
 
 const errorIn = (text: string) => JSON.parse(text) as { code: string; hint: string };
@@ -227,13 +230,16 @@ describeUnless(noCaddy)('the public address', () => {
         const service = createServer(({ url }, response) => {
           // Caddy logs the request of a response that breaks off.
           if (url === (name === 'node' ? '/health?scope=cluster' : '/health'))
-            response.writeHead(status).end(name);
+            response.writeHead(status).end(status === 200 ? HEALTHY : name);
+          else if (url!.startsWith('/readyz')) response.end();
           else response.write('part', () => response.destroy());
         });
         await once(service.listen(port, '127.0.0.1'), 'listening');
         try {
           for (status of [200, 503]) {
-            expect(await caddy.send(`${path}?cache=1`)).toMatchObject({ status, text: name });
+            await until('the proxy has noticed', async () => (await caddy.send(path)).status === status);
+            const text = status === 200 ? HEALTHY : name;
+            expect(await caddy.send(`${path}?cache=1`)).toMatchObject({ status, text });
             expect(await caddy.send(path, { method: 'HEAD' })).toMatchObject({ status });
           }
           expect((await caddy.send(path, { method: 'POST' })).status).toBe(404);
