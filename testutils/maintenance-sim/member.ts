@@ -113,13 +113,10 @@ export class Member {
       remote: remoteSegments(store),
       openHyper: treesWithImage(this.#image),
     });
-    replaceMethod(state.verifier, 'watch', (watch, { expiredBy, onEdit }) =>
-      watch({
-        expiredBy,
-        onEdit: (error) => {
-          if (isCurrent()) this.allegedEdits.push(error.message);
-          onEdit(error);
-        },
+    replaceMethod(state.verifier, 'watch', (watch, onEdit) =>
+      watch((error) => {
+        if (isCurrent()) this.allegedEdits.push(error.message);
+        onEdit(error);
       }),
     );
     const { node, context, start } = await composeNode(

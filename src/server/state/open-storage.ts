@@ -141,6 +141,9 @@ async function openContent(
   }
 
   function setView(next: LogView): void {
+    const { changedAt } = next.policySummary;
+    if (changedAt > view.policySummary.changedAt)
+      segments.payloads.savedCutoff.notePolicy(entries.time(changedAt));
     view = next;
   }
 

@@ -50,6 +50,11 @@ export interface PayloadMaintenance {
   readonly add: (rows: readonly NewPayload[]) => void;
   /** Lists absent payloads as missing, until they are added or erased. */
   readonly markMissing: (versions: readonly number[]) => void;
+  /**
+   * Call this before giving up payloads or leaving them out because they expired by the cutoff, or
+   * their absence counts as an edit. `expire` does so by itself.
+   */
+  readonly saveCutoff: (cutoff: number) => void;
   /** Gives up missing payloads that are no longer required. */
   readonly clearMissing: (versions: readonly number[]) => void;
   /** Rewrites the file that has this version. Payloads in its corrupt blocks become missing. */
@@ -137,6 +142,7 @@ export function openPayloadStore(options: PayloadStoreOptions): PayloadStore {
     edited: (range) => payloads.quarantine.within(range),
     discardEdited: payloads.discardEdited.bind(payloads),
     discardWithoutEntries: () => payloads.discardFrom(entries.size).finally(() => verifier.forgetWritten()),
+    saveCutoff: (cutoff) => payloads.savedCutoff.raise(cutoff),
     clearMissing: payloads.clearMissing.bind(payloads),
     erase(versions: readonly number[], by: number) {
       if (versions.length === 0) return;

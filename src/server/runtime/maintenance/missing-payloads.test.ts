@@ -43,3 +43,17 @@ it('accepts only matching payloads and names from peers, and retries until they 
     expect(await retry([], later)).toBe(0);
     expect(await state.payloads.missing(0, 10)).toEqual([]);
   }));
+
+it('takes a payload that it has given up for expired, although the clock is then earlier', () =>
+  withApi({}, async ({ node, state }) => {
+    const lifetimeMs = 3_600_000;
+    await setRetention(node, { lifetimeMs });
+    await node.writer.add({ key: undefined, ...readAll(1, () => ({ event: 'lost' })) });
+    await state.maintenance.discardEdited([1]);
+    expect(await state.payloads.missing(0, 10)).toEqual([1]);
+    const later = Date.now() + 2 * lifetimeMs;
+    const context = { state, now: () => later, expiryCutoff: () => Promise.resolve(later) };
+    const noPeer = (_from: number, next: number) => Promise.resolve({ rows: [], next });
+    expect(await fetchMissing(context, noPeer, new AbortController().signal)).toBe(0);
+    await expect(state.sealed.checkUnsealed({ first: 0, end: 2 })).resolves.toBeUndefined();
+  }));

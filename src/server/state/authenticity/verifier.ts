@@ -4,7 +4,8 @@
 // 1. The entries and headers of a bundle have the hash that the history tree has for it.
 // 2. A payload and its names match such an entry and header, and its file expires no earlier.
 // 3. An erasure mark names a logged erasure that covers its version.
-// 4. A stored event without a payload is erased, has expired, or is listed as missing.
+// 4. A stored event without a payload is erased, is listed as missing, or had expired by a cutoff
+//    that the node has saved. No rule depends on the clock.
 //
 // Content with a wrong checksum has decayed. Content that breaks a rule despite its checksum was
 // edited: that is damage too, but it is also reported as an edit, and its payloads are quarantined.
@@ -50,10 +51,11 @@ import { type ContentRule, type PayloadCheck } from '../../storage/segments/cont
 import { split } from '../../storage/segments/layout.ts';
 import { type Segments } from '../../storage/segments/open.ts';
 import { type CompressedRows, type PayloadBlock } from '../../storage/segments/payload-block.ts';
+import { type PastExpiry } from '../../storage/segments/saved-cutoff.ts';
 import { type SealedSegment } from '../../storage/segments/types.ts';
 import { namedRanges } from '../erasure-scope.ts';
 import { versionsFrom } from '../payloads.ts';
-import { isRequired, tenantIdIn } from '../retention.ts';
+import { mustExist, tenantIdIn } from '../retention.ts';
 import { type SystemRow } from '../system-rows.ts';
 import { LoggedHashes } from './logged-hashes.ts';
 import { hasValidChecksums } from './valid-checksums.ts';
@@ -67,12 +69,8 @@ export interface LoggedFacts {
   readonly systemEvent: (version: number) => SystemRow | undefined;
 }
 
-export interface EditWatcher {
-  /** The time by which payloads may have expired. No deletion may have had a later cutoff. */
-  readonly expiredBy: () => number;
-  /** Receives each finding, also if the caller of the check handles it. It must not throw. */
-  readonly onEdit: (error: DamageError) => void;
-}
+/** Receives each finding, also if the caller of the check handles it. It must not throw. */
+export type EditWatcher = (error: DamageError) => void;
 
 /** The checks that a node runs beside those of `SealedReader`. They throw `DamageError`. */
 export type Verifier = Pick<
@@ -88,9 +86,6 @@ export type Verifier = Pick<
   | 'rejectObject'
   | 'reportDeleted'
 >;
-
-/** Without a clock, as in a restore, any payload with an expiry time may have expired. */
-const UNWATCHED: EditWatcher = { expiredBy: () => Number.MAX_SAFE_INTEGER, onEdit: () => undefined };
 
 /** The memory of a known block beside its versions, in versions of eight bytes. */
 const KNOWN_OVERHEAD = 24;
@@ -122,7 +117,7 @@ export class ContentVerifier implements ContentRule {
   readonly #known = new Lru<string, BlockContent>(KNOWN_WEIGHT_MAX, {
     weigh: ({ versions }) => KNOWN_OVERHEAD + versions.length,
   });
-  #watcher = UNWATCHED;
+  #onEdit: EditWatcher = () => undefined;
 
   constructor(segments: Segments, log: LoggedFacts) {
     this.#segments = segments;
@@ -132,7 +127,7 @@ export class ContentVerifier implements ContentRule {
 
   /** Replaces the watcher. */
   watch(watcher: EditWatcher): void {
-    this.#watcher = watcher;
+    this.#onEdit = watcher;
   }
 
   noteWritten(blocks: readonly CompressedRows[]): void {
@@ -236,7 +231,7 @@ export class ContentVerifier implements ContentRule {
 
   /** Reports the deleted files of a segment. To every other check, they look like decay. */
   reportDeleted(segment: VersionRange): void {
-    for (const error of this.#segments.findDeleted(segment)) this.#watcher.onEdit(error);
+    for (const error of this.#segments.findDeleted(segment)) this.#onEdit(error);
   }
 
   async #readEntries({ entries: file, lost }: SealedSegment): Promise<EncodedObject<EntriesDescriptor>> {
@@ -390,13 +385,13 @@ export class ContentVerifier implements ContentRule {
       if (absent.length === 0) continue;
       await sealed.codec.pause();
       // The rest is synchronous, and asks the current state: a purge may have overtaken the caller.
-      const cutoff = this.#watcher.expiredBy();
-      const required = absent.filter((version) => this.#isRequired(runOf(version), version, cutoff));
+      const past = payloads.savedCutoff.read();
+      const required = absent.filter((version) => this.#mustExist(runOf(version), version, past));
       isComplete &&= required.length === 0;
       const deleted = required.filter((version) => payloads.isUnaccounted(version));
       payloads.markMissing(deleted);
       if (deleted.length > 0)
-        found.add(this.#editedIndex(deleted[0]!, 'is gone, but was not erased and has not expired'));
+        found.add(this.#editedIndex(deleted[0]!, 'is gone, but no erasure or expiry has deleted it'));
     }
     found.throwFirst();
     return isComplete;
@@ -404,10 +399,10 @@ export class ContentVerifier implements ContentRule {
 
   readonly #isGone = (version: number): boolean => !this.#segments.payloads.blockOf(version);
 
-  #isRequired(run: PackedRun | undefined, version: number, cutoff: number): boolean {
+  #mustExist(run: PackedRun | undefined, version: number, past: PastExpiry): boolean {
     if (run?.kind(version) !== KIND.client || run.header(version)[HEADER_STORED_AT] !== 1) return false;
     const { payloads } = this.#segments;
-    return isRequired({ entries: run, payloads, view: this.#log.view() }, version, cutoff);
+    return mustExist({ entries: run, payloads, view: this.#log.view() }, version, past);
   }
 
   /** `headerOf` gives verified headers. Without one, any erasure that names the version counts. */
@@ -449,7 +444,7 @@ export class ContentVerifier implements ContentRule {
 
   #report(damage: Damage, reason: string): DamageError {
     const error = new DamageError({ ...damage, tampering: 'edited' }, reason);
-    this.#watcher.onEdit(error);
+    this.#onEdit(error);
     return error;
   }
 

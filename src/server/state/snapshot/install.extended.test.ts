@@ -5,7 +5,9 @@ import {
   append,
   erasureRequest,
   exportBatches,
+  retentionRequest,
   secretRequest,
+  START,
 } from '../../../../testutils/fixtures/test-state.ts';
 import { encodeHex } from '../../../core/crypto/encoding.ts';
 import { nativeHash as hash } from '../../../core/crypto/hash-node.ts';
@@ -100,6 +102,27 @@ it('copies the state of one record while the source appends and seals', () =>
     await copy.importBatches(...(await exportBatches(source, 800)));
     expect(await derivedRows(copy)).toEqual(await derivedRows(source));
   }));
+
+it.each([
+  ['before the last entry as expired', 3, 0],
+  ['after the last entry as missing', 0, 223],
+])('takes payloads that the source has deleted %s, and never for an edit', (_, hours, missing) =>
+  withSource(async (source, target, segments) => {
+    const HOUR = 3_600_000;
+    await append(source, retentionRequest({ lifetimeMs: HOUR }));
+    await grow(source, 223);
+    await append(source, payloadRequest(['last']), START + hours * HOUR);
+    await source.sealed.seal();
+    await source.maintenance.expire(START + 2 * HOUR);
+    await unpackSnapshot(target, partsOf(source));
+    await completeSnapshot(target, { sources: [segments], from: 0 });
+    const copy = await open(target);
+    await copy.sealed.seal();
+    await copy.verifier.checkSegment(copy.sealed.at(768)!);
+    expect([799, 801].map(copy.payloads.has)).toEqual([true, false]);
+    expect(await copy.payloads.missing(0, 1000)).toEqual([...versionsFrom(801, missing), 1024]);
+  }),
+);
 
 it('copies evicted leaves, and downloads only the segment of the last entry', () =>
   withSource(async (source, target, segments) => {

@@ -22,24 +22,28 @@ import {
   type EntriesDescriptor,
   type ObjectSource,
 } from '../../storage/sealed/object.ts';
+import { type EntryReader } from '../../storage/segments/entries.ts';
+import { split } from '../../storage/segments/layout.ts';
 import { openSegments, SEGMENT_NAME, type Segments } from '../../storage/segments/open.ts';
 import { isSegmentLength } from '../../storage/segments/sealed-files.ts';
 import { type SealedSegment, type SegmentFiles } from '../../storage/segments/types.ts';
 import { type Store, type Write, del, put } from '../../storage/store.ts';
 import { ENTRY_BYTES } from '../../../core/trees/history/entry.ts';
+import { TILE_WIDTH } from '../../../core/trees/history/position.ts';
 import { readState, STATE_KEY } from '../balloon-rows.ts';
 import { headerRunOf } from '../chains/label-index.ts';
 import { appendTreeFile, isTreeFile, removeTreeFiles } from '../hyper-disk/tree-files.ts';
 import { openStateMachine } from '../open-state-machine.ts';
 import { FLUSH_BYTES } from '../open-storage.ts';
 import { versionsFrom } from '../payloads.ts';
-import { type StateMachineOptions } from '../state-machine.ts';
+import { mustExist } from '../retention.ts';
+import { type StateMachine, type StateMachineOptions } from '../state-machine.ts';
 import { FRAME, invalidSnapshot, InvalidSnapshot, snapshotReader, type Frame } from './format.ts';
 import { checkRowVersions, derivedKindOf } from './rows.ts';
 import { verifySnapshot } from './verify.ts';
 import { IMPORTING_KEY, INSTALLING_KEY, VERSION_KEY } from '../state-rows.ts';
 import { type SealedMaintenance } from '../../storage/segments/sealer.ts';
-import { aroundGaps, checkGaps, gapsOf, gapsWithin, type Gaps } from '../../storage/sealed/gaps.ts';
+import { aroundGaps, checkGaps, gapAt, gapsOf, gapsWithin, type Gaps } from '../../storage/sealed/gaps.ts';
 
 export interface SnapshotTarget extends Omit<StateMachineOptions, 'files'> {
   readonly openFiles: () => SegmentFiles;
@@ -185,9 +189,8 @@ export async function completeSnapshot(target: SnapshotTarget, options: Download
       const of = entries.size - from;
       options.onProgress?.({ step: 'fetched', events: Math.min(of, entries.size - sealed.evictedEnd), of });
     }
-    const isStored = (version: number): boolean =>
-      entries.kind(version) === KIND.client && entries.header(version)[HEADER_STORED_AT] === 1;
-    payloads.markMissing(versionsFrom(sealed.end, entries.size - sealed.end).filter(isStored));
+    const unsealed = versionsFrom(sealed.end, entries.size - sealed.end);
+    payloads.markMissing(unsealed.filter((version) => isStored(entries, version)));
     await segments.writeBuffer.flush({ durable: true });
   } finally {
     await segments.close();
@@ -297,6 +300,7 @@ async function verifyTarget(target: SnapshotTarget, options: DownloadOptions): P
         return readEntries(state.sealed, segment, options);
       },
     });
+    await listAbsent(state);
     // Nothing authenticates the index of the last record, so it becomes that of a replay.
     state.importLastIndex(batches);
     await state.flush();
@@ -304,6 +308,30 @@ async function verifyTarget(target: SnapshotTarget, options: DownloadOptions): P
   } finally {
     await state.close();
   }
+}
+
+/**
+ * The sources have deleted payloads by cutoffs that this node does not know. The time of the last
+ * entry stands in for those, because no later policy keeps what had expired by then. Other absent
+ * payloads become missing, as in a replay, until the node refills them or has a cutoff of its own.
+ */
+async function listAbsent(state: StateMachine): Promise<void> {
+  const { sealed, entries, payloads, maintenance } = state;
+  const past = { cutoff: state.balloon.snapshot?.time ?? 0, unprotectedUntil: 0 };
+  maintenance.saveCutoff(past.cutoff);
+  for (const segment of sealed.local()) {
+    for (const [first, end] of split(segment.first, segment.end, TILE_WIDTH)) {
+      if (gapAt(segment.lost, first)) continue;
+      const absent = versionsFrom(first, end - first).filter((version) => !payloads.has(version));
+      const isLacking = (version: number) => isStored(entries, version) && mustExist(state, version, past);
+      maintenance.markMissing(await entries.loadHeaders(absent, () => absent.filter(isLacking)));
+    }
+    await state.flush();
+  }
+}
+
+function isStored(entries: EntryReader, version: number): boolean {
+  return entries.kind(version) === KIND.client && entries.header(version)[HEADER_STORED_AT] === 1;
 }
 
 const DELETIONS_MAX = 10_000;

@@ -27,6 +27,7 @@ import { keyOf, ROW } from './layout.ts';
 import { PayloadFiles } from './payload-files.ts';
 import { Payloads } from './payloads.ts';
 import { Rewrites } from './rewrites.ts';
+import { NO_CUTOFF } from './saved-cutoff.ts';
 import { filesOf, SealedFiles } from './sealed-files.ts';
 import { Sealer } from './sealer.ts';
 import { storeFiles } from './store-files.ts';
@@ -124,7 +125,8 @@ export async function openSegments({
     // In the same tick as the cut of the write buffer, so that all three describe the same state.
     const cuts = [payloads.cut(), entries.cut()];
     return rewrites.indexLock.run(async () => {
-      if (!ownsFiles(store)) await store.write([putNumber(keyOf(ROW.segmentLength), sealed.segmentLength)]);
+      if (!ownsFiles(store))
+        await store.write([putNumber(keyOf(ROW.segmentLength), sealed.segmentLength), NO_CUTOFF]);
       const writing = cuts.map((start) => start());
       await Promise.allSettled(writing);
       const written = await Promise.all(writing);

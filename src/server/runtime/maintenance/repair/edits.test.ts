@@ -4,7 +4,7 @@ import { basename, join } from 'node:path';
 import { memoryObjectStore } from '../../../../../testutils/fakes/memory-object-store.ts';
 import { replaceMethod } from '../../../../../testutils/fakes/replace-method.ts';
 import { archivedPayloads } from '../../../../../testutils/fixtures/archived-payloads.ts';
-import { editedCopy, read, segmentFiles } from '../../../../../testutils/fixtures/damaged-log.ts';
+import { editedCopy, flipBit, read, segmentFiles } from '../../../../../testutils/fixtures/damaged-log.ts';
 import { seededRandom } from '../../../../../testutils/fixtures/random.ts';
 import { payloadRequest } from '../../../../../testutils/fixtures/records.ts';
 import {
@@ -22,6 +22,8 @@ import { nativeHash as hash } from '../../../../core/crypto/hash-node.ts';
 import { type Server } from '../../../api/server.ts';
 import { archiveFiles } from '../../../archive/open-archive.ts';
 import { statusOf } from '../../../api/node-status.ts';
+import { findProblems } from '../../../api/status/health-route.ts';
+import { setRetention } from '../../../administration/retention/service.ts';
 import { versionsFrom } from '../../../state/payloads.ts';
 import { Payloads } from '../../../storage/segments/payloads.ts';
 
@@ -63,6 +65,28 @@ async function hasReportedEdit(server: Server): Promise<boolean> {
 async function hasVictim({ node }: Server): Promise<boolean> {
   const [row] = await node.reader.payloads([1]).catch(() => []);
   return row !== undefined && equalBytes(row.payload, VICTIM);
+}
+
+const MINUTE = 60_000;
+const HOUR = 60 * MINUTE;
+
+/** The codes of the problems that fail the health URL. */
+async function problemsOf({ node }: Server): Promise<string[]> {
+  return (await findProblems(node, { software: '' })).map(({ code }) => code);
+}
+
+/** `pass` lets time pass, and `skewMs` is the error of the wall clock. */
+function testClocks() {
+  let passedMs = 0;
+  const time = {
+    skewMs: 0,
+    pass: (ms: number) => void (passedMs += ms),
+    clocks: {
+      now: (): number => Date.now() + passedMs + time.skewMs,
+      monotonic: () => performance.now() + passedMs,
+    },
+  };
+  return time;
 }
 
 /** Runs `qed archive repair`, and returns its job. */
@@ -122,7 +146,82 @@ it('repairs an edited entry at startup, from an archive that lacks the newest ev
     a = await start('a', { archive });
     expect([await hasVictim(a), await hasReportedEdit(a)]).toEqual([true, true]);
     expect(await read(a, [3])).toEqual(['not archived']);
+    expect(await problemsOf(a)).toContain('data-edited');
   }));
+
+it.each([0, 6, -6])(
+  'reports a repaired edit for an hour, across a restart with a clock off by %d h',
+  (hours) =>
+    withTestCluster(async ({ path, start, stop }) => {
+      const time = testClocks();
+      const store = memoryObjectStore();
+      const options = { archive: { store, everyMs: 20 }, ...time.clocks };
+      let a = await start('a', options);
+      await fill(a, 3);
+      await until('the log is archived', () => manifestIn(store)?.size === 3);
+      await edit(join(path, 'a'), START);
+      await until('the edit is repaired', async () => (await repair(a), hasReportedEdit(a)));
+      expect([await hasVictim(a), a.node.health.status().damage]).toEqual([true, []]);
+      await until('the health URL fails', async () =>
+        (await (await get(a, '/health')).text()).includes('data-edited'),
+      );
+      expect([(await get(a, '/readyz')).status, await add(a, 'later')]).toEqual([200, { status: 201 }]);
+      time.pass(30 * MINUTE);
+      await stop(a);
+      // The time without a node does not count, because the health URL could not show the edit.
+      time.pass(2 * HOUR);
+      time.skewMs = hours * HOUR;
+      a = await start('a', options);
+      time.skewMs = -time.skewMs;
+      time.pass(20 * MINUTE);
+      expect(await problemsOf(a)).toContain('data-edited');
+      time.pass(10 * MINUTE);
+      expect(await problemsOf(a)).not.toContain('data-edited');
+    }),
+);
+
+it.each(['deleted', 'left out of a repair', 'given up'])(
+  'alleges no edit of an expired payload that it has %s, although its clock is then hours behind',
+  (how) =>
+    withTestCluster(async ({ path, start, stop }) => {
+      const time = testClocks();
+      const store = memoryObjectStore();
+      const options = { segmentLength: 256, archive: { store, everyMs: 20 }, ...time.clocks };
+      let a = await start('a', options);
+      await until('the node is ready', () => isReady(a));
+      await setRetention(a.node, { lifetimeMs: 10 * HOUR });
+      await fill(a, how === 'given up' ? 3 : 255);
+      if (how !== 'given up') await untilSealed(join(path, 'a'));
+      // Only the case under test may remove the payload.
+      const undo = replaceMethod(
+        Payloads.prototype,
+        'isExpiryDue',
+        (isDue, ...args) => how === 'deleted' && isDue(...args),
+      );
+      try {
+        if (how === 'given up') {
+          await stop(a);
+          rmSync(segmentFiles(join(path, 'a'), /payloads$/)[0]!);
+        }
+        time.pass(12 * HOUR);
+        if (how === 'given up') a = await start('a', time.clocks);
+        await until('the node is ready', () => isReady(a));
+        if (how === 'left out of a repair') flipBit(segmentFiles(join(path, 'a'), /-\d+\.payloads$/)[0]!);
+        await until('the payload is gone', async () => {
+          if (how !== 'deleted') await repair(a);
+          return (await read(a, [1]).catch(() => ['damaged']))[0] === undefined;
+        });
+        await stop(a);
+      } finally {
+        undo();
+      }
+      time.skewMs = -6 * HOUR;
+      a = await start('a', time.clocks);
+      await until('the node is ready', () => isReady(a));
+      expect(await repair(a)).toMatchObject({ repaired: 0, tampered: [] });
+      expect([await hasReportedEdit(a), await a.node.losses!()]).toMatchObject([false, { unaccepted: 0 }]);
+    }),
+);
 
 it("repairs a follower's sealed file from its peer", () =>
   withTestCluster(async ({ path, start }) => {
@@ -145,7 +244,8 @@ it.each([
   ['a sealed', 300, /-\d+\.payloads$/],
 ])('fails its health without a good copy of %s segment, and loses only the edit', (_, size, names) =>
   withTestCluster(async ({ path, start }) => {
-    const a = await start('a', { segmentLength: 256 });
+    const time = testClocks();
+    const a = await start('a', { segmentLength: 256, ...time.clocks });
     await fill(a, size);
     if (size > 256) await untilSealed(join(path, 'a'));
     await edit(join(path, 'a'), START, names);
@@ -163,6 +263,8 @@ it.each([
     expect(await repair(a, { acceptDataLoss: true })).toMatchObject({ lost: 1 });
     expect(await read(a, [0, 1, 2])).toEqual(['event 0', undefined, 'event 2']);
     expect(await repair(a)).toMatchObject({ repaired: 0, lost: 0 });
+    expect(await problemsOf(a)).toEqual(['data-edited']);
+    time.pass(HOUR);
     await until('the node is healthy', async () => (await get(a, '/health')).ok);
   }),
 );
@@ -245,6 +347,7 @@ it.each([
     await until('the node is ready', () => isReady(a));
     expect(await repair(a)).not.toHaveProperty('error');
     expect(await hasReportedEdit(a)).toBe(true);
+    expect(await problemsOf(a)).toContain('data-deleted');
     const report = lines.find((line) => line.includes(`${basename(file)} was deleted`));
     expect(report).toContain(`versions ${first} to ${last}`);
     expect(await read(a, [2, 299])).toEqual(['event 2', 'event 299']);
@@ -295,5 +398,6 @@ it.each([
     expect([await hasReportedEdit(a), await archivedVictim(store)]).toEqual([true, true]);
     expect(lines.find((line) => line.includes(`${name} was edited`))).toContain('can write to the archive');
     expect(a.node.health.status().damage).toEqual([]);
+    expect(await problemsOf(a)).toContain('data-edited');
   }),
 );

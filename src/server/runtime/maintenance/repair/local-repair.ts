@@ -66,6 +66,7 @@ export async function repairFiles(context: RepairContext, damage: Damage): Promi
   if (segment?.isLocal === false) return false;
   // A read may have found the damage, and cannot tell a deleted file from an unreadable one.
   state.verifier.reportDeleted(range);
+  await context.recentEdits.save();
   const copies = await copiesOf(context, range);
   // A sealed segment has unsealed files too, for payloads that arrived late.
   if (

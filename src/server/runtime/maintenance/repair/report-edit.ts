@@ -1,5 +1,5 @@
-// Tells the operator that someone has edited or deleted stored events. A repair leaves no other
-// trace.
+// Tells the operator that someone has edited or deleted stored events. Once the file is
+// repaired, only the log and ../../recent-edits.ts still show that.
 import { logThrottled } from '../../../../core/base/logger.ts';
 import { parseObjectName } from '../../../archive/object-names.ts';
 import { type DamageError } from '../../../storage/sealed/damage.ts';

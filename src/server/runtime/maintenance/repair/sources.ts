@@ -25,7 +25,7 @@ import { PEER_API } from '../../peer-api.ts';
 
 export interface RepairContext
   extends
-    Pick<NodeContext, 'identity' | 'state' | 'engine' | 'now'>,
+    Pick<NodeContext, 'identity' | 'state' | 'engine' | 'now' | 'recentEdits'>,
     Pick<Node, 'expiryCutoff'>,
     Pick<SalvageOptions, 'signal' | 'onLoss'> {
   readonly store: ObjectStore | undefined;
@@ -45,10 +45,15 @@ export function within<Item extends { readonly first: number }>(
 export function salvageOf(context: RepairContext, copies: readonly Copy[]): Salvage {
   const { state, now, expiryCutoff, signal } = context;
   let requested: Promise<number> | undefined;
+  async function requestCutoff(): Promise<number> {
+    const cutoff = await expiryCutoff(signal);
+    state.maintenance.saveCutoff(cutoff);
+    return cutoff;
+  }
   const retention: SalvageOptions['retention'] = async (event) => {
     // Only a payload that may have expired is worth a round of consensus.
     if (retentionOf(event, state.view, now()) === 'required') return 'required';
-    const cutoff = await (requested ??= expiryCutoff(signal));
+    const cutoff = await (requested ??= requestCutoff());
     return retentionOf(event, state.view, cutoff);
   };
   return new Salvage({ ...context, retention }, copies);

@@ -36,7 +36,8 @@ import { type StateMachine } from '../../../state/state-machine.ts';
 
 interface StartupSources extends JoinSources {
   readonly members: () => Promise<readonly Peer[]>;
-  readonly onEdit: (error: DamageError) => void;
+  /** Resolves once the finding is saved, because the repair removes the other evidence. */
+  readonly onEdit: (error: DamageError) => Promise<void>;
 }
 
 const EDITS = 'edits';
@@ -106,7 +107,7 @@ async function repairEdits(segments: Segments, sources: StartupSources): Promise
       );
     if (!bundle) return false;
     const damage = { name: entries.fileOf(first), kind: 'entries', first, end } as const;
-    sources.onEdit(
+    await sources.onEdit(
       new DamageError({ ...damage, tampering: 'edited' }, 'the entries do not match the history tree'),
     );
     await sealed.repairUnsealed(first, bundle.entries, bundle.headers);
@@ -121,7 +122,7 @@ async function repairEntries(segments: Segments, sources: StartupSources, damage
   const segment = sealed.at(damage.first);
   if (damage.kind !== 'entries' || segment?.isLocal === false) return false;
   for (const error of segments.findDeleted(segment ?? { first: sealed.end, end: entries.size }))
-    sources.onEdit(error);
+    await sources.onEdit(error);
   const copies = await copiesOf(segments, sources, segment);
   if (segment) return repairSealed(segments, copies, segment);
   // Repair all unsealed bundles, because each attempt to open the state may replay many entries.
