@@ -16,6 +16,7 @@ import { type Snapshot } from '../../src/core/protocol/proofs/proof.ts';
 import { type CheckHistory } from '../../src/server/replay/stored-head.ts';
 import { openTree } from '../../src/server/replay/tile-reader.ts';
 import { nativeHash as hash } from '../../src/core/crypto/hash-node.ts';
+import { keysAfter } from '../../src/server/archive/read/layout.ts';
 import { openArchivedLog, type ArchivedLog } from '../../src/server/recovery/archived-log.ts';
 import { consoleRoutes, readConsole } from '../../src/server/api/console-routes.ts';
 import { type TrustRoot } from '../../src/core/verify/trust.ts';
@@ -76,6 +77,7 @@ export async function startArchiveServer(
     archived = await openArchivedLog({
       files,
       log: target.key,
+      laterKeys: keysAfter(trust, target.key),
       checkHistory,
       software,
       logger: options.logger,

@@ -9,7 +9,7 @@ import { mgmtOptions, parseResponse, printUnverified, EXIT_CODES_HELP } from '..
 import { type Command } from '../cli/command.ts';
 import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { usage } from '../cli/flags.ts';
-import { mgmtTarget, sendAdminRequest } from '../client/admin-request.ts';
+import { mgmtTarget, sendAdminRequest, uncheckedMgmtTarget, waitForStart } from '../client/admin-request.ts';
 import { describeGaps } from '../../src/server/storage/sealed/gaps.ts';
 
 const options = {
@@ -36,12 +36,15 @@ export const repair: Command<typeof options> = {
     'The node uses whatever verifies: its files, its peers, listed objects, their old versions and the backup. ' +
     'It replaces a missing, corrupt or outdated manifest, and never restores erased or expired payloads. ' +
     'A follower checks only its own files. If the log has an archive, the command then exits with 2, and names the leader, which checks the archive. ' +
+    'The command waits for a node that is starting, or is moving its archive. ' +
     'The repair continues if you interrupt this command.\n' +
     EXIT_CODES_HELP,
   examples: [['$0 archive repair --from s3://backups/audit', 'fill gaps from a backup']],
   async run(flags, context) {
+    if (uncheckedMgmtTarget(flags).endpoints.length > 1)
+      throw usage('--mgmt-endpoint must be the address of one node');
+    await waitForStart(flags, context);
     const target = await mgmtTarget(flags, context);
-    if (target.endpoints.length > 1) throw usage('--mgmt-endpoint must be the address of one node');
     const send = async (request: ApiRequest) =>
       parseResponse(repairStatus, await sendAdminRequest(target, flags, context, request));
     const from = flags.from === undefined || flags.from.includes('://') ? flags.from : resolve(flags.from);

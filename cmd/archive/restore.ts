@@ -48,6 +48,7 @@ export const restoreCommand: Command<typeof options> = {
     const heads = openStoredHeads(flags.from, trust, flags, context);
     const { readCheckpoint, restore } = await import('../../src/server/recovery/restore.ts');
     const { openHeadOf } = await import('../../src/server/archive/signed-notes.ts');
+    const { keysAfter } = await import('../../src/server/archive/read/layout.ts');
     const { nativeHash: hash } = await import('../../src/core/crypto/hash-node.ts');
     const files = await openFiles(flags.from, '--from', flags, context);
     const { path } = flags;
@@ -65,6 +66,7 @@ export const restoreCommand: Command<typeof options> = {
       now: context.now,
       path,
       log: head.key,
+      laterKeys: keysAfter(trust, head.key),
       hash,
       checkHistory: heads.check,
       onProgress: ({ step, events, of }) => context.progress(events, of, `events ${step}`),
@@ -106,7 +108,7 @@ export const restoreCommand: Command<typeof options> = {
 };
 
 /**
- * A recovery drops the state snapshots, and signs the manifest with a later key than that
+ * A takeover drops the state snapshots, and signs the manifest with a later key than that
  * of `head`.
  */
 async function hasSnapshots(files: Files, trust: TrustRoot, head: Head): Promise<boolean> {

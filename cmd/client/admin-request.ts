@@ -5,6 +5,7 @@ import { type InferredOptionTypes } from 'yargs';
 import { z } from 'zod';
 import { omitUndefined } from '../../src/core/base/options.ts';
 import { QedError, connectionHint } from '../../src/core/base/errors.ts';
+import { sleep } from '../../src/core/base/sleep.ts';
 import { openSession } from '../../src/client/client.ts';
 import { get } from '../../src/core/verify/live/caller.ts';
 import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
@@ -100,6 +101,35 @@ export async function mgmtTarget(
   throw usage(`${target.endpoints.join()} serves ${JSON.stringify(vkey)}, not the log of ${variable}`, {
     hint: `Correct --mgmt-endpoint or ${variable}.`,
   });
+}
+
+/** The problems of a node that will start without anyone's help. */
+const startingReport = z.object({
+  problems: z.tuple([z.object({ code: z.enum(['starting', 'archive-moving']) })]),
+});
+const START_POLL_MS = 500;
+
+/**
+ * Waits for as long as the node says that it is starting, which can take far longer than --timeout.
+ * The next request reports any other state, and any failure.
+ */
+export async function waitForStart(
+  flags: InferredOptionTypes<typeof mgmtOptions>,
+  context: ProcessContext,
+): Promise<void> {
+  const target = { ...uncheckedMgmtTarget(flags), once: true };
+  async function isStarting(): Promise<boolean> {
+    const report = await sendAdminRequest(target, flags, context, { ...get('/health'), once: true }).catch(
+      (error: unknown) => {
+        if (!(error instanceof QedError)) throw error;
+      },
+    );
+    return startingReport.safeParse(report).success;
+  }
+  if (!(await isStarting())) return;
+  if (!flags.json || context.isTerminal) context.err('Waiting for the node to start.');
+  do await sleep(START_POLL_MS);
+  while (await isStarting());
 }
 
 export function apiRequest(

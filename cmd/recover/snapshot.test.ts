@@ -10,13 +10,16 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { type Server } from '../../src/server/api/server.ts';
-import { COPY_MARK } from '../../src/server/archive/object-names.ts';
+import { parseManifest } from '../../src/server/archive/manifest.ts';
+import { COPY_MARK, MANIFEST } from '../../src/server/archive/object-names.ts';
 import { readManifest } from '../../src/server/archive/read/layout.ts';
+import { type ObjectStore } from '../../src/server/archive/store/object-store.ts';
 import { openStore } from '../../src/server/archive/store/open-store.ts';
 import { readOwnWrites, saveOwnWrites } from '../../src/server/runtime/archive/own-writes-file.ts';
 import { writeState } from '../../src/server/runtime/startup/directory-state.ts';
 import { readIdentity } from '../../src/server/runtime/startup/identity.ts';
 import { findOldData } from '../../src/server/runtime/startup/old-data.ts';
+import { openCheckpoint } from '../../src/core/crypto/checkpoint.ts';
 import { parseTrust } from '../../src/core/verify/trust.ts';
 import { runQed, type RunOptions } from '../../testutils/fixtures/run-client.ts';
 import {
@@ -39,8 +42,8 @@ async function deploy(cluster: TestCluster, bucket: TestBucket) {
   await generate(folder);
   appendFileSync(join(folder, 'node.env'), `QED_PATH='${data}'\n`);
   let location = ARCHIVE;
-  async function launch(name = 'a') {
-    const archive = { store: await openStore(location), everyMs: 20 };
+  async function launch(name = 'a', change = (store: ObjectStore) => store) {
+    const archive = { store: change(await openStore(location)), everyMs: 20 };
     return launchSoleWriter(cluster, name, { logKeyPath: join(folder, 'node/log_key.pem'), archive });
   }
   /** Starts a node, and stops it after `work`. */
@@ -69,6 +72,7 @@ async function deploy(cluster: TestCluster, bucket: TestBucket) {
       runQed(['recover', '--deployment', folder, ...flags], options),
     pull: (from: string, to = pathOf(`backup-${from.split('/').at(-1)}`)) =>
       runQed(['archive', 'copy', '--from', from, '--to', to, '--trust', join(folder, 'trust/trust.txt')]),
+    read: (command: string[]) => runQed([...command, '--trust', join(folder, 'trust/trust.txt')]),
     moveArchive: (to: string) => {
       location = to;
       appendFileSync(join(folder, 'archive.env'), `QED_ARCHIVE='${to}'\n`);
@@ -103,6 +107,17 @@ async function replicate(source: string, target: string, isSelected = (_name: st
   for await (const name of from.list(''))
     if (isSelected(name)) await to.swap(name, (await from.get(name))!.bytes, (await to.get(name))?.tag);
   await Promise.all([from.close(), to.close()]);
+}
+
+async function markAsEarlierBuild(location: string, mark: Record<'movedFrom' | 'movedTo', string>) {
+  const store = await openStore(location);
+  await store.swap(COPY_MARK, Buffer.from(JSON.stringify(mark)), undefined).finally(() => store.close());
+}
+
+async function wipe(location: string): Promise<void> {
+  const store = await openStore(location);
+  for (const name of await Array.fromAsync(store.list(''))) await store.remove(name);
+  await store.close();
 }
 
 it('recovers a restored snapshot with one command, beside the node that refuses it', () =>
@@ -201,7 +216,10 @@ it.each(['archive', 'disk'])("leaves two histories to the operator, who continue
     expect(await findOldData(data)).toHaveLength(choice === 'archive' ? 1 : 0);
     if (choice === 'archive') return;
     const store = await openStore(ARCHIVE);
-    expect(await readManifest(store, log).finally(() => store.close())).toMatchObject({ size: 2 });
+    // The new key has closed the location, and has left the other history in it.
+    const { checkpoint, ...closed } = await readManifest(store, trust().log).finally(() => store.close());
+    expect(closed).toMatchObject({ size: 2, closure: { from: ARCHIVE, to: 's3://audit/new' } });
+    expect(openCheckpoint(checkpoint, log).size).toBe(2);
   }),
 );
 
@@ -364,7 +382,7 @@ it('does not let an outdated copy move the archive', () =>
     await outdated.problem('archive-foreign');
     await admin(outdated, 'archive skip-check');
     await until('it refuses', async () =>
-      (await admin(outdated, 'archive skip-check')).err.includes('this disk has written to another'),
+      (await admin(outdated, 'archive skip-check')).err.includes('has written the old location first'),
     );
     await outdated.stop();
     moveArchive(ARCHIVE);
@@ -380,7 +398,7 @@ it('moves to replicas, whatever marks replication brings along, and closes each 
       moveArchive(to);
       await serve((server) => add(server, to));
       // The third location keeps the mark that the second has got from the first.
-      if (at === 0) await replicate(from, to, (name) => name === COPY_MARK);
+      if (at === 0) await markAsEarlierBuild(to, { movedFrom: from, movedTo: to });
       expect(await kept('before', to)).toEqual(['before', to]);
       const { exitCode, out, err } = await pull(from);
       expect([exitCode, out + err]).toEqual([2, expect.stringMatching(`moved from ${from} to "${to}"`)]);
@@ -388,6 +406,87 @@ it('moves to replicas, whatever marks replication brings along, and closes each 
     }
     expect((await pull(locations[2]!, locations[2])).err).toMatch('neither empty nor a copy');
   }));
+
+it('continues in a replica to which the closure was copied', () =>
+  withDeployment(async ({ launch, serve, kept, moveArchive, pull }) => {
+    const replica = 's3://audit/replica';
+    await replicate(ARCHIVE, replica);
+    moveArchive(replica);
+    // The node stops between its closure and its first write of the replica's manifest.
+    const cutOff = await launch('a', (store) => ({ ...store, swap: () => Promise.resolve(undefined) }));
+    await cutOff.problem('archive-unchecked');
+    await cutOff.stop();
+    expect((await pull(ARCHIVE)).err).toMatch('has moved');
+    await replicate(ARCHIVE, replica, (name) => name === MANIFEST);
+    await serve((server) => add(server, 'after'));
+    expect(await kept('before', 'after')).toEqual(['before', 'after']);
+    const store = await openStore(replica);
+    expect(parseManifest((await store.get(MANIFEST))!.bytes).closure).toBeUndefined();
+    await store.close();
+  }));
+
+it('honours the mark with which an earlier build has closed a location', () =>
+  withDeployment(async ({ data, launch, kept, recover, moveArchive, pull }) => {
+    await markAsEarlierBuild(ARCHIVE, { movedFrom: ARCHIVE, movedTo: 's3://audit/lost' });
+    const refusing = await launch();
+    expect(await refusing.problem('archive-foreign')).toMatch('the log has moved');
+    await refusing.stop();
+    for (const { err } of [await recover([LOSSY]), await pull(ARCHIVE)]) expect(err).toMatch('has moved');
+    rmSync(data, { recursive: true });
+    moveArchive('s3://audit/empty');
+    expect(await recover([LOSSY, '--from', ARCHIVE])).toMatchObject({ exitCode: 0 });
+    expect(await kept('before')).toEqual(['before']);
+  }));
+
+it.each(['a move', 'a recovery'])(
+  'recovers from a location that %s has closed, once the new one is lost',
+  (way) =>
+    withDeployment(async ({ data, serve, kept, recover, moveArchive, read }) => {
+      if (way === 'a move') await replicate(ARCHIVE, 's3://audit/new');
+      moveArchive('s3://audit/new');
+      if (way === 'a recovery') await recover([LOSSY]);
+      await serve((server) => add(server, 'after'));
+      for (const command of [['archive', 'restore', '--path', `${data}.restored`], ['search']]) {
+        const { out, err } = await read([...command, '--from', ARCHIVE]);
+        expect(out + err).toMatch(/1 (?:event|match)/);
+        expect(out + err).not.toMatch(/skipped|FAILED/);
+      }
+      rmSync(data, { recursive: true });
+      moveArchive('s3://audit/empty');
+      expect((await recover([LOSSY, '--from', ARCHIVE])).err).toMatch(
+        '"s3://audit/new", which may have later events',
+      );
+      await wipe('s3://audit/new');
+      expect(await recover([LOSSY, '--from', ARCHIVE])).toMatchObject({ exitCode: 0 });
+      expect(await kept('before', 'after')).toEqual(['before']);
+    }),
+);
+
+it.each(['a backup', 'a replica'])('closes the old location in a recovery from %s on a new disk', (source) =>
+  withDeployment(async ({ data, recover, moveArchive, pull }) => {
+    rmSync(data, { recursive: true });
+    if (source === 'a backup') await pull(ARCHIVE, `${data}.backup`);
+    else await replicate(ARCHIVE, 's3://audit/new');
+    moveArchive('s3://audit/new');
+    const from = source === 'a backup' ? ['--from', `${data}.backup`] : [];
+    expect(await recover([LOSSY, ...from])).toMatchObject({ exitCode: 0 });
+    expect((await pull(ARCHIVE)).err).toMatch(`moved from ${ARCHIVE} to "s3://audit/new"`);
+  }),
+);
+
+it.each([ARCHIVE, 's3://audit/new'])("overrides a thief's move with --revoke, into %s", (location) =>
+  withDeployment(async ({ serve, copy, kept, recover, moveArchive, pull }) => {
+    copy('a', 'stolen');
+    await replicate(ARCHIVE, 's3://audit/stolen');
+    moveArchive('s3://audit/stolen');
+    await serve((server) => add(server, 'forged'), 'stolen');
+    moveArchive(location);
+    expect((await recover([LOSSY])).err).toMatch('to "s3://audit/stolen"');
+    expect(await recover([LOSSY, '--revoke'])).toMatchObject({ exitCode: 0 });
+    expect(await kept('before', 'forged')).toEqual(['before']);
+    if (location !== ARCHIVE) expect((await pull(ARCHIVE)).err).toMatch(`to "${location}"`);
+  }),
+);
 
 it('moves to a replica only once it has every object of its manifest, whatever the operator says', () =>
   withDeployment(async ({ launch, moveArchive, pull }) => {
@@ -476,7 +575,10 @@ it.each(['a repair', 'a recovery'])('leaves a read-only bucket by %s', (way) =>
     bucket.readOnlyPrefix = '/audit/log';
     moveArchive('s3://audit/new');
     if (way === 'a repair') await moveByRepair(await launch());
-    else expect((await recover([LOSSY])).err).toMatch(`cannot mark ${ARCHIVE} as moved, so delete it`);
+    else
+      expect((await recover([LOSSY])).err).toMatch(
+        new RegExp(`cannot mark ${ARCHIVE} as moved.*Only the procedure protects`, 's'),
+      );
     expect(await kept('before')).toEqual(['before']);
   }),
 );

@@ -7,6 +7,8 @@ import { memoryObjectStore } from '../fakes/memory-object-store.ts';
 
 export interface Connection {
   readonly isRefused: () => boolean;
+  /** Delays any request. */
+  readonly beforeRequest?: () => Promise<void> | undefined;
   /** Delays a request for the bucket's time, which a recovery makes after its restore. */
   readonly beforeTime?: () => Promise<void>;
   /** Surrounds each write of the manifest, and may fail it before or after `write`. */
@@ -45,17 +47,23 @@ export class Bucket {
     return location;
   }
 
+  /** Copies every object, as the replication of a bucket does. */
+  replicate(from: string, to: string): void {
+    const replica = this.#prefixes.get(to)!;
+    for (const [name, bytes] of this.#prefixes.get(from)!.objects) replica.objects.set(name, bytes);
+    replica.writtenAt = Date.now();
+  }
+
   wipe(): void {
     for (const { objects } of this.#prefixes.values()) objects.clear();
   }
 
-  connect(
-    location: string,
-    { isRefused, beforeTime, aroundWrite = (write) => write() }: Connection,
-  ): ObjectStore {
+  connect(location: string, connection: Connection): ObjectStore {
+    const { isRefused, beforeRequest, beforeTime, aroundWrite = (write) => write() } = connection;
     const prefix = this.#prefixes.get(location)!;
     const store = memoryObjectStore(prefix.objects);
-    store.onCall = ({ method, name }) => {
+    store.onCall = async ({ method, name }) => {
+      await beforeRequest?.();
       if (!isRefused()) return undefined;
       throw new QedError('store-failed', `cannot ${method} ${location}/${name}: status 403`, {
         hint: 'Check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.',
@@ -64,7 +72,7 @@ export class Bucket {
     return {
       ...store,
       name: location,
-      openOther: (name) => this.connect(name, { isRefused }),
+      openOther: (name) => this.connect(name, connection),
       async time() {
         await beforeTime?.();
         return isRefused() ? undefined : Date.now();

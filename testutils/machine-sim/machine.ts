@@ -17,6 +17,8 @@ import { withHint } from '../../src/core/base/logger.ts';
 import { nativeDigest } from '../../src/core/crypto/hash-node.ts';
 import { startServer, type Served, type Server } from '../../src/server/api/server.ts';
 import { findProblems } from '../../src/server/api/status/health-route.ts';
+import { type ObjectStore } from '../../src/server/archive/store/object-store.ts';
+import { type HealthProblem } from '../../src/server/http-toolkit/monitoring-routes.ts';
 import { ArchiveCheck } from '../../src/server/runtime/archive/archive-check.ts';
 import { serverOptions } from '../fixtures/servers.ts';
 import { loggerTo, silent } from '../fixtures/silent-logger.ts';
@@ -73,6 +75,8 @@ export class Machine {
   readonly folder: string;
   isRefused = false;
   fault: WriteFault | undefined;
+  /** Delays each of the node's requests to the bucket. */
+  beforeRequest: (() => Promise<void>) | undefined;
   /** What the data directory holds. */
   history: History = [];
   readonly #root: string;
@@ -97,13 +101,18 @@ export class Machine {
   }
 
   set location(location: string) {
-    setVariable(join(this.folder, ARCHIVE_SETTINGS), 'QED_ARCHIVE', location);
+    setLocation(this.folder, location);
   }
 
   /** The node, while clients can reach it. */
   get served(): Served | undefined {
     const { served, check, remains } = this.#process ?? {};
     return remains || check?.problem ? undefined : served;
+  }
+
+  /** Why the node waits for its archive, if it does. */
+  get obstacle(): HealthProblem | undefined {
+    return this.#process?.check?.problem;
   }
 
   get isReady(): boolean {
@@ -113,10 +122,16 @@ export class Machine {
   async start(): Promise<void> {
     const { bucket, isSoleWriter, mutation, trace } = this.#around;
     const logger = trace ? loggerTo((line) => trace(`      ${this.name}: ${line}`)) : silent;
-    const store = bucket.connect(this.location, {
+    const connected = bucket.connect(this.location, {
       isRefused: () => this.isRefused || process.remains !== undefined,
+      beforeRequest: () => this.beforeRequest?.(),
       aroundWrite: (write) => this.#write(process, write),
     });
+    const { changeOldLocation = (old: ObjectStore) => old } = mutation;
+    const store = {
+      ...connected,
+      openOther: (name: string) => changeOldLocation(connected.openOther!(name)!),
+    };
     const files = { path: this.data, logKeyPath: join(this.folder, SIGNING_KEY), logger };
     const check = isSoleWriter
       ? new ArchiveCheck({ ...files, store, recoverCommand: RECOVER_COMMAND })
@@ -263,6 +278,10 @@ function readIfOpen(histories: Histories, { node }: Served): History | undefined
 export function textOf(error: unknown): string {
   if (error instanceof QedError && error.kind !== 'bug') return withHint(error);
   throw error;
+}
+
+export function setLocation(folder: string, location: string): void {
+  setVariable(join(folder, ARCHIVE_SETTINGS), 'QED_ARCHIVE', location);
 }
 
 function setVariable(file: string, name: string, value: string): void {

@@ -72,7 +72,8 @@ export class Operator {
     if (says('Retry later.')) return () => world.wait();
     if (machine !== world.original)
       // Nobody recovers or repairs the log from a machine that they know to be a copy.
-      return namesRecovery || says('Stop the', 'staging log', 'archive repair', '#start-over')
+      return namesRecovery ||
+        says('Stop the', 'staging log', 'archive repair', '#start-over', 'the log has moved')
         ? () => machine.stop()
         : undefined;
     if (machine.location !== world.home && says('QED_ARCHIVE', 'Check --archive', 'Check the location'))

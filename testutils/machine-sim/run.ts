@@ -1,5 +1,6 @@
 // npm run chaos machine -- [--moves N] [--shard I/N] [--progress FILE]  all sequences of up to N
 // npm run chaos machine -- --seeds N [--seed FIRST]                     longer, random sequences
+// npm run chaos machine -- --overlaps                                   a move beside a recovery
 // npm run chaos machine -- --steps snapshot,wait,clone [--trace]        one sequence
 //
 // --plain applies the rules of a node without --sole-writer. A run with the same --progress
@@ -8,6 +9,7 @@ import { appendFileSync, existsSync, readFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { z } from 'zod';
 import { enumerate } from './enumerate.ts';
+import { overlaps, PAIRINGS } from './overlap.ts';
 import { ALL_MOVES, randomSteps, simulateChoices, type Outcome, type Step } from './simulate.ts';
 
 const text = { type: 'string' } as const;
@@ -22,6 +24,7 @@ const { values } = parseArgs({
     steps: text,
     trace: flag,
     plain: flag,
+    overlaps: flag,
   },
 });
 const count = z.coerce.number().int().nonnegative();
@@ -43,7 +46,21 @@ async function run(steps: readonly Step[]): Promise<Outcome> {
   return outcome;
 }
 
-if (values.steps !== undefined) await run(z.array(step).parse(values.steps.split(',')));
+async function runOverlaps(): Promise<void> {
+  for (const pairing of PAIRINGS) {
+    const name = `move: ${pairing.move}, recovery: ${pairing.recovery}, paused: ${pairing.paused}`;
+    const found = await Array.fromAsync(overlaps(pairing, { trace: values.trace ? print : undefined }));
+    for (const [request, { violation }] of found.entries())
+      if (violation !== undefined) print(`${name}, at request ${request}: ${violation}`);
+    print(
+      `${name}: the move won ${found.filter(({ winner }) => winner === 'move').length} of ${found.length}`,
+    );
+    outcomes.push(...found);
+  }
+}
+
+if (values.overlaps) await runOverlaps();
+else if (values.steps !== undefined) await run(z.array(step).parse(values.steps.split(',')));
 else if ((values.seeds ?? values.seed) === undefined) {
   const [index, shards] = z
     .tuple([count, count])

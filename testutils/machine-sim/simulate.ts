@@ -29,7 +29,9 @@ export const MOVES = [
   // The original goes down, and a spare machine recovers until it would take over the archive.
   'begin-recovery',
   'finish-recovery',
-  // The original comes back after that.
+  // The original stops, and its settings name a replica of the archive. Its next start is a move.
+  'prepare-move',
+  // The original comes back after either.
   'return',
 ] as const;
 export const ALL_MOVES = [...MOVES, 'restart', 'rehearse', 'append-without-upload', ...WRITE_FAULTS] as const;
@@ -75,7 +77,23 @@ export async function simulateChoices(
   return { ...first, violation, limits: [...new Set([...first.limits, ...limits])] };
 }
 
-export async function simulate(steps: readonly Step[], options: SimulationOptions = {}): Promise<Outcome> {
+export function simulate(steps: readonly Step[], options: SimulationOptions = {}): Promise<Outcome> {
+  return simulateScript(async (actors) => {
+    for (const step of steps) {
+      options.trace?.(step);
+      const [move, index = '0'] = step.split('@') as [Move, string?];
+      const machine = machineAt(Number(index), actors.world);
+      if (!(await isIdle(move, machine, actors))) await play(move, machine, actors);
+      await actors.world.settle();
+    }
+  }, options);
+}
+
+/** Like `simulate`, for actions that no sequence of moves describes. */
+export async function simulateScript(
+  script: (actors: Actors) => Promise<void>,
+  options: SimulationOptions,
+): Promise<Outcome> {
   const { isSoleWriter = true, choice = 'archive', mutation = {}, trace } = options;
   const directory = mkdtempSync(join(existsSync('/dev/shm') ? '/dev/shm' : tmpdir(), 'qed-machine-'));
   const { defer, close } = new Cleanup();
@@ -96,19 +114,13 @@ export async function simulate(steps: readonly Step[], options: SimulationOption
     await world.setUp();
     if (!(await world.upload(await world.append(world.original))))
       throw new Violation('a new log does not work');
-    for (const step of steps) {
-      trace?.(step);
-      const [move, index = '0'] = step.split('@') as [Move, string?];
-      const machine = machineAt(Number(index), world);
-      if (!(await isIdle(move, machine, actors))) await play(move, machine, actors);
-      await world.settle();
-    }
+    await script(actors);
     for (const move of MOVES) if (await isIdle(move, world.original, actors)) idle.push(move);
     trace?.('a last append on every machine');
     for (const machine of world.running) await world.append(machine);
     await world.settle();
     while (spares.isRecovering) await playAndSettle('finish-recovery', actors);
-    if (!world.original.isOn) await playAndSettle('return', actors);
+    if (spares.down.length > 0) await playAndSettle('return', actors);
     await heal(world, operator);
     world.checkNothingLost();
   } catch (error) {
@@ -175,6 +187,8 @@ async function play(move: Move, machine: Machine, { world, operator, spares }: A
       return world.restore(machine);
     case 'clone':
       return world.clone(machine);
+    case 'prepare-move':
+      return spares.prepareMove();
     case 'begin-recovery':
       return spares.beginRecovery();
     case 'finish-recovery':

@@ -1,5 +1,6 @@
 // A sample of the sequences. `npm run chaos machine` runs all of up to four moves.
 import { enumerate } from './enumerate.ts';
+import { PAIRINGS, simulateOverlap } from './overlap.ts';
 import { MOVES, randomSteps, simulate, simulateChoices, type Move, type Step } from './simulate.ts';
 import { seedList } from '../fixtures/seeds.ts';
 
@@ -69,6 +70,29 @@ test.each<[name: string, steps: Step[]]>([
   expect(await simulateChoices(steps)).toMatchObject({ violation: undefined, limits: [] });
 });
 
+test.each<[name: string, steps: Step[]]>([
+  ['a recovery that is faster', ['prepare-move', 'begin-recovery', 'finish-recovery', 'return']],
+  ['a recovery that is slower', ['prepare-move', 'begin-recovery', 'return', 'finish-recovery']],
+  ['a later recovery', ['prepare-move', 'return', 'append', 'wipe-disk']],
+  ['a snapshot from before', ['snapshot', 'prepare-move', 'return', 'append', 'restore']],
+])('needs no excuse if a move meets %s', async (_, steps) => {
+  expect(await simulateChoices(steps)).toMatchObject({ violation: undefined, limits: [] });
+});
+
+test.each<Step>(['crash-before-write', 'crash-after-write', 'lose-request', 'lose-response'])(
+  'finishes a move without an operator, and ahead of a recovery, after %s',
+  async (fault) => {
+    const steps: Step[] = ['prepare-move', 'begin-recovery', fault, 'return', 'finish-recovery'];
+    const { violation, idle } = await simulate(steps);
+    expect(violation).toBeUndefined();
+    expect(idle).toContain('follow');
+  },
+);
+
+test.each(PAIRINGS)('has one winner if the $paused pauses, with: $move, $recovery', async (pairing) => {
+  expect(await simulateOverlap(pairing, 9)).toMatchObject({ violation: undefined, hasPaused: true });
+});
+
 test.each(MOVES)('keeps the invariants after the move %s', async (move) => {
   expect((await simulateChoices([move])).violation).toBeUndefined();
 });
@@ -84,8 +108,8 @@ test('the shards together run every sequence that does not equal a shorter one',
     return Promise.resolve({ idle: moves.includes('snapshot') ? [] : (['restore'] as const) });
   }
   for (const index of [0, 1])
-    expect(await enumerate({ length: 2, shard: { index, count: 2 }, run })).toBe(241);
-  // Thirteen moves need no snapshot, and two use one.
-  expect(visited.size).toBe(1 + 13 + 13 * 13 + 2);
+    expect(await enumerate({ length: 2, shard: { index, count: 2 }, run })).toBe(273);
+  // Fourteen moves need no snapshot, and two use one.
+  expect(visited.size).toBe(1 + 14 + 14 * 14 + 2);
   expect(visited).toContain('snapshot,restore');
 });

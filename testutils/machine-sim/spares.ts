@@ -37,6 +37,12 @@ export class Spares {
     return [...this.#down].filter(({ isOn }) => !isOn);
   }
 
+  /** The original stays down until it returns, and its node then moves the archive. */
+  async prepareMove(): Promise<void> {
+    await this.#world.prepareMove({ isReplicated: true });
+    this.#down.add(this.#world.original);
+  }
+
   async beginRecovery(): Promise<void> {
     const world = this.#world;
     const { time, bucket } = world.around;

@@ -10,7 +10,14 @@ import { emptyManifest } from '../../src/server/archive/publish/ownership.ts';
 import { IDLE_CHECK_MS, SILENCE_MS } from '../../src/server/archive/publish/sole-writer.ts';
 import { Bucket } from './bucket.ts';
 import { Histories, type Fork, type History } from './histories.ts';
-import { ARCHIVE_EVERY_MS, copyTree, Machine, type Image, type Surroundings } from './machine.ts';
+import {
+  ARCHIVE_EVERY_MS,
+  copyTree,
+  Machine,
+  setLocation,
+  type Image,
+  type Surroundings,
+} from './machine.ts';
 
 /** The stated limits. Each excuses only what its comment says. */
 export type Limit =
@@ -43,6 +50,8 @@ export class World {
   /** The location at which the operator means to keep the archive. */
   home = '';
   #snapshot: Snapshot | undefined;
+  /** The new location of a move that has not yet taken effect. */
+  #planned: string | undefined;
   /** The copies that a limit has let start, by name. */
   readonly #admitted = new Map<string, Limit>();
   readonly #uploaded = new Set<string>();
@@ -136,9 +145,9 @@ export class World {
     await this.around.time.pass(WAIT_MS);
     await this.settle();
     const writers = this.running.filter((one) => one.isReady && !one.isRefused);
-    const rivals = writers.filter(({ location }) => location === this.home);
-    if (this.around.isSoleWriter && rivals.length > 1 && this.around.bucket.manifestAt(this.home))
-      throw new Violation('two machines still sign, although both can read the archive');
+    const rivals = writers.filter(({ location }) => this.around.bucket.manifestAt(location));
+    if (this.around.isSoleWriter && rivals.length > 1)
+      throw new Violation('two machines still sign, although both can read their archive');
   }
 
   async snapshot(machine: Machine): Promise<void> {
@@ -165,10 +174,20 @@ export class World {
     await copy.start();
   }
 
+  /** Takes the steps of a move up to the start of the node. */
+  async prepareMove({ isReplicated }: { readonly isReplicated: boolean }): Promise<void> {
+    const { original, around } = this;
+    await original.stop();
+    this.#planned = around.bucket.newLocation();
+    if (isReplicated) around.bucket.replicate(this.home, this.#planned);
+    original.location = this.#planned;
+  }
+
   /** Makes the machine of a finished recovery the original. The former one is now a copy. */
   async promote(spare: Machine): Promise<void> {
     this.machines.unshift(spare);
     this.home = spare.location;
+    this.#planned = undefined;
     await spare.start();
     this.saveKeys();
   }
@@ -198,6 +217,7 @@ export class World {
     // No person acts before a waiting node has looked at its archive again.
     if (this.running.some(({ isReady }) => !isReady)) await this.around.time.pass(RETRY_MS);
     for (const machine of this.running) await machine.settle();
+    this.#finishMove();
     const { original } = this;
     if (this.#snapshot) this.#snapshot.wasCutOff ||= original.isRefused || !original.isReady;
     for (const fork of this.around.histories.forks.splice(0)) {
@@ -219,6 +239,17 @@ export class World {
       if (!isOnCopy || archived.includes(entry)) throw new Violation('the log has lost an event unasked');
       this.limits.add('only-on-copy');
     }
+  }
+
+  /** Once the archive has moved, the operator saves the keys again. */
+  #finishMove(): void {
+    const planned = this.#planned;
+    const isClosed = this.around.bucket.manifestAt(this.home)?.closure?.to === planned;
+    const isInUse = this.running.some(({ isReady, location }) => isReady && location === planned);
+    if (planned === undefined || (!isClosed && !isInUse)) return;
+    this.home = planned;
+    this.#planned = undefined;
+    setLocation(this.savedKeys, planned);
   }
 
   #limitOf({ earlier, later, version }: Fork): Limit | undefined {

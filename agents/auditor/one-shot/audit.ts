@@ -35,7 +35,7 @@ import { isAccessDenied, openReplayer, READ_KEY_HINT, type Replayer, type AuditS
 import { isArchiveFiles } from '../../../src/server/archive/open-archive.ts';
 import { openManifest, type Manifest } from '../../../src/server/archive/manifest.ts';
 import { MANIFEST } from '../../../src/server/archive/object-names.ts';
-import { readTrustedManifest } from '../../../src/server/archive/read/layout.ts';
+import { keysAfter, readTrustedManifest } from '../../../src/server/archive/read/layout.ts';
 import { readHead } from '../../../src/server/archive/signed-notes.ts';
 import { gapCheck } from '../../../src/server/archive/copy-verdict.ts';
 import { cutOf, survivingSize } from '../../../src/core/verify/relate.ts';
@@ -354,7 +354,15 @@ async function checkLog(
     if (!found.walked.isValid) return;
     if (found.manifest?.snapshots.length && isArchiveFiles(files) && !publicOnly) {
       const temporaryPath = () => options.temporaryPath?.(Infinity);
-      const archived = { archive: files.store, log: context.target.key, replica, first, temporaryPath };
+      const log = context.target.key;
+      const archived = {
+        archive: files.store,
+        log,
+        laterKeys: keysAfter(options.trust, log),
+        replica,
+        first,
+        temporaryPath,
+      };
       checks.push(...(await checkStateSnapshots({ ...options, ...archived })));
     }
     for (const other of context.others)

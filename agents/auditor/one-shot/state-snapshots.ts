@@ -23,6 +23,8 @@ import { errorCheck, type Check } from './check-result.ts';
 export interface StateSnapshotOptions {
   readonly archive: ObjectStore;
   readonly log: Verifier;
+  /** The successors of `log`, one of which has signed the manifest if a recovery has closed it. */
+  readonly laterKeys?: readonly Verifier[];
   readonly replica: Pick<AuditReplica, 'size' | 'rootAt'>;
   /** Snapshots of at most this size are skipped: they lie in the part that is not read again. */
   readonly first: number;
@@ -36,7 +38,11 @@ export async function checkStateSnapshots(options: StateSnapshotOptions): Promis
   const checks: Check[] = [];
   let subject: string | undefined;
   try {
-    const { snapshots, segments, size: archived } = await openSnapshots(options.archive, options.log);
+    const {
+      snapshots,
+      segments,
+      size: archived,
+    } = await openSnapshots(options.archive, options.log, { laterKeys: options.laterKeys });
     for (const snapshot of snapshots) {
       const { size } = snapshot;
       if (options.first > 0 && size <= options.first) continue;

@@ -71,6 +71,17 @@ export interface Manifest extends Omit<Contents, 'segments'> {
   readonly catalog: readonly CatalogRef[];
   /** The mark of a sole writer (publish/sole-writer.ts). Every other writer omits it. */
   readonly writer?: WriterMark | undefined;
+  /** Set once the log has left a location (publish/close-location.ts). The next writer omits it. */
+  readonly closure?: Closure | undefined;
+}
+
+export interface Closure {
+  /** The location that is closed. A copy of the manifest in any other location closes nothing. */
+  readonly from: string;
+  /** The location in which the log continues. */
+  readonly to: string;
+  /** Random bytes in hex, by which the author of the closure recognizes it. */
+  readonly nonce: string;
 }
 
 export interface WriterMark {
@@ -78,8 +89,12 @@ export interface WriterMark {
   readonly nonce: string;
   /** False in the last write before a shutdown. */
   readonly isRunning: boolean;
+  /** The location that was written, which a backup or a replica of the manifest still names. */
+  readonly location?: string | undefined;
 }
 
+export const locationName = z.string().max(2_048);
+const nonce = z.string().max(64);
 const count = z.int().nonnegative();
 const digest = z
   .string()
@@ -111,7 +126,8 @@ const manifestSchema = z.object({
   tail: partsSchema,
   lost: z.array(z.object(range)).default([]),
   snapshots: z.array(z.object({ size: count, parts: z.array(z.object(reference)) })),
-  writer: z.object({ nonce: z.string().max(64), isRunning: z.boolean() }).optional(),
+  writer: z.object({ nonce, isRunning: z.boolean(), location: locationName.optional() }).optional(),
+  closure: z.object({ from: locationName, to: locationName, nonce }).optional(),
 });
 
 export function encodeManifest(manifest: Manifest, signer: Pick<LogSigner, 'signManifest'>): Uint8Array {

@@ -4,8 +4,8 @@ import { idBytes, type Verifier } from '../../core/crypto/vkey.ts';
 
 export const MANIFEST = 'manifest';
 /**
- * Marks the destination of `qed archive copy`, or a location that the log has left. Nodes never
- * publish there.
+ * Marks the destination of `qed archive copy`, or a location that an earlier build has left. Nodes
+ * never publish there.
  */
 export const COPY_MARK = 'copy';
 export const CHECKPOINTS = 'checkpoints/';

@@ -123,15 +123,18 @@ export interface ArchivedSnapshots {
   readonly lost: Gaps;
 }
 
-/** Rejects unless `log` has signed the manifest. That key must not be revoked. */
+/** Rejects unless `log` or one of `laterKeys` has signed the manifest. None may be revoked. */
 export async function openSnapshots(
   store: ObjectStore,
   log: Verifier,
-  signal?: AbortSignal,
+  {
+    signal,
+    laterKeys = [],
+  }: { readonly signal?: AbortSignal | undefined; readonly laterKeys?: readonly Verifier[] | undefined } = {},
 ): Promise<ArchivedSnapshots> {
   const segmentAt = catalogReader(store);
 
-  const manifest = await readManifest(store, log);
+  const manifest = await readManifest(store, log, ...laterKeys);
   const { snapshots, catalog } = manifest;
   return {
     size: manifest.size,
@@ -143,7 +146,7 @@ export async function openSnapshots(
     async segments(first) {
       signal?.throwIfAborted();
       // Erasure and expiry replace objects during a long download.
-      const segment = await segmentAt((await readManifest(store, log)).catalog, first);
+      const segment = await segmentAt((await readManifest(store, log, ...laterKeys)).catalog, first);
       const objects = segment?.first === first ? segment.objects : [];
       return objects.map(({ name, ...descriptor }) => ({
         name,

@@ -37,7 +37,10 @@ export interface ArchivedLog {
   readonly close: () => Promise<void>;
 }
 
-type Options = Pick<RestoreOptions, 'files' | 'log' | 'path' | 'now' | 'checkHistory' | 'onProgress'> & {
+type Options = Pick<
+  RestoreOptions,
+  'files' | 'log' | 'laterKeys' | 'path' | 'now' | 'checkHistory' | 'onProgress'
+> & {
   readonly software: string;
   readonly logger: Logger;
 };

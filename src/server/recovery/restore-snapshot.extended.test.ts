@@ -1,8 +1,11 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { memoryObjectStore } from '../../../testutils/fakes/memory-object-store.ts';
 import { withTestCluster, type TestCluster } from '../../../testutils/fixtures/servers.ts';
 import { manifestIn } from '../../../testutils/fixtures/store-contents.ts';
 import { archiveFiles, openArchive } from '../archive/open-archive.ts';
+import { keysAfter } from '../archive/read/layout.ts';
+import { parseTrust } from '../../core/verify/trust.ts';
 import { nativeHash as hash } from '../../core/crypto/hash-node.ts';
 import { createKeyFiles } from '../../core/crypto/keys.ts';
 import { formatVkey, LOG_KEY } from '../../core/crypto/vkey.ts';
@@ -94,6 +97,32 @@ it('recovers without downloading old segments', () =>
     const server = await cluster.start('copy', { logKeyPath, archive, cacheBytes });
     await grow(server, 1);
     expect(await contentOf(server)).toMatchObject({ payloads: content.payloads, erasedBy: content.erasedBy });
+  }));
+
+it('uses the snapshot of a location that a recovery has closed', () =>
+  withTestCluster(async (cluster) => {
+    const { options, store } = await stoppedLog(cluster);
+    const { files: from, log } = options;
+    let trust = `${formatVkey(log)}\n`;
+    const skipped: string[] = [];
+    for (const name of ['second', 'third']) {
+      const logKeyPath = join(cluster.path, `${name}.pem`);
+      createKeyFiles(logKeyPath, { name, type: LOG_KEY });
+      ({ trust } = await recover({
+        path: join(cluster.path, name),
+        signer: readLogKey(logKeyPath, {}),
+        trust,
+        from,
+        archive: { ...memoryObjectStore(), name },
+        isForSoleWriter: true,
+        acceptsDataLoss: true,
+        onSkippedSnapshot: (reason) => skipped.push(reason),
+        now: Date.now,
+      }));
+      expect([manifestIn(store)!.closure?.to, skipped]).toEqual([name, []]);
+    }
+    const laterKeys = keysAfter(parseTrust(trust), log);
+    expect(await restore({ ...options, laterKeys })).toMatchObject({ before: 600, skipped: [] });
   }));
 
 it('finds a loss in the old segments that a rehearsal does not download', () =>

@@ -17,6 +17,8 @@ import { type Gaps } from '../storage/sealed/gaps.ts';
 export interface SnapshotRestore extends Pick<DownloadOptions, 'onProgress' | 'skipsVerification'> {
   readonly archive: ObjectStore;
   readonly log: Verifier;
+  /** The successors of `log`, which may have signed the manifest. */
+  readonly laterKeys?: readonly Verifier[] | undefined;
   /** The size of the checkpoint to restore. */
   readonly size: number;
   readonly leavesSegments: boolean | undefined;
@@ -41,7 +43,7 @@ export async function restoreSnapshot(
     return undefined;
   }
 
-  const archived = await openSnapshots(options.archive, options.log).catch(skip);
+  const archived = await openSnapshots(options.archive, options.log, options).catch(skip);
   const lost = archived?.lost ?? [];
   for (const { size, parts } of archived?.snapshots ?? [])
     if (size <= options.size && (await prepareTarget(target)) === 'empty')

@@ -65,6 +65,8 @@ export interface RestoreOptions extends StateOptions {
   /** The data directory: empty, or left by an earlier restore. */
   readonly path: string;
   readonly log: Verifier;
+  /** The successors of `log`, one of which has signed the manifest if a recovery has closed it. */
+  readonly laterKeys?: readonly Verifier[] | undefined;
   readonly hash: Hash;
   /** The archive's own checkpoint, if the caller has read it to select `log`. */
   readonly checkpoint?: string | undefined;
@@ -177,7 +179,7 @@ function markComplete({ path, log }: CommonOptions): Promise<void> {
 
 /** Installs a state snapshot of `archive` first. */
 async function openState(archive: ObjectStore | undefined, method: Method, options: RestoreContext) {
-  const { path, log } = options;
+  const { path, log, laterKeys } = options;
   const { size } = options.source.tree;
   const store = await openLevelStore(join(path, 'db'));
   const target = stateOnDisk(store, options, archive);
@@ -187,6 +189,7 @@ async function openState(archive: ObjectStore | undefined, method: Method, optio
       (await restoreSnapshot(target, {
         archive,
         log,
+        laterKeys,
         size,
         leavesSegments: method.kind === 'snapshot' ? method.leavesSegments : true,
         skipsVerification: method.kind === 'unverified',

@@ -11,6 +11,7 @@ import { launchSoleWriter } from '../../../testutils/fixtures/sole-writer.ts';
 import { encodeManifest } from '../archive/manifest.ts';
 import { MANIFEST } from '../archive/object-names.ts';
 import { archiveFiles } from '../archive/open-archive.ts';
+import { readLocation } from '../archive/publish/location-mark.ts';
 import { emptyManifest } from '../archive/publish/ownership.ts';
 import { SILENCE_MS } from '../archive/publish/sole-writer.ts';
 import { parseTrust } from '../../core/verify/trust.ts';
@@ -155,6 +156,49 @@ it('yields to a machine that returns to the source, while it recovers into anoth
     expect(elsewhere.content.size).toBe(0);
   }));
 
+describe.each([true, false])('into another location, for a sole writer: %s', (isForSoleWriter) => {
+  const named = (name: string) => Object.assign(memoryObjectStore(), { name });
+
+  it('closes the source, so that neither its node nor a second recovery continues', () =>
+    withLog(async ({ store, launch, recover }) => {
+      const flags = { isForSoleWriter, from: archiveFiles(store) };
+      expect((await recover('a', named('second'), flags)).warnings.join()).not.toMatch('procedure');
+      await expect(recover('b', named('third'), flags)).rejects.toThrow('has already signed');
+      expect(await (await launch('old')).problem('archive-foreign')).toMatch('the log has moved');
+    }));
+
+  it('yields to a machine that returns just before the closure', () =>
+    withLog(async ({ run, interrupted, recover }) => {
+      const from = archiveFiles(interrupted('before the write', () => run('old', {})));
+      const elsewhere = named('elsewhere');
+      await expect(recover('spare', elsewhere, { isForSoleWriter, from })).rejects.toThrow(CHANGED);
+      expect(elsewhere.content.size).toBe(0);
+    }));
+
+  it('resumes after its closure, and can be repeated after its end', () =>
+    withLog(async ({ store, connect, recover }) => {
+      const [source, elsewhere] = [connect(), named('elsewhere')];
+      const flags = { isForSoleWriter, from: archiveFiles(source) };
+      source.onCall = ({ method }) => {
+        if (method !== 'swap') return undefined;
+        source.onCall = () => 'lost';
+        return 'done';
+      };
+      await expect(recover('spare', elsewhere, flags)).rejects.toThrow('injected failure');
+      expect((await readLocation(store)).use).toMatchObject({ movedTo: 'elsewhere' });
+      source.onCall = undefined;
+      for (const _ of [1, 2]) expect(await recover('spare', elsewhere, flags)).toMatchObject({ cut: 1 });
+    }));
+});
+
+it('closes nothing for a new location that it cannot write', () =>
+  withLog(async ({ store, run, recover }) => {
+    const mistyped = Object.assign(memoryObjectStore(), { name: 'mistyped' });
+    mistyped.onCall = ({ method }) => (method === 'checkWritable' ? 'lost' : undefined);
+    await expect(recover('spare', mistyped, { from: archiveFiles(store) })).rejects.toThrow('has not taken');
+    await run('old', { finds: ['before'] });
+  }));
+
 it('yields before it changes the data of a plain node, too', () =>
   withLog(async ({ run, connect, interrupted, recover }) => {
     const plain = { isForSoleWriter: false };
@@ -193,7 +237,15 @@ it('fails without a takeover for a plain node that has evicted events', () =>
     const signer = readLogKey(key.logKeyPath, {});
     const trustRoot = parseTrust(readFileSync(join(cluster.path, 'log_key.pem.pub'), 'utf8'));
     const state = { balloon: { size: 1 }, archiveFloor: 1, sealed: { evictedEnd: 256 } } as StateReader;
-    const takeover = { path: cluster.path, archive, signer, key: signer.verifier, trustRoot, watched: [] };
+    const takeover = {
+      path: cluster.path,
+      archive,
+      signer,
+      key: signer.verifier,
+      trustRoot,
+      watched: [],
+      leaving: [],
+    };
     const checking = checkTakeover(state, { ...takeover, archiveState: { kind: 'omitted' } });
     await expect(checking).rejects.toMatchObject({
       hint: expect.stringMatching('for its evicted events') as unknown,

@@ -31,6 +31,7 @@ const MESSAGES: Readonly<Record<string, string>> = {
   'store-full': 'the disk is full, so appends have stopped',
   'archive-incomplete': 'the archive lacks payloads',
   'archive-unconfigured': 'the node runs without the archive of its log',
+  'archive-unwritten': 'the node has not written its archive since it skipped the check',
   'block-damaged': 'a file of the log is missing or corrupt',
   'data-edited': 'someone has edited a file of the log',
   'data-deleted': 'someone has deleted a file of the log',

@@ -73,7 +73,7 @@ export async function openDestination(store: ObjectStore, source: ObjectStore, t
   const storedMark = await store.get(COPY_MARK);
   const stored = await store.get(MANIFEST);
   // A live archive can have the mark of a move, which replication has brought there.
-  const isCopy = useOf(store.name, storedMark).kind === 'backup';
+  const isCopy = useOf(store.name, stored, storedMark).kind === 'backup';
   const listed = new Set<string>();
   for await (const name of store.list('')) {
     if (!isCopy && !name.startsWith(PROBE_PREFIX))

@@ -1,7 +1,9 @@
-import { memoryObjectStore } from '../../../../testutils/fakes/memory-object-store.ts';
+import { generateKeyPairSync } from 'node:crypto';
 import { encodeUtf8 } from '../../../core/crypto/encoding.ts';
-import { COPY_MARK } from '../object-names.ts';
-import { checkOpen, markLeft, readUse, useOf } from './location-mark.ts';
+import { createLogSigner } from '../../../core/crypto/signer.ts';
+import { encodeManifest } from '../manifest.ts';
+import { checkOpen, useOf } from './location-mark.ts';
+import { emptyManifest } from './ownership.ts';
 
 const markOf = (json: unknown) => ({ bytes: encodeUtf8(JSON.stringify(json)) });
 
@@ -14,19 +16,23 @@ it.each<[string, unknown, string]>([
   ['a move between other locations', { movedFrom: 'first', movedTo: 'second' }, 'open'],
   ['a malformed move', { movedTo: 7 }, 'backup'],
 ])('reads the mark of %s', (_, json, kind) => {
-  expect(useOf('here', markOf(json)).kind).toBe(kind);
+  expect(useOf('here', undefined, markOf(json)).kind).toBe(kind);
 });
 
 it('admits a node only to an open location, and says why not', () => {
-  expect(() => checkOpen('here', useOf('here', undefined))).not.toThrow();
+  expect(() => checkOpen('here', useOf('here', undefined, undefined))).not.toThrow();
   expect(() => checkOpen('here', { kind: 'backup' })).toThrow('is a copy of an archive');
   expect(() => checkOpen('here', { kind: 'left', movedTo: 'there' })).toThrow('moved from here to "there"');
 });
 
-it('replaces a replicated mark, but no mark that closes the location', async () => {
-  const store = memoryObjectStore(new Map([[COPY_MARK, markOf({ movedTo: 'memory' }).bytes]]));
-  expect([await markLeft(store, 'second'), await markLeft(store, 'third')]).toEqual([true, true]);
-  expect(await readUse(store)).toEqual({ kind: 'left', movedTo: 'second' });
-  const contested = { ...memoryObjectStore(), swap: () => Promise.resolve(undefined) };
-  expect(await markLeft(contested, 'second')).toBe(false);
+it('reads a closure only in the location that it names, and after the mark of a backup', () => {
+  const signer = createLogSigner('log', generateKeyPairSync('ed25519').privateKey);
+  const closure = { from: 'here', to: 'there', nonce: '01' };
+  const closed = { bytes: encodeManifest({ ...emptyManifest(signer, 1), closure }, signer) };
+  const left = { kind: 'left', movedTo: 'there', nonce: '01' };
+  expect(useOf('here', closed, undefined)).toEqual(left);
+  expect(useOf('here', closed, markOf({ movedTo: 'earlier' }))).toEqual(left);
+  expect(useOf('here', closed, markOf({ size: 3 })).kind).toBe('backup');
+  for (const replica of ['there', 'third']) expect(useOf(replica, closed, undefined).kind).toBe('open');
+  expect(useOf('here', markOf('no manifest'), undefined).kind).toBe('open');
 });

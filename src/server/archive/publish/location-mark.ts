@@ -1,33 +1,45 @@
-// The mark that closes a location to nodes. A backup has one, and so does a location that the log
-// has left: a snapshot of the machine still names that location, and would continue the log there.
-// The mark is unsigned, and serves only to refuse. See "Archive manifest" in
+// Decides whether a location is closed to nodes. A backup is, and so is a location that the log has
+// left (close-location.ts): a disk snapshot or a saved folder still names that location.
+// No signature is checked here, because the result serves only to refuse. See "Archive manifest" in
 // docs/reference/spec.md.
 import { z } from 'zod';
-import { QedError } from '../../../core/base/errors.ts';
-import { decodeJson, encodeUtf8 } from '../../../core/crypto/encoding.ts';
-import { COPY_MARK } from '../object-names.ts';
+import { ifValid, QedError } from '../../../core/base/errors.ts';
+import { decodeJson } from '../../../core/crypto/encoding.ts';
+import { locationName, parseManifest } from '../manifest.ts';
+import { COPY_MARK, MANIFEST } from '../object-names.ts';
 import { type ObjectStore, type StoredObject } from '../store/object-store.ts';
 
-const locationName = z.string().max(2_048);
+/** The mark with which earlier builds closed a location. */
 const moveSchema = z.object({ movedTo: locationName, movedFrom: locationName.optional() });
 
-/** What the mark of a location says about it. */
 export type LocationUse =
   | { readonly kind: 'open' }
   | { readonly kind: 'backup' }
-  | { readonly kind: 'left'; readonly movedTo: string };
+  /** `nonce` is that of the manifest's closure. The mark of an earlier build has none. */
+  | { readonly kind: 'left'; readonly movedTo: string; readonly nonce?: string };
 
-/** Replication copies the mark of a move to other locations, where that mark means nothing. */
-export function useOf(location: string, mark: Pick<StoredObject, 'bytes'> | undefined): LocationUse {
-  if (!mark) return { kind: 'open' };
-  const move = moveSchema.safeParse(decodeJson(mark.bytes)).data;
-  if (!move) return { kind: 'backup' };
+type Bytes = Pick<StoredObject, 'bytes'> | undefined;
+
+/**
+ * Pass the manifest that a later write will replace, so that a closure cannot slip in between.
+ * Replication copies a closure or a mark to other locations, where neither means anything.
+ */
+export function useOf(location: string, manifest: Bytes, mark: Bytes): LocationUse {
+  const move = mark && moveSchema.safeParse(decodeJson(mark.bytes)).data;
+  if (mark && !move) return { kind: 'backup' };
+  const closure = manifest && ifValid(() => parseManifest(manifest.bytes))?.closure;
+  if (closure?.from === location) return { kind: 'left', movedTo: closure.to, nonce: closure.nonce };
+  if (!move) return { kind: 'open' };
   const { movedTo, movedFrom = location } = move;
   return movedFrom === location && movedTo !== location ? { kind: 'left', movedTo } : { kind: 'open' };
 }
 
-export async function readUse(store: Pick<ObjectStore, 'name' | 'get'>): Promise<LocationUse> {
-  return useOf(store.name, await store.get(COPY_MARK));
+/** Reads the manifest of a location, and the use that this very manifest shows. */
+export async function readLocation(
+  store: Pick<ObjectStore, 'name' | 'get'>,
+): Promise<{ readonly stored: StoredObject | undefined; readonly use: LocationUse }> {
+  const stored = await store.get(MANIFEST);
+  return { stored, use: useOf(store.name, stored, await store.get(COPY_MARK)) };
 }
 
 /** Throws `archive-foreign` unless a node may write to the location. */
@@ -39,16 +51,12 @@ export function checkOpen(location: string, use: LocationUse): void {
     });
 }
 
-/** Closes an open location. Resolves with false if another process has marked it meanwhile. */
-export async function markLeft(store: ObjectStore, movedTo: string): Promise<boolean> {
-  const mark = await store.get(COPY_MARK);
-  if (useOf(store.name, mark).kind !== 'open') return true;
-  const bytes = encodeUtf8(JSON.stringify({ movedTo, movedFrom: store.name }));
-  return (await store.swap(COPY_MARK, bytes, mark?.tag)) !== undefined;
+export function describeMove(location: string, to: string): string {
+  return `the archive has moved from ${location} to ${JSON.stringify(to)}`;
 }
 
-export function movedError(location: string, to: string): QedError {
-  return new QedError('archive-foreign', `the archive has moved from ${location} to ${JSON.stringify(to)}`, {
+function movedError(location: string, to: string): QedError {
+  return new QedError('archive-foreign', describeMove(location, to), {
     hint: 'Set --archive to the new location. Only if the new location is lost, recover with the old location as --from, and an empty location as --archive.',
   });
 }

@@ -56,6 +56,20 @@ export function withAttempt(
   return { location, sequence: base.sequence, nonces };
 }
 
+/**
+ * What to save before a closure or a takeover. The node's own nonces stay, because it can start
+ * again if that write fails.
+ */
+export function withNonce(own: OwnWrites, nonce: string): OwnWrites {
+  const later = [...own.nonces.slice(ATTEMPTS_MAX + 1), nonce].slice(-ATTEMPTS_MAX);
+  return { ...own, nonces: [...own.nonces.slice(0, ATTEMPTS_MAX + 1), ...later] };
+}
+
+/** The nonce of the write that has stored a manifest. A closure keeps the writer's mark. */
+export function lastNonceOf({ closure, writer }: Manifest): string | undefined {
+  return (closure ?? writer)?.nonce;
+}
+
 /** True for the manifest with which the set-up has created a log, until a node replaces it. */
 export function isUnused({ epoch }: Manifest): boolean {
   return epoch === 0;

@@ -121,6 +121,13 @@ function checkSigner({ name }: PageSource, bytes: Uint8Array, checkpoint: string
   }
 }
 
+/** The unrevoked keys that have succeeded `log`. A recovery signs a closure with such a key. */
+export function keysAfter(trust: TrustRoot, log: Verifier): Verifier[] {
+  const keys = keysOf(trust);
+  const at = keys.findIndex(({ name }) => name === log.name);
+  return keys.slice(0, Math.max(at, 0)).filter(({ name }) => !pastOf(trust, { origin: name })?.isRevoked);
+}
+
 export function fixedLayout(contents: Omit<Contents, 'snapshots'>): Layout {
   const parts = [...contents.segments, ...contents.tail];
   return { ...contents, sequence: 0, partAt: (version) => Promise.resolve(covering(parts, version)!) };

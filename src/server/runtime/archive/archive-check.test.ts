@@ -154,6 +154,7 @@ it.each<[string, string, (store: MemoryObjectStore) => unknown]>([
     await node.problem(code);
     await admin(node, 'archive skip-check');
     await node.started;
+    expect(await node.problem('archive-unwritten')).toMatch('run qed archive repair');
     await until('it has failed to archive', async () => {
       const { out } = await admin(node, 'status');
       return out.includes('(upload-retrying)');
@@ -163,7 +164,7 @@ it.each<[string, string, (store: MemoryObjectStore) => unknown]>([
   }),
 );
 
-it('fails its health URL a minute after a skipped check, if the bucket has stopped responding', () =>
+it('reports an overdue upload a minute after a skipped check, if the bucket has stopped responding', () =>
   withMachines(async ({ store, launch, run, advanceClocks }) => {
     await run('a', 'before');
     store.onCall = () => 'lost';
@@ -176,7 +177,8 @@ it('fails its health URL a minute after a skipped check, if the bucket has stopp
     store.onCall = () => hang;
     try {
       advanceClocks(30_000);
-      expect((await admin(node, 'status')).exitCode).toBe(0);
+      const early = await admin(node, 'status');
+      expect([early.exitCode, early.out]).toEqual([1, expect.not.stringContaining('overdue')]);
       advanceClocks(31_000);
       await node.problem('upload-overdue');
       const { exitCode, out } = await admin(node, 'status');
@@ -185,6 +187,24 @@ it('fails its health URL a minute after a skipped check, if the bucket has stopp
       resume();
     }
     await until('it is healthy', async () => (await admin(node, 'status')).exitCode === 0);
+  }));
+
+it('repairs after a move that takes longer than --timeout, and fails its health URL until then', () =>
+  withMachines(async ({ store, launch, run }) => {
+    await run('a', 'before');
+    const empty = Object.assign(memoryObjectStore(), { name: 'empty', openOther: () => store });
+    const node = await launch('a', empty);
+    await node.problem('archive-foreign');
+    const slow = Promise.withResolvers<undefined>();
+    store.onCall = () => slow.promise;
+    await admin(node, 'archive skip-check');
+    const flags = ['--mgmt-endpoint', node.mgmtAddr, '-k', OPERATOR_KEY, '--timeout', '3'];
+    const repairing = runQed(['archive', 'repair', ...flags]);
+    await node.problem('archive-moving').finally(() => slow.resolve(undefined));
+    expect((await repairing).err).toMatch(/Waiting for the node to start.*empty is empty/s);
+    await node.problem('archive-unwritten');
+    expect((await admin(node, 'archive repair --accept-data-loss')).exitCode).toBe(0);
+    expect((await admin(node, 'status')).out).not.toMatch('archive-unwritten');
   }));
 
 it('does not skip the check for a disk without events', () =>

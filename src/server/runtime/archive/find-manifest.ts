@@ -1,6 +1,6 @@
 // Reads what a sole writer needs to know about a location before it writes there.
-import { COPY_MARK, isArchiveContent, MANIFEST } from '../../archive/object-names.ts';
-import { checkOpen, movedError, useOf } from '../../archive/publish/location-mark.ts';
+import { isArchiveContent } from '../../archive/object-names.ts';
+import { describeMove, readLocation, type LocationUse } from '../../archive/publish/location-mark.ts';
 import { openOwnManifest } from '../../archive/publish/ownership.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { hasCode, QedError } from '../../../core/base/errors.ts';
@@ -9,11 +9,20 @@ import { type Verifier } from '../../../core/crypto/vkey.ts';
 import { type Found } from './obstacles.ts';
 
 export async function findManifest(store: ObjectStore, key: Verifier): Promise<Found> {
-  try {
-    const [stored, mark] = await Promise.all([store.get(MANIFEST), store.get(COPY_MARK)]);
-    const use = useOf(store.name, mark);
-    if (use.kind === 'left') return { kind: 'moved', reason: movedError(store.name, use.movedTo).message };
-    checkOpen(store.name, use);
+  const { found, use } = await findContents(store, key);
+  if (use.kind === 'left') return { kind: 'moved', reason: describeMove(store.name, use.movedTo) };
+  return use.kind === 'backup' ? { kind: 'foreign', reason: `${store.name} is a copy of an archive` } : found;
+}
+
+/** Finds what a location holds, even if that location is closed. */
+export async function findContents(
+  store: ObjectStore,
+  key: Verifier,
+): Promise<{ readonly found: Found; readonly use: LocationUse }> {
+  let use: LocationUse = { kind: 'open' };
+  async function find(): Promise<Found> {
+    const { stored, ...read } = await readLocation(store);
+    use = read.use;
     if (stored)
       return {
         kind: 'manifest',
@@ -23,10 +32,14 @@ export async function findManifest(store: ObjectStore, key: Verifier): Promise<F
     for await (const name of store.list(''))
       if (isArchiveContent(name)) return { kind: 'damaged', reason: `${store.name} has no manifest` };
     return { kind: 'nothing' };
-  } catch (error) {
-    if (!(error instanceof QedError) || error.kind === 'bug') throw error;
-    if (hasCode(error, 'archive-foreign')) return { kind: 'foreign', reason: error.message };
-    if (hasCode(error, 'archive-damaged')) return { kind: 'damaged', reason: error.message };
-    return { kind: 'unreachable', reason: withHint(error) };
   }
+  const found = await find().catch(classifyFailure);
+  return { found, use };
+}
+
+function classifyFailure(error: unknown): Found {
+  if (!(error instanceof QedError) || error.kind === 'bug') throw error;
+  if (hasCode(error, 'archive-foreign')) return { kind: 'foreign', reason: error.message };
+  if (hasCode(error, 'archive-damaged')) return { kind: 'damaged', reason: error.message };
+  return { kind: 'unreachable', reason: withHint(error) };
 }

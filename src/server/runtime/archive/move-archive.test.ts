@@ -6,22 +6,39 @@ import { codeOfPromise } from '../../../../testutils/fixtures/error-code.ts';
 import { loggerTo } from '../../../../testutils/fixtures/silent-logger.ts';
 import { newKey } from '../../../../testutils/fixtures/recovery.ts';
 import { withTestCluster, type TestCluster } from '../../../../testutils/fixtures/servers.ts';
-import { encodeManifest } from '../../archive/manifest.ts';
-import { MANIFEST } from '../../archive/object-names.ts';
-import { markLeft, readUse } from '../../archive/publish/location-mark.ts';
+import { type LogSigner } from '../../../core/crypto/signer.ts';
+import { encodeManifest, parseManifest, type Closure } from '../../archive/manifest.ts';
+import { COPY_MARK, MANIFEST } from '../../archive/object-names.ts';
+import { readLocation } from '../../archive/publish/location-mark.ts';
 import { emptyManifest } from '../../archive/publish/ownership.ts';
+import { authorOf } from '../../archive/publish/sole-writer.ts';
 import { readLogKey } from '../startup/identity.ts';
-import { moveArchive } from './move-archive.ts';
+import { moveArchive, MoveLostError } from './move-archive.ts';
 import { readOwnWrites, saveOwnWrites } from './own-writes-file.ts';
+
+interface Written {
+  readonly nonce?: string;
+  readonly sequence?: number;
+  readonly signer?: LogSigner;
+  readonly closure?: Closure;
+}
+
+/** The mark with which earlier builds closed a location. */
+function markLeft({ name, content }: MemoryObjectStore, movedTo: string): void {
+  content.set(COPY_MARK, Buffer.from(JSON.stringify({ movedTo, movedFrom: name })));
+}
 
 /** The disk has written the manifest of sequence 5 to `old`, and its settings name `target`. */
 async function setUp(cluster: TestCluster) {
   const { path } = cluster;
   const signerOf = (generation: number) => readLogKey(newKey(cluster, generation).logKeyPath, {});
   const old = Object.assign(memoryObjectStore(), { name: 'old' });
-  const target = Object.assign(memoryObjectStore(), { name: 'target', openOther: () => old });
-  function write(store: MemoryObjectStore, { nonce = 'own', sequence = 5, signer = signerOf(2) } = {}): void {
-    const manifest = { ...emptyManifest(signer, sequence), writer: { nonce, isRunning: false } };
+  const third = Object.assign(memoryObjectStore(), { name: 'third' });
+  const openOther = (name: string) => (name === 'old' ? old : third);
+  const target = Object.assign(memoryObjectStore(), { name: 'target', openOther });
+  function write(store: MemoryObjectStore, written: Written = {}): void {
+    const { nonce = 'own', sequence = 5, signer = signerOf(2), closure } = written;
+    const manifest = { ...emptyManifest(signer, sequence), writer: { nonce, isRunning: false }, closure };
     store.content.set(MANIFEST, encodeManifest(manifest, signer));
   }
   write(old);
@@ -29,17 +46,19 @@ async function setUp(cluster: TestCluster) {
   const lines: string[] = [];
   const logger = loggerTo((line) => lines.push(line));
   return {
+    path,
     old,
+    third,
     target,
     write,
     signerOf,
     lines,
     move: (isVouchedFor: boolean) =>
-      moveArchive({ path, store: target, key: signerOf(2).verifier, isVouchedFor, logger }),
-    /** The location that the disk names, and what the mark of the old one says. */
+      moveArchive({ path, store: target, signer: signerOf(2), isVouchedFor, logger }),
+    /** The location that the disk names, and whether the old one is closed. */
     outcome: async () => {
       old.onCall = undefined;
-      return [(await readOwnWrites(path))!.location, (await readUse(old)).kind];
+      return [(await readOwnWrites(path))!.location, (await readLocation(old)).use.kind];
     },
   };
 }
@@ -112,6 +131,90 @@ it.each(['get', 'swap'])('moves with a warning if the old location fails to %s',
   withMove(async ({ old, lines, move, outcome }) => {
     old.onCall = failing(method);
     expect([await move(true), await outcome()]).toEqual([true, ['target', 'open']]);
-    expect(lines.join()).toMatch('cannot mark old as moved');
+    expect(lines.join()).toMatch(/cannot mark old as moved.*Only the procedure protects/);
   }),
 );
+
+const RIVALS: [string, Change][] = [
+  ['the old writer', ({ old, write }) => write(old, { nonce: 'other', sequence: 6 })],
+  ['a recovery', ({ old, write, signerOf }) => write(old, { nonce: 'other', signer: signerOf(3) })],
+  [
+    'a recovery on this disk into the same location',
+    ({ old, write, signerOf }) =>
+      write(old, { signer: signerOf(3), closure: { from: 'old', to: 'target', nonce: 'own' } }),
+  ],
+  [
+    'the same move of a copy of this disk',
+    ({ old, write }) => write(old, { closure: { from: 'old', to: 'target', nonce: 'other' } }),
+  ],
+];
+
+describe.each(RIVALS)('loses to %s', (_, rival) => {
+  it.each(['get', 'swap'])('that writes the old location before its %s', (before) =>
+    withMove(async (setting) => {
+      const { old, target, write, move, outcome } = setting;
+      write(target);
+      old.onCall = ({ method }) => {
+        if (method === before) rival(setting);
+        return undefined;
+      };
+      await expect(move(true)).rejects.toThrow(MoveLostError);
+      expect((await outcome())[0]).toBe('old');
+    }),
+  );
+});
+
+it.each([
+  ['get', 'lost'],
+  ['swap', 'lost'],
+  ['swap', 'done'],
+] as const)('closes the old location although one %s is %s', (failed, fault) =>
+  withMove(async ({ old, lines, move, outcome }) => {
+    old.onCall = ({ method }) => (method === failed ? ((old.onCall = undefined), fault) : undefined);
+    expect([await move(true), await outcome()]).toEqual([true, ['target', 'left']]);
+    expect(lines.join()).not.toMatch('cannot mark');
+  }),
+);
+
+it('resumes after a crash, also if replication has copied its closure', () =>
+  withMove(async ({ path, old, target, write, move, outcome }) => {
+    write(target);
+    await move(false);
+    await saveOwnWrites(path, { ...(await readOwnWrites(path))!, location: 'old' });
+    const closed = old.content.get(MANIFEST)!;
+    target.content.set(MANIFEST, closed);
+    expect([await move(false), await outcome()]).toEqual([true, ['target', 'left']]);
+    expect(old.content.get(MANIFEST)).toBe(closed);
+    // A copy that arrives after the node's first writes is no sign of another machine.
+    const authors = [
+      { sequence: 5, nonces: ['own', 'first'] },
+      { sequence: 6, nonces: ['first', 'second'] },
+    ].map((own) => authorOf(parseManifest(closed), { ...own, location: 'target' }));
+    expect(authors).toEqual(['self', 'outdated']);
+  }));
+
+it.each([2, 3])('also has to win where its interrupted move has pointed, which key %i has written', (key) =>
+  withMove(async ({ old, third, write, signerOf, move, outcome }) => {
+    write(old, { closure: { from: 'old', to: 'third', nonce: 'own' } });
+    write(third, { signer: signerOf(key) });
+    const result = await move(true).catch((error: unknown) => error instanceof MoveLostError && 'lost');
+    expect([result, (await outcome())[0], (await readLocation(third)).use.kind]).toEqual(
+      key === 2 ? [true, 'target', 'left'] : ['lost', 'third', 'open'],
+    );
+  }),
+);
+
+it('closes an empty old location, and says that it may be the wrong one', () =>
+  withMove(async ({ old, lines, move, outcome }) => {
+    old.content.clear();
+    expect([await move(true), await outcome()]).toEqual([true, ['target', 'left']]);
+    expect(lines.join()).toMatch(/in another store.*Only the procedure protects/);
+  }));
+
+it("resumes the move of an earlier build, and honours that build's mark of another move", () =>
+  withMove(async ({ old, move }) => {
+    markLeft(old, 'third');
+    await expect(move(true)).rejects.toThrow('moved from old to "third"');
+    markLeft(old, 'target');
+    expect(await move(true)).toBe(true);
+  }));

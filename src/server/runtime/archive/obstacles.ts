@@ -137,6 +137,18 @@ const OBSTACLES = {
     remedy: () =>
       `Restore its access to the bucket: the node's log has the error. If you did not mean to move the archive, set QED_ARCHIVE in archive.env back. ${APPLY_SETTINGS} See deploy/README.md#move-the-archive.`,
   },
+  moving: {
+    code: 'archive-moving',
+    message: 'the node signs nothing until it has moved its archive, and is waiting for a slow bucket',
+    remedy: () => 'Wait. If this lasts, check that the old and the new location respond.',
+  },
+  'move-lost': {
+    code: 'archive-foreign',
+    message:
+      'the node has not moved its archive, and signs nothing: a recovery or another machine has written the old location first',
+    remedy: () =>
+      `If the log runs on another machine, stop this one. If a recovery was interrupted, repeat that recovery. Otherwise set QED_ARCHIVE in archive.env back to the old location in the node's log, and the node then says how to continue. ${APPLY_SETTINGS} ${STAGING}`,
+  },
   'lagging-replica': {
     code: 'archive-unchecked',
     message:

@@ -1,13 +1,14 @@
 // The file in which a sole writer saves the nonces of its manifests
 // (archive/publish/sole-writer.ts).
+import { randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { type OwnWrites } from '../../archive/publish/sole-writer.ts';
+import { NONCE_BYTES, withNonce, type OwnWrites } from '../../archive/publish/sole-writer.ts';
 import { writeFileAtomic } from '../../../core/base/atomic-file.ts';
 import { QedError, reasonOf } from '../../../core/base/errors.ts';
 import { fieldOf } from '../../../core/base/json.ts';
-import { decodeJson } from '../../../core/crypto/encoding.ts';
+import { decodeJson, encodeHex } from '../../../core/crypto/encoding.ts';
 
 const schema = z.object({ location: z.string(), sequence: z.int().min(0), nonces: z.array(z.string()) });
 
@@ -29,6 +30,14 @@ export async function saveOwnWrites(path: string, writes: OwnWrites): Promise<vo
   await writeFileAtomic(file, `${JSON.stringify(writes)}\n`).catch((cause: unknown) => {
     throw failure(`cannot write ${file}`, cause);
   });
+}
+
+/** Resolves with a new nonce once it is durable. `location` is for a disk without any writes. */
+export async function saveNonce(path: string, location: string): Promise<string> {
+  const own = (await readOwnWrites(path)) ?? { location, sequence: 0, nonces: [] };
+  const nonce = encodeHex(randomBytes(NONCE_BYTES));
+  await saveOwnWrites(path, withNonce(own, nonce));
+  return nonce;
 }
 
 function failure(operation: string, cause: unknown): QedError {

@@ -98,7 +98,7 @@ async function findPeer(peers: readonly Peer[], sources: JoinSources): Promise<F
 
 async function openArchived(sources: JoinSources): Promise<ArchivedSnapshots | undefined> {
   try {
-    return sources.archive && (await openSnapshots(sources.archive, sources.log, sources.signal));
+    return sources.archive && (await openSnapshots(sources.archive, sources.log, { signal: sources.signal }));
   } catch (error) {
     report(error, sources);
     return undefined;

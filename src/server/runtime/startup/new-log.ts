@@ -1,8 +1,8 @@
 // Decides whether a node without data may create a log. To the node, a replaced disk looks like a
 // first start, and only its archive can tell them apart. Nothing here writes to either.
 import { parseManifest } from '../../archive/manifest.ts';
-import { isArchiveContent, MANIFEST } from '../../archive/object-names.ts';
-import { checkOpen, readUse } from '../../archive/publish/location-mark.ts';
+import { isArchiveContent } from '../../archive/object-names.ts';
+import { checkOpen, readLocation } from '../../archive/publish/location-mark.ts';
 import { openOwnManifest } from '../../archive/publish/ownership.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { waitAtMost } from '../../../core/base/clock.ts';
@@ -68,8 +68,8 @@ async function checkOnce({ path, store, key, hasCluster, recoveryHint }: NewLogO
 }
 
 async function findLog(store: ObjectStore, key: Verifier | undefined): Promise<ArchivedLog | 'empty'> {
-  const stored = await store.get(MANIFEST);
-  checkOpen(store.name, await readUse(store));
+  const { stored, use } = await readLocation(store);
+  checkOpen(store.name, use);
   const own = { origin: key?.name, vkey: key && formatVkey(key) };
   if (!stored) {
     for await (const name of store.list('')) if (isArchiveContent(name)) return own;
