@@ -2,6 +2,7 @@
 import { type InferredOptionTypes } from 'yargs';
 import { copyVerdict, describeEvents, withLost } from '../../src/server/archive/copy-verdict.ts';
 import type { Reread } from '../../src/server/archive/copy/reread.ts';
+import type { Silence } from '../../src/server/archive/silence.ts';
 import { UNIT_MS } from '../../src/core/base/duration.ts';
 import { type CheckResult, type Verdict } from '../../src/core/base/verdict.ts';
 import { type Command } from '../cli/command.ts';
@@ -27,7 +28,8 @@ export const copyCommand: Command<typeof options> = {
   options,
   epilogue:
     'Copies and verifies what has changed, rereads what it checked longest ago, and replaces damaged objects. ' +
-    'The backup loses a payload only through a logged erasure or expiry.\n\n' +
+    'The backup loses a payload only through a logged erasure or expiry. ' +
+    'The copy is made, but incomplete, if the source belongs to a log on one machine that has not written it for a day.\n\n' +
     'Exit codes: 0 copied, 1 rejected, 2 incomplete, 64 usage error.',
   examples: [
     ['$0 archive copy --from s3://audit/log --to /mnt/backup --trust log.pub', 'once'],
@@ -48,6 +50,7 @@ async function copyOnce(
 ): Promise<Verdict> {
   const trust = readTrust(flags.trust);
   const { copyArchive } = await import('../../src/server/archive/copy/copy-archive.ts');
+  const { findSilence, SILENCE_MS_MAX } = await import('../../src/server/archive/silence.ts');
   const { openStoredHeads } = await import('./stored-heads.ts');
   const heads = openStoredHeads(flags.from, trust, flags, context);
   const from = await openStoreAt(flags.from, '--from');
@@ -61,6 +64,7 @@ async function copyOnce(
     now: context.now,
     onProgress: context.progress,
   });
+  const silence = await findSilence(from, SILENCE_MS_MAX.backup);
   const { copied, deleted, locked } = result.objects;
   const skipped = result.skipped.map((name): CheckResult => ({
     name: 'checkpoints',
@@ -71,15 +75,25 @@ async function copyOnce(
   const verdict = copyVerdict({ ...result, uncompared }, 'payloads', [
     ...rereadCheck(result.reread, context.now()),
     ...skipped,
+    ...silenceCheck(silence),
   ]);
   printVerdict(context, flags.json, verdict, {
-    json: { archive: to.name, ...result, payloads: withLost(result.payloads, result.lost) },
+    json: { archive: to.name, ...result, silence, payloads: withLost(result.payloads, result.lost) },
     uncompared: heads.caveats(),
     heading: `${to.name} holds ${describeEvents(result)} of ${result.checkpoint.split('\n')[0]!}; ${copied} objects copied, ${deleted} deleted`,
-    footer:
-      locked > 0 ? [`Object Lock retains ${locked} replaced objects, which may hold erased payloads.`] : [],
+    footer: [
+      locked > 0 && `Object Lock retains ${locked} replaced objects, which may hold erased payloads.`,
+      silence?.kind === 'unknown' && `Not checked: ${silence.message}.`,
+    ].filter((line) => line !== false),
   });
   return verdict;
+}
+
+/** The copy is made anyway, because an abandoned archive may be all that is left of the log. */
+function silenceCheck(silence: Silence | undefined): CheckResult[] {
+  if (silence?.kind !== 'too-long') return [];
+  const message = `${silence.message}. If the log runs, it has moved its archive or cannot reach it, and this backup lacks the later events. Check --from and the store's address.`;
+  return [{ name: 'source', status: 'incomplete', code: 'archive-silent', message }];
 }
 
 /** Empty for a first copy. */

@@ -19,6 +19,7 @@ import { readState } from '../../src/server/runtime/startup/directory-state.ts';
 import { hasIdentity, readLogKey } from '../../src/server/runtime/startup/identity.ts';
 import { findOldData } from '../../src/server/runtime/startup/old-data.ts';
 import { parseTrust, type TrustRoot } from '../../src/core/verify/trust.ts';
+import { RESUME_EXPIRY_STEP } from '../retention/expired-events.ts';
 import { readText, usage } from '../cli/flags.ts';
 import { readPassphrase } from '../cli/passphrase.ts';
 import {
@@ -72,6 +73,7 @@ export interface Recovered {
   readonly origin: string;
   /** The folders that this or an earlier recovery has set aside. */
   readonly oldData: readonly string[];
+  readonly isExpiryPaused: boolean;
 }
 
 /** Resolves with undefined after a dry run. */
@@ -88,7 +90,7 @@ export async function recoverDeployment(options: DeploymentRecovery): Promise<Re
         hint: 'Repeat this command without --dry-run, which finishes that recovery and prints its remaining steps. Rehearse once the node has started.',
       });
     if (phase === 'committed') installKey(folder, readStandby(folder, trust.log));
-    return { origin: trust.log.name, oldData: await findOldData(flags.path) };
+    return describeRecovered(trust.log, flags.path);
   }
   const key = options.keyPath === undefined ? readStandby(folder, trust.next) : readKey(options.keyPath);
   const continued = await options
@@ -102,7 +104,12 @@ export async function recoverDeployment(options: DeploymentRecovery): Promise<Re
   for (const kept of next ? [key, next] : [key]) write(folder, standbyFile(kept, readPassphrase()));
   write(folder, trustFile(continued, next?.verifier));
   installKey(folder, key);
-  return { origin: key.verifier.name, oldData: await findOldData(flags.path) };
+  return describeRecovered(key.verifier, flags.path);
+}
+
+async function describeRecovered({ name }: Verifier, path: string): Promise<Recovered> {
+  const isExpiryPaused = readState(path)?.plan?.isExpiryPaused === true;
+  return { origin: name, oldData: await findOldData(path), isExpiryPaused };
 }
 
 /** Hints name flags and variables that the folder supplies, so this says what to do instead. */
@@ -132,7 +139,7 @@ function withFolderHint(error: unknown, { folder, isDryRun }: DeploymentRecovery
 
 export function deploymentSteps(
   folder: string,
-  { oldData }: Recovered,
+  { oldData, isExpiryPaused }: Recovered,
   { 'accept-data-loss': mayHaveLost, revoke }: Readonly<Record<'accept-data-loss' | 'revoke', boolean>>,
 ): string[] {
   return [
@@ -145,6 +152,7 @@ export function deploymentSteps(
           'API keys from qed key create are suspended. Review qed key list, then run qed key confirm.',
         ]
       : []),
+    ...(isExpiryPaused ? [RESUME_EXPIRY_STEP] : []),
     ...oldData.map(
       (path) =>
         `The node's old data is in ${path}. Delete that data once you no longer need it: erasures do not reach it.`,

@@ -5,7 +5,10 @@ import { hasCode, QedError } from '../../src/core/base/errors.ts';
 import { parseNote } from '../../src/core/crypto/note.ts';
 import type { LogSigner } from '../../src/core/crypto/signer.ts';
 import type { RecoverOptions, RecoveryReport } from '../../src/server/recovery/recover.ts';
+import type { Silence } from '../../src/server/archive/silence.ts';
+import type { ObjectStore } from '../../src/server/archive/store/object-store.ts';
 import type { SignedTree } from '../../src/server/replay/stored-head.ts';
+import type { Files } from '../../src/server/storage/archive-files.ts';
 import { openFiles } from '../archive/locations.ts';
 import { STATUS_WORDS, type Command } from '../cli/command.ts';
 import { restrictNewFiles } from '../cli/daemon.ts';
@@ -18,6 +21,7 @@ import { startOptions, readNodeOptions } from '../start/flags.ts';
 import { describeGaps } from '../../src/server/storage/sealed/gaps.ts';
 import { describeCaveat } from '../../src/client/display/describe-caveat.ts';
 import { limitMemory, readMemory } from '../cli/memory-flag.ts';
+import { RESUME_EXPIRY_STEP } from '../retention/expired-events.ts';
 import { SUMMARIES } from '../cli/summaries.ts';
 
 /** Accepted but not listed, so that the node's configuration file can be used. */
@@ -179,7 +183,7 @@ async function runRecovery(
     for (const caveat of heads?.caveats() ?? []) context.err(`Not checked: ${describeCaveat(caveat)}.`);
   }
   const startedAt = performance.now();
-  const report = await start((more) =>
+  const { report, silences } = await start((more) =>
     recover({
       ...node,
       archive: node.archive?.store,
@@ -205,6 +209,10 @@ async function runRecovery(
       ...more,
     }),
   )
+    .then(async (report) => {
+      const isRehearsal = flags['dry-run'] && report.restoredFrom !== undefined;
+      return { report, silences: isRehearsal ? await findSilences(from, node.archive?.store) : [] };
+    })
     .catch((error: unknown) => {
       throw flags['dry-run'] ? withRehearsalHint(error) : error;
     })
@@ -217,6 +225,7 @@ async function runRecovery(
     const data = report.replacesData ? ` The data in ${flags.path} would be set aside.` : '';
     const seconds = Math.ceil((performance.now() - startedAt) / 1000);
     for (const obstacle of report.obstacles) context.err(`Note: ${obstacle}.`);
+    for (const { kind, message } of silences) if (kind === 'unknown') context.err(`Not checked: ${message}.`);
     context.err(
       `The log would continue as ${signer.verifier.name}. Reading and checking its data took ${seconds} s.`,
     );
@@ -228,7 +237,24 @@ async function runRecovery(
       'Repeat this command, because an erasure during it can look like a loss. If the loss remains, run qed archive repair on the log, and copy any backup again.',
       context,
     );
+  for (const { kind, message } of silences)
+    if (kind === 'too-long')
+      reportIncomplete(
+        message,
+        "If the log runs, it has moved its archive or cannot reach it, and a recovery from here would lose the later events. Check the node's health, and rehearse with its current settings. If the log is down, a real recovery is not affected.",
+        context,
+      );
   return report;
+}
+
+/** A rehearsal tests the source, and the archive that the new signing key would take over. */
+async function findSilences(from: Files | undefined, archive: ObjectStore | undefined): Promise<Silence[]> {
+  const { isArchiveFiles } = await import('../../src/server/archive/open-archive.ts');
+  const { findSilence, SILENCE_MS_MAX } = await import('../../src/server/archive/silence.ts');
+  const source = from && isArchiveFiles(from) && from.name !== archive?.name ? from.store : undefined;
+  const stores = [source, archive].filter((store) => store !== undefined);
+  const silences = await Promise.all(stores.map((store) => findSilence(store, SILENCE_MS_MAX.rehearsal)));
+  return silences.filter((silence) => silence !== undefined);
 }
 
 function describeSource({ restoredFrom }: RecoveryReport, path: string): string {
@@ -263,7 +289,7 @@ function formatFindings({ cut, time, term, warnings, notes = [] }: RecoveryRepor
 }
 
 function remainingSteps(
-  { acceptsDataLoss, isRevoked, to, hadArchive }: RecoveryReport,
+  { acceptsDataLoss, isRevoked, to, hadArchive, isExpiryPaused }: RecoveryReport,
   source: string,
   key: string,
   archive: string | undefined,
@@ -281,6 +307,7 @@ function remainingSteps(
     `Give the trust file (also in ${join(path, 'trust.txt')}) to clients, gateways and agents.`,
     'Configure witnesses, stores and mirrors for the new origin only.',
     acceptsDataLoss && 'Repeat any erasures, holds and API key revocations that were made after the cut.',
+    isExpiryPaused === true && RESUME_EXPIRY_STEP,
     acceptsDataLoss && 'Logged API keys are suspended. Review qed key list, then run qed key confirm.',
     isRevoked && 'Replace the node keys and API keys that were exposed.',
     'Run qed audit on the archive.',

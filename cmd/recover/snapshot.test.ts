@@ -9,7 +9,8 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { type Server } from '../../src/server/api/server.ts';
+import pino from 'pino';
+import { type Server, type ServerOptions } from '../../src/server/api/server.ts';
 import { parseManifest } from '../../src/server/archive/manifest.ts';
 import { COPY_MARK, MANIFEST } from '../../src/server/archive/object-names.ts';
 import { readManifest } from '../../src/server/archive/read/layout.ts';
@@ -34,6 +35,7 @@ import { until } from '../../testutils/fixtures/wait-until.ts';
 import { ARCHIVE, filesIn, generate, withBucket, type TestBucket } from '../generate/deployment.suite.ts';
 
 const LOSSY = '--accept-data-loss';
+const HOUR_MS = 3_600_000;
 
 /** A stopped node `a` with the event `before`, and a snapshot of its disk and its folder. */
 async function deploy(cluster: TestCluster, bucket: TestBucket) {
@@ -42,9 +44,17 @@ async function deploy(cluster: TestCluster, bucket: TestBucket) {
   await generate(folder);
   appendFileSync(join(folder, 'node.env'), `QED_PATH='${data}'\n`);
   let location = ARCHIVE;
-  async function launch(name = 'a', change = (store: ObjectStore) => store) {
+  async function launch(
+    name = 'a',
+    change = (store: ObjectStore) => store,
+    more: Partial<ServerOptions> = {},
+  ) {
     const archive = { store: change(await openStore(location)), everyMs: 20 };
-    return launchSoleWriter(cluster, name, { logKeyPath: join(folder, 'node/log_key.pem'), archive });
+    return launchSoleWriter(cluster, name, {
+      logKeyPath: join(folder, 'node/log_key.pem'),
+      archive,
+      ...more,
+    });
   }
   /** Starts a node, and stops it after `work`. */
   async function serve<Result>(work: (server: Server) => Result | Promise<Result>, name = 'a') {
@@ -285,6 +295,69 @@ it('rehearses from the bucket and from an older backup, while the log runs', () 
     const { err, exitCode } = await recover(['--dry-run']);
     expect([exitCode === 0, err]).toEqual([false, expect.stringMatching(/put a new one into .*node\.env/)]);
     bucket.denied.clear();
+  }));
+
+it('ends a rehearsal incomplete after an hour of silence, which does not stop a recovery', () =>
+  withDeployment(async ({ data, recover, pull, bucket }) => {
+    const backup = `${data}.backup`;
+    await pull(ARCHIVE, backup);
+    rmSync(data, { recursive: true });
+    bucket.ageMs = HOUR_MS - 60_000;
+    expect(await recover(['--dry-run'])).toMatchObject({ exitCode: 0 });
+    bucket.ageMs = HOUR_MS + 60_000;
+    for (const source of [[], ['--from', backup]]) {
+      const { exitCode, err } = await recover(['--dry-run', ...source]);
+      expect([exitCode, err.match(/last written/g)?.length]).toEqual([2, 1]);
+      expect(err).toMatch(
+        /audit\/log was last written 1 hour ago, at \d{4}-\S+Z, .* only if the log is down/,
+      );
+    }
+    const { exitCode, err } = await recover([LOSSY]);
+    expect([exitCode, err]).toEqual([0, expect.not.stringContaining('last written')]);
+  }));
+
+it('still copies after a day of silence, but incompletely, and never faults a backup for its age', () =>
+  withDeployment(async ({ data, serve, recover, pull, bucket, moveArchive }) => {
+    const backup = 's3://audit/backup';
+    bucket.ageMs = 23 * HOUR_MS;
+    expect(await pull(ARCHIVE, backup)).toMatchObject({ exitCode: 0 });
+    bucket.ageMs = 0;
+    await serve((server) => add(server, 'after'));
+    bucket.ageMs = 25 * HOUR_MS;
+    const { exitCode, out } = await pull(ARCHIVE, backup);
+    expect(exitCode).toBe(2);
+    expect(out.replaceAll(/\s+/g, ' ')).toMatch(/holds 2 events.*last written 25 hours ago.*archive-silent/);
+
+    expect(await pull(backup)).toMatchObject({ exitCode: 0 });
+    rmSync(data, { recursive: true });
+    moveArchive('s3://audit/new');
+    expect(await recover(['--dry-run', '--from', backup])).toMatchObject({ exitCode: 0 });
+  }));
+
+it('says so if the age of the archive is unknown', () =>
+  withDeployment(async ({ data, recover, pull, bucket }) => {
+    rmSync(data, { recursive: true });
+    bucket.ageMs = NaN;
+    for (const { exitCode, out, err } of [await pull(ARCHIVE), await recover(['--dry-run'])])
+      expect([exitCode, out + err]).toEqual([
+        0,
+        expect.stringContaining('Not checked: whether the log still'),
+      ]);
+  }));
+
+it('advises no deletion if another address reaches the same bucket', () =>
+  withDeployment(async ({ launch, pull }) => {
+    const endpoint = process.env['AWS_ENDPOINT_URL']!;
+    process.env['AWS_ENDPOINT_URL'] = endpoint.replace('127.0.0.1', 'localhost');
+    expect(process.env['AWS_ENDPOINT_URL']).not.toBe(endpoint);
+    const lines: string[] = [];
+    const node = await launch('a', undefined, {
+      logger: pino({}, { write: (line) => void lines.push(line) }),
+    });
+    expect(await add(await node.started, 'after')).toEqual({ status: 201 });
+    await node.stop();
+    expect(lines.filter((line) => /delete|moved/i.test(line))).toEqual([]);
+    expect(await pull(ARCHIVE)).toMatchObject({ exitCode: 0 });
   }));
 
 it('waits after a crash only until the manifest has been silent for 90 seconds', () =>

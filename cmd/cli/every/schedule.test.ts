@@ -69,3 +69,8 @@ it('says that events are missing after a rollback', () => {
   const history = record({}, { status: 'incomplete', code: 'head-rollback' }, { endedAt: 0, durationMs: 0 });
   expect(problemsOf(plan, history, 0)[0]!.remedy).toContain('lacks events');
 });
+
+it('says what a silent archive means', () => {
+  const history = record({}, { status: 'incomplete', code: 'archive-silent' }, { endedAt: 0, durationMs: 0 });
+  expect(problemsOf(plan, history, 0)[0]!.remedy).toContain('only if the log is down');
+});

@@ -82,9 +82,7 @@ export function problemsOf(
     return problem(
       'incomplete',
       `the ${name} could not be completed${cause}`,
-      failure.code === 'head-rollback'
-        ? `The archive lacks events that it had before. Keep the backup and the state directory, find out who changed the archive, and run qed archive repair. Then ${restart}.`
-        : `Read the output of the service. Check its access to the archive and its free disk space; for missing or damaged files, run qed archive repair. Then ${restart}.`,
+      `${remedyFor(failure.code)} Then ${restart}.`,
     );
   const unstick = `If it takes much longer than it should, read its output, and ${restart}.`;
   if (!success) return problem('pending', `the first ${name} has not finished`, `Wait. ${unstick}`);
@@ -95,4 +93,12 @@ export function problemsOf(
     `the last successful ${name} ended at ${new Date(success.endedAt).toISOString()}`,
     `The next ${name} is late. ${unstick}`,
   );
+}
+
+function remedyFor(code: string | undefined): string {
+  if (code === 'head-rollback')
+    return 'The archive lacks events that it had before. Keep the backup and the state directory, find out who changed the archive, and run qed archive repair.';
+  if (code === 'archive-silent')
+    return "The archive was copied, but the log has not written it for over a day, which is expected only if the log is down. If the log runs, check the node's health, and that this service has the node's location and store address.";
+  return 'Read the output of the service. Check its access to the archive and its free disk space; for missing or damaged files, run qed archive repair.';
 }

@@ -167,6 +167,13 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has paused expiry after a clock jump'
           runbook: docs/reference/alerts.md#qedclockunconfirmed
+      - alert: QedExpiryPaused
+        expr: qed_expiry_paused == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has paused expiry after a recovery from a backup'
+          runbook: docs/reference/alerts.md#qedexpirypaused
       - alert: QedCertificateExpiring
         expr: (qed_certificate_expiry_timestamp_seconds >= time()) - time() < 14 * 86400
         for: 10m

@@ -100,6 +100,8 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
     'A block of stored events is missing or corrupt. Retry, or use another node while this one repairs it.',
   'store-corrupt':
     'Stored data is corrupt or was modified. Run qed rebuild on a node of a cluster, and qed recover on a single node.',
+  'archive-silent':
+    'A log on one machine has not written this archive for a day. Unless the log is down, it has moved its archive or cannot reach it.',
   'archive-damaged':
     'A file of an archive or external log is missing or does not match the signed checkpoint. The message names the file.',
   'archive-foreign':
@@ -116,6 +118,8 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
     'The cluster has no leader, or the leader just changed. Nothing was proposed; retry in a second.',
   'clock-wrong':
     "The record was not proposed because its timestamp is implausible and later entries would inherit it, or expiry is paused after a clock jump. Correct the node's clock.",
+  'expiry-paused':
+    'Nothing expires after a recovery from a backup, which may lack later holds and plans. Repeat those, and run `qed retention confirm-clock`.',
   'etcd-refused': 'The etcd cluster rejected a request from the node. The message gives the cause.',
   'etcd-lost':
     'The etcd cluster is missing acknowledged records: its data was lost, wiped or restored from an older backup. The node rejects further appends. See docs/guides/recovery.md.',

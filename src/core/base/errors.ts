@@ -98,6 +98,7 @@ const rows = {
   'store-corrupt': { kind: 'verification', status: 500 },
 
   // --- the archive
+  'archive-silent': { kind: 'unavailable', status: 503 },
   'archive-damaged': { kind: 'verification', status: 500 },
   'archive-foreign': { kind: 'verification', status: 422 },
 
@@ -109,6 +110,7 @@ const rows = {
   'key-unconfirmed': { kind: 'unavailable', status: 503 },
   'no-leader': { kind: 'unavailable', status: 503 },
   'clock-wrong': { kind: 'unavailable', status: 503 },
+  'expiry-paused': { kind: 'unavailable', status: 503 },
   'etcd-refused': { kind: 'unavailable', status: 503 },
   'etcd-lost': { kind: 'verification', status: 500 },
   'engine-mismatch': { kind: 'caller', status: 409 },

@@ -16,6 +16,8 @@ export const PEER_VERSION = 11;
  * while the log has recorded a lower cluster version or none.
  */
 export const PEER_VERSION_MIN = 10;
+/** The first peer version whose nodes honour a pause of expiry (runtime/safety/expiry-pause.ts). */
+export const EXPIRY_PAUSE_VERSION = 11;
 
 export const peerProtocol = (version: number): string => `qed peer v${version}`;
 

@@ -74,7 +74,7 @@ const POLICIES: readonly { allowed: readonly string[]; group?: Group; get?: stri
     get: '/keys /members /status /alerts /trace /repair',
     post: `/keys /keys/:name/rotate /keys/:name/revoke /keys/confirm /rules
       /retention/confirm-clock /join /join/next-id /leave /transfer-leadership /drills/delay
-      /drills/cut /repair /archive/skip-check`,
+      /drills/cut /repair /retention/expired /archive/skip-check`,
   },
 ];
 const JOB = {

@@ -71,6 +71,8 @@ export interface Manifest extends Omit<Contents, 'segments'> {
   readonly catalog: readonly CatalogRef[];
   /** The mark of a sole writer (publish/sole-writer.ts). Every other writer omits it. */
   readonly writer?: WriterMark | undefined;
+  /** Set while the log's expiry is paused, so that a recovery from this archive keeps the pause. */
+  readonly isExpiryPaused?: true | undefined;
   /** Set once the log has left a location (publish/close-location.ts). The next writer omits it. */
   readonly closure?: Closure | undefined;
 }
@@ -128,6 +130,7 @@ const manifestSchema = z.object({
   snapshots: z.array(z.object({ size: count, parts: z.array(z.object(reference)) })),
   writer: z.object({ nonce, isRunning: z.boolean(), location: locationName.optional() }).optional(),
   closure: z.object({ from: locationName, to: locationName, nonce }).optional(),
+  isExpiryPaused: z.literal(true).optional(),
 });
 
 export function encodeManifest(manifest: Manifest, signer: Pick<LogSigner, 'signManifest'>): Uint8Array {

@@ -4,6 +4,7 @@
 //
 // An archive contains no keys, record order or idempotency keys. The restored node bootstraps a new
 // cluster, which is read-only: only a recovery, under a new key, may append to the restored data.
+// A restore of a backup also pauses expiry (runtime/safety/expiry-pause.ts).
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { decodeHeader } from '../../core/protocol/header.ts';
@@ -13,7 +14,7 @@ import { equalBytes } from '../../core/crypto/encoding.ts';
 import { type Hash } from '../../core/crypto/hash.ts';
 import { type EventProgress } from '../../core/base/logger.ts';
 import { formatVkey, type Verifier } from '../../core/crypto/vkey.ts';
-import { QedError } from '../../core/base/errors.ts';
+import { ifValid, QedError } from '../../core/base/errors.ts';
 import { TILE_WIDTH } from '../../core/trees/history/position.ts';
 import { checkOwner, hasWal, type StateOptions, stateOnDisk } from '../runtime/startup/data-directory.ts';
 import { readState, writeState } from '../runtime/startup/directory-state.ts';
@@ -32,6 +33,9 @@ import { tileSource } from '../replay/tile-source.ts';
 import { openNewestTree } from '../archive/newest-tree.ts';
 import { type PayloadCounts, emptyCounts, raiseWithheld } from '../replay/payload-rules.ts';
 import { CHECKPOINT, readNote } from '../archive/signed-notes.ts';
+import { parseManifest } from '../archive/manifest.ts';
+import { MANIFEST } from '../archive/object-names.ts';
+import { readLocation } from '../archive/publish/location-mark.ts';
 import { isArchiveFiles } from '../archive/open-archive.ts';
 import { NO_PAYLOADS, openPrivateReaders } from '../archive/private-reader.ts';
 import { createAccounting, eventsIn, type PrivateSource } from '../archive/private-source.ts';
@@ -140,6 +144,7 @@ async function importArchive(
     newestTree: (version?: number) => openNewestTree({ files, log, hash }, tree, version),
   };
   const options = { ...given, source, counts: emptyCounts(), now: given.now ?? Date.now };
+  const pausesExpiry = method.kind !== 'unverified' && (await mayLackHolds(files));
   const archive = !byReplay && isArchiveFiles(files) ? files.store : undefined;
   const wasComplete = await begin(path, formatVkey(log), archive !== undefined);
   const { state, isInstalled, skipped, lost: signed } = await openState(archive, method, options);
@@ -160,6 +165,7 @@ async function importArchive(
     for (const range of isInstalled ? aroundGaps(lost, { first: 0, end: before }) : [])
       options.counts.erased += (await state.sealed.absences(range)).erased.size;
     await importWithheld(before, state, options);
+    if (pausesExpiry) state.importExpiryPause(true);
     await state.finishImport(state.balloon.appliedIndex, []);
     await recountRequired(options.counts, state, options.now());
     await state.maintenance.removeErased();
@@ -170,6 +176,18 @@ async function importArchive(
     if (wasComplete && mismatch !== undefined) await markComplete(given);
     throw error;
   }
+}
+
+/**
+ * False only for a log's own archive, which is at most seconds behind, and only if its manifest
+ * shows no earlier pause of expiry. A URL may serve a backup, and does not tell.
+ */
+async function mayLackHolds(files: Files): Promise<boolean> {
+  // The mark comes first: a recovery that takes over a backup removes it after its manifest.
+  if (!isArchiveFiles(files) || (await readLocation(files.store)).use.kind !== 'open') return true;
+  const stored = await files.store.get(MANIFEST);
+  const manifest = stored && ifValid(() => parseManifest(stored.bytes));
+  return !manifest || manifest.isExpiryPaused === true;
 }
 
 /** From now on a node may start on the directory. */

@@ -3,6 +3,7 @@
 // During a rolling upgrade, nodes of two releases use this table together. So a released row never
 // changes its path or encoding: add a row with a higher `since`, and raise PEER_VERSION.
 import { ByteWriter } from '../../core/base/bytes.ts';
+import { EXPIRY_PAUSE_VERSION } from '../../core/base/versions.ts';
 import { ENGINE_API, HANDSHAKE_CALL } from '../consensus/peers/engine-api.ts';
 import { declareCall, NUMBER, U64, type Codec, type Parameter } from '../consensus/peers/peer-call.ts';
 import {
@@ -189,6 +190,22 @@ export const PEER_API = {
     limits: { bytesMax: U64_BYTES, timeoutMs: 5_000, isFrequent: true },
     since: 10,
     summary: 'The leader proposes a cutoff, and returns it as u64; 0 if it cannot',
+  }),
+  expiryPaused: declareCall({
+    name: 'expiry-paused',
+    parameters: {},
+    response: FLAG,
+    limits: { bytesMax: 1, timeoutMs: 30_000 },
+    since: EXPIRY_PAUSE_VERSION,
+    summary: 'For a catch-up, one byte: 1 while expiry is paused after a recovery, else 0',
+  }),
+  resumeExpiry: declareCall({
+    name: 'resume-expiry',
+    parameters: {},
+    response: ACK,
+    limits: { bytesMax: 0, timeoutMs: 5_000 },
+    since: EXPIRY_PAUSE_VERSION,
+    summary: 'The leader proposes the end of that pause, which an administrator has confirmed',
   }),
   damaged: declareCall({
     name: 'damaged',

@@ -76,6 +76,10 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
     get expiryCutoff() {
       return progress.expiryCutoff;
     },
+    get isExpiryPaused() {
+      return progress.isExpiryPaused;
+    },
+    importExpiryPause: progress.setExpiryPause,
     get divergence() {
       return progress.divergence;
     },

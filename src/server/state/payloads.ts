@@ -33,6 +33,10 @@ export interface PayloadReader {
     to: number,
     bytesMax: number,
   ) => Promise<{ rows: StoredPayload[]; next: number }>;
+  /** The versions for which `read` would find nothing. It reads no payload. */
+  readonly lacking: (versions: readonly number[]) => Promise<number[]>;
+  /** False only if no stored payload of the segment with this first version expires by `time`. */
+  readonly mayExpireBy: (first: number, time: number) => Promise<boolean>;
   /** The version of the erasure. From the moment it is applied, no read returns the payload. */
   readonly erasedBy: (version: number) => number | undefined;
   /** The versions of a range that are quarantined until their repair, ascending. */
@@ -135,6 +139,8 @@ export function openPayloadStore(options: PayloadStoreOptions): PayloadStore {
     has: payloads.has.bind(payloads),
     read: payloads.read.bind(payloads),
     blocks: payloads.blocks.bind(payloads),
+    lacking: payloads.lacking.bind(payloads),
+    mayExpireBy: payloads.mayExpireBy.bind(payloads),
     erasedBy: payloads.erasedBy.bind(payloads),
     missing: payloads.missing.bind(payloads),
     markMissing: payloads.markMissing.bind(payloads),

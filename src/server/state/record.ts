@@ -9,6 +9,7 @@
 //   cutoff      6 ‖ u64 time up to which expired payloads may be deleted
 //   version     7 ‖ u64 new cluster version
 //   floor       8 ‖ u64 sequence below which a manifest of the archive is a rollback
+//   resume      9, which ends the pause of expiry after a recovery from a backup
 //
 // Retries are deduplicated by idempotency key (idempotency.ts) and by record id
 // (applied-records.ts), a hash of the front. Payloads must match the digests in the front, so the
@@ -68,13 +69,15 @@ export type LogItem =
   | Comparison
   | VersionChange
   | { readonly cutoff: number }
-  | { readonly archiveFloor: number };
+  | { readonly archiveFloor: number }
+  | { readonly resumesExpiry: true };
 
 const RECORD = 5;
 const COMPARISON = 4;
 const CUTOFF = 6;
 const VERSION_CHANGE = 7;
 const ARCHIVE_FLOOR = 8;
+const RESUME_EXPIRY = 9;
 export const NONCE_BYTES = 16;
 /** Size of the fixed header. */
 export const RECORD_HEADER_BYTES = 1 + U64_BYTES + NONCE_BYTES + U64_BYTES + 2;
@@ -184,6 +187,10 @@ export function encodeArchiveFloor(sequence: number): Uint8Array {
   return concat(Uint8Array.of(ARCHIVE_FLOOR), encodeU64(sequence));
 }
 
+export function encodeResumeExpiry(): Uint8Array {
+  return Uint8Array.of(RESUME_EXPIRY);
+}
+
 export function decodeLogItem(bytes: Uint8Array): LogItem {
   const reader = new ByteReader(bytes, malformed);
   const item = CONTROL_ITEMS[reader.u8()]?.(reader);
@@ -197,4 +204,5 @@ const CONTROL_ITEMS: Record<number, (reader: ByteReader) => LogItem> = {
   [CUTOFF]: (reader) => ({ cutoff: reader.u64() }),
   [VERSION_CHANGE]: (reader) => ({ clusterVersion: reader.u64() }),
   [ARCHIVE_FLOOR]: (reader) => ({ archiveFloor: reader.u64() }),
+  [RESUME_EXPIRY]: () => ({ resumesExpiry: true }),
 };

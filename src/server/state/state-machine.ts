@@ -113,6 +113,8 @@ export interface StateReader {
   readonly isImporting: boolean;
   /** The last expiry cutoff that was applied since the start, or 0. */
   readonly expiryCutoff: number;
+  /** True from a restore of a backup until an administrator confirms that payloads may expire. */
+  readonly isExpiryPaused: boolean;
   /** How this node has diverged from the cluster, if it has. It must then stop serving. */
   readonly divergence: QedError | undefined;
   /** The first version of the batch that contains `version`. */
@@ -165,6 +167,8 @@ export interface ImportingState extends MaintainedState {
   readonly importRequests: (first: number, pieces: AsyncIterable<readonly Uint8Array[]>) => Promise<void>;
   /** Gives the last batch its record's index, because a replay numbers batches consecutively. */
   readonly importLastIndex: (index: number) => void;
+  /** Sets `isExpiryPaused`, as the source of the data requires. The next flush stores it. */
+  readonly importExpiryPause: (isPaused: boolean) => void;
   /** Ends an import after its last batch, and makes the state durable as of `position`. */
   readonly finishImport: (
     position: number,

@@ -4,9 +4,10 @@ import { decodeUtf8 } from '../../core/crypto/encoding.ts';
 import { type Store, readNumber } from '../storage/store.ts';
 
 // 'b' 'p': applied position. 'b' 'a': set during an import. 'b' 'd': reason for a divergence.
-// 'b' 'v': cluster version. 'b' 'f': archive floor.
+// 'b' 'v': cluster version. 'b' 'f': archive floor. 'b' 'x': set while expiry is paused.
 export const VERSION_KEY = Uint8Array.of(0x62, 0x76);
 export const FLOOR_KEY = Uint8Array.of(0x62, 0x66);
+export const EXPIRY_PAUSE_KEY = Uint8Array.of(0x62, 0x78);
 export const POSITION_KEY = Uint8Array.of(0x62, 0x70);
 /** Set while a state snapshot is installed (snapshot/install.ts). */
 export const INSTALLING_KEY = Uint8Array.of(0x62, 0x6e);

@@ -17,7 +17,7 @@ import { findPostgres } from '../harness/postgres-server.ts';
 import { qedProcesses } from '../harness/processes.ts';
 import { programPath } from '../harness/programs.ts';
 import { noCaddy, type ProxyResponse } from './caddy.ts';
-import { commandsUnder } from './instructions.ts';
+import { blocksUnder, commandsUnder } from './instructions.ts';
 import { DEADLINE_MS, LocalCompose, readVariables, SERVICES, type Service } from './local-compose.ts';
 import {
   invoicesIn,
@@ -171,6 +171,16 @@ export async function startYearOldLog({ compose, run }: Machine): Promise<string
   await run(`docker compose up --detach --wait
     docker compose run --rm qed retention confirm-clock --date "$(date -u +%F)"`);
   return run(record!);
+}
+
+/** Takes the last two steps of "Recover from the backup", before which the node pages. */
+export async function resumeExpiry(machine: Machine): Promise<void> {
+  const [, review, resume] = blocksUnder('Recover from the backup').map((block) =>
+    block.replace('YYYY-MM-DD', '"$(date -u +%F)"').trim(),
+  );
+  expect(await machine.run(`${review!} || echo "exit code $?"`)).toMatch(/Expiry stays paused.*exit code 2/s);
+  await expectPage(machine, 'node', /expiry-paused/);
+  expect(await machine.run(resume!)).toContain('Expiry resumes.');
 }
 
 /** Polls a health URL once, as an uptime monitor does. */

@@ -10,6 +10,7 @@ import {
   loggedInvoices,
   originOf,
   repeatJobs,
+  resumeExpiry,
   startYearOldLog,
   type Machine,
 } from './machine.ts';
@@ -60,7 +61,9 @@ describeMachine('the other procedures', (step) => {
     await replaceBucket(machine);
     await expectPage(machine, 'node', /#recover-from-the-backup/);
     await run(COPY_KEYS_BACK);
-    await follow('Recover from the backup', SAVE_KEYS);
+    await run(blocksUnder('Recover from the backup')[0]!);
+    await follow(SAVE_KEYS);
+    await resumeExpiry(machine);
     await expectAllWorks(machine);
     expect(compose.logs('audit')).toContain('lost in a recovery');
   });

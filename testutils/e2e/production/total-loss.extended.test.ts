@@ -8,6 +8,7 @@ import {
   expectHealthy,
   originOf,
   repeatJobs,
+  resumeExpiry,
   startYearOldLog,
   type Machine,
 } from './machine.ts';
@@ -81,6 +82,7 @@ describeMachine('a total loss', (step) => {
     const revoke = recover!.replace(' recover ', ' recover --revoke ');
     await run([COPY_KEYS_BACK, `snapshot=other/backup/${good}`, send, revoke].join('\n'));
     await machine.follow(SAVE_KEYS);
+    await resumeExpiry(machine);
     expect(originOf(machine)).toBe('localhost/audit/2');
     await expectEvent(machine);
     await run('rm -r other/backup/log');

@@ -36,6 +36,7 @@ const MESSAGES: Readonly<Record<string, string>> = {
   'data-edited': 'someone has edited a file of the log',
   'data-deleted': 'someone has deleted a file of the log',
   'clock-differs': "the clock is minutes away from the bucket's",
+  'expiry-paused': 'expiry is paused after a recovery, until an administrator confirms it',
   'payload-withheld': 'payloads are missing',
   'other-cluster': 'another cluster serves a second log with the same signing key',
   'catching-up': 'the node is catching up',

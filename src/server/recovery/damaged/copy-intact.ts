@@ -27,7 +27,7 @@ import { readIdentity } from '../../runtime/startup/identity.ts';
 import { readState as readTreeState } from '../../state/balloon-rows.ts';
 import { openStateMachine } from '../../state/open-state-machine.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
-import { FLOOR_KEY, storedPosition } from '../../state/state-rows.ts';
+import { EXPIRY_PAUSE_KEY, FLOOR_KEY, storedPosition } from '../../state/state-rows.ts';
 import { readSystemEvent, readSystemEvents, type SystemRow } from '../../state/system-rows.ts';
 import { openLevelStore } from '../../storage/level.ts';
 import { split } from '../../storage/segments/layout.ts';
@@ -66,6 +66,8 @@ export interface Copied extends Required<Pick<RecoveryPlan, 'erasures' | 'notes'
   readonly erased: ReadonlySet<number>;
   /** True if the old database opens, and records an archive. */
   readonly wasArchived: boolean;
+  /** What the old database says. Undefined if it does not open. */
+  readonly wasExpiryPaused: boolean | undefined;
 }
 
 const COPIED = ['db', 'segments', 'hyper', 'node.json'];
@@ -229,7 +231,8 @@ async function copy(options: CopyOptions, remains: Remains): Promise<Copied | un
       await describeVerification(state, heads),
     ].filter((finding) => finding !== false);
     const wasArchived = database !== undefined && (readNumber(database.store, FLOOR_KEY) ?? 0) > 0;
-    return { risks, heads, erased, wasArchived, erasures, notes: [...findings, ...notes] };
+    const wasExpiryPaused = database && database.store.get(EXPIRY_PAUSE_KEY) !== undefined;
+    return { risks, heads, erased, wasArchived, wasExpiryPaused, erasures, notes: [...findings, ...notes] };
   } finally {
     await state.close();
   }

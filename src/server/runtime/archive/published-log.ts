@@ -29,6 +29,7 @@ export function publishedLog(
   return {
     signer: identity.signer,
     checkpoint,
+    isExpiryPaused: () => state.isExpiryPaused,
     segmentLength: sealed.segmentLength,
     readFloor: archiveFloor.read,
     raiseFloor: archiveFloor.raise,

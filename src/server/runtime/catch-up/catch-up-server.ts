@@ -29,6 +29,7 @@ export function catchUpRoutes(options: CatchUpServerOptions): PeerRoute[] {
   const isLogged = (from: number, to: number): boolean => from <= to && to <= balloon.size;
   const routes = [
     route(PEER_API.head, ({ index }) => serveHead(options, index)),
+    route(PEER_API.expiryPaused, () => state.isExpiryPaused),
     route(PEER_API.stateDigest, ({ number }) => state.stateDigest(number)),
     route(PEER_API.requests, ({ from, to }) => (from <= to ? serveRows(state, from, to) : undefined)),
     route(PEER_API.entries, ({ from, to }) =>

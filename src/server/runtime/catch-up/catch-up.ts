@@ -92,7 +92,9 @@ async function catchUpFrom(peer: Peer, options: CatchUpOptions): Promise<void> {
     if (event.kind === 'violation') throw event.error;
     options.onProgress?.({ step: 'verified', events: event.size, of: head.size });
   }
+  const isExpiryPaused = await fetchExpiryPause(peer, head, signal);
   state.importLastIndex(head.lastIndex);
+  state.importExpiryPause(isExpiryPaused);
   await state.finishImport(head.position, head.records, head.clusterVersion, head.archiveFloor);
 }
 
@@ -116,6 +118,14 @@ async function fetchHead(peer: Peer, options: CatchUpOptions) {
   if (!records) throw invalidResponse(peer, 'record table');
   // The engine has internal entries, so the last record can precede the requested index.
   return { ...response, signed, size, records, position: Math.max(position, index) };
+}
+
+/** Call this after the head. A pause only ends, so the answer misses no record before the head. */
+async function fetchExpiryPause(peer: Peer, head: PeerHead, signal: AbortSignal): Promise<boolean> {
+  if (head.clusterVersion < PEER_API.expiryPaused.since) return false;
+  const isPaused = await call(peer, PEER_API.expiryPaused, {}, { signal });
+  if (isPaused === undefined) throw invalidResponse(peer, 'pause of expiry');
+  return isPaused;
 }
 
 async function* fetchRows(

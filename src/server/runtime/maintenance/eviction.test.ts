@@ -70,6 +70,7 @@ async function openPair(path: string, alter: Alter, hasColumns: boolean) {
     raiseFloor: (sequence) => Promise.resolve(void (floor.sequence = sequence)),
     hasEvicted: () => Promise.resolve(false),
     isPrefix: () => Promise.resolve(true),
+    isExpiryPaused: () => false,
     isDamagedLocally: () => Promise.resolve(false),
     isNeeded: () => Promise.resolve(false),
     hasErasure: () => Promise.resolve(false),

@@ -39,7 +39,7 @@ export function purgeService(node: Node, context: NodeContext): Service {
 
   /** Resolves with false if expiry is due, but there is no cutoff. */
   async function expire(signal: AbortSignal): Promise<boolean> {
-    if (!maintenance.isExpiryDue(now() - SKEW_MS)) return true;
+    if (state.isExpiryPaused || !maintenance.isExpiryDue(now() - SKEW_MS)) return true;
     const cutoff = await node.expiryCutoff(signal);
     if (cutoff === 0) return false;
     await maintenance.expire(cutoff, AbortSignal.timeout(EXPIRE_MS));

@@ -17,6 +17,8 @@ const recoveryPlan = z.strictObject({
   /** The new trust file. */
   trust: z.string(),
   warnings: z.array(z.string()),
+  /** The recovered log expires nothing until an administrator confirms. */
+  isExpiryPaused: z.literal(true).optional(),
   /** For a copy of a damaged directory: what was found there, and the erasures to log again. */
   notes: z.array(z.string()).optional(),
   erasures: z

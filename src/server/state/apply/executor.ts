@@ -191,6 +191,7 @@ export class Executor {
       return {};
     }
     if ('cutoff' in item) return { commit: () => this.#progress.setCutoff(item.cutoff) };
+    if ('resumesExpiry' in item) return { commit: () => this.#progress.setExpiryPause(false) };
     const { records } = this.#progress.seen;
     const id = known?.id ?? recordId(this.#hash, item.front);
     if (records.isNew(id, item.since)) return this.#planNew(index, item, id);

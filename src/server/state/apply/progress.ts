@@ -5,7 +5,7 @@
 // the trees and no record may be applied. The other is set when this node diverges from the
 // cluster, and permanently stops it from applying records.
 import { type QedError } from '../../../core/base/errors.ts';
-import { checkClusterVersion } from '../../../core/base/versions.ts';
+import { checkClusterVersion, EXPIRY_PAUSE_VERSION } from '../../../core/base/versions.ts';
 import { encodeHex, encodeUtf8, equalBytes } from '../../../core/crypto/encoding.ts';
 import { type Write, del, put, putNumber, readNumber } from '../../storage/store.ts';
 import { AppliedRecords, RECORD_WINDOW, recordsFrom, recordsTo } from '../applied-records.ts';
@@ -16,6 +16,7 @@ import { type Comparison } from '../record.ts';
 import { type StateMachineOptions } from '../state-machine.ts';
 import {
   DIVERGED_KEY,
+  EXPIRY_PAUSE_KEY,
   FLOOR_KEY,
   IMPORTING_KEY,
   POSITION_KEY,
@@ -38,6 +39,7 @@ export class Progress {
   clusterVersion: number;
   archiveFloor: number;
   expiryCutoff = 0;
+  isExpiryPaused: boolean;
   isImporting: boolean;
   divergence: QedError | undefined;
   seen: Deduplication;
@@ -60,6 +62,7 @@ export class Progress {
     this.position = Math.max(appliedIndex, storedPosition(store));
     this.clusterVersion = storedClusterVersion(store);
     this.archiveFloor = readNumber(store, FLOOR_KEY) ?? 0;
+    this.isExpiryPaused = store.get(EXPIRY_PAUSE_KEY) !== undefined;
     this.isImporting = store.get(IMPORTING_KEY) !== undefined;
     this.divergence = readDivergence(store.get(DIVERGED_KEY));
     this.seen = this.#emptyTables();
@@ -80,6 +83,16 @@ export class Progress {
   setCutoff(cutoff: number): void {
     this.expiryCutoff = cutoff;
   }
+
+  readonly setExpiryPause = (isPaused: boolean): void => {
+    if (isPaused === this.isExpiryPaused) return;
+    this.isExpiryPaused = isPaused;
+    this.#storage.writeBuffer.add([
+      isPaused ? put(EXPIRY_PAUSE_KEY, Uint8Array.of(1)) : del(EXPIRY_PAUSE_KEY),
+    ]);
+    // An earlier release would delete the payloads, so it must neither open this data nor join.
+    if (isPaused) this.raiseVersion(EXPIRY_PAUSE_VERSION);
+  };
 
   raiseVersion(version: number): void {
     if (version <= this.clusterVersion) return;
