@@ -101,7 +101,11 @@ export function readSeconds(given: string | number, flag: string, min = 0, max =
  */
 export function readCa(path: string | undefined): string | undefined {
   const added = readCertificates(path, '--tls-ca');
-  return added === undefined ? undefined : [added, ...getCACertificates()].join('\n');
+  if (added === undefined) return undefined;
+  const trusted = getCACertificates();
+  // A Node that uses OpenSSL's store lists neither that store nor its own certificates.
+  const usesOpenSslStore = !trusted.includes(getCACertificates('bundled')[0]!);
+  return [added, ...trusted, ...(usesOpenSslStore ? getCACertificates('system') : [])].join('\n');
 }
 
 export function readCertificates(path: string | undefined, flag: string): string | undefined {

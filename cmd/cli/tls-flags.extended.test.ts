@@ -108,7 +108,10 @@ it('serves TLS from a gateway, a store and an archive, and renews it on SIGHUP',
     }),
   ));
 
-it('trusts NODE_EXTRA_CA_CERTS beside --tls-ca, in every program that has the flag', () =>
+it.each([
+  ['NODE_EXTRA_CA_CERTS', ''],
+  ['SSL_CERT_FILE', '--use-openssl-ca'],
+])('trusts %s beside --tls-ca, in every program that has the flag', (variable, NODE_OPTIONS) =>
   withProcesses(async ({ start }, directory) => {
     writeFileSync(join(directory, 'unrelated'), await issue(directory));
     await issue(directory);
@@ -129,11 +132,12 @@ it('trusts NODE_EXTRA_CA_CERTS beside --tls-ca, in every program that has the fl
       ]);
       const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
       const running = start(`${line.replace('URL', url)} --tls-ca ${directory}/unrelated`, {
-        env: { NODE_EXTRA_CA_CERTS: join(directory, 'ca'), XDG_CONFIG_HOME: directory },
+        env: { [variable]: join(directory, 'ca'), NODE_OPTIONS, XDG_CONFIG_HOME: directory },
       });
       const found = await Promise.race([outcome, running.ended.then(running.output)]);
       await running.kill('SIGKILL');
       server.closeAllConnections();
       expect([line, found]).toEqual([line, 'trusted']);
     }
-  }));
+  }),
+);
