@@ -5,6 +5,7 @@ import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
+import { build } from 'esbuild';
 import { z } from 'zod';
 import { freePort, withTempDir } from '../fixtures/temp.ts';
 import { found } from '../fixtures/wait-until.ts';
@@ -73,6 +74,20 @@ it('runs the test of the embedding guide under the default configuration of Jest
     const jest = join(ROOT, 'node_modules/jest/bin/jest.js');
     const { stderr } = await nodeIn(cwd, jest, '--cacheDirectory', join(cwd, 'cache'), '--testTimeout=30000');
     expect(stderr).toContain('1 passed');
+  }));
+
+it('lets a bundler follow the import of the client', () =>
+  withPackage(async (cwd) => {
+    const contents = "import { createClient } from 'qed/client'; console.log(typeof createClient);";
+    const outfile = join(cwd, 'out/app.mjs');
+    await build({
+      stdin: { contents, resolveDir: cwd },
+      bundle: true,
+      platform: 'node',
+      format: 'esm',
+      outfile,
+    });
+    expect((await nodeIn(cwd, outfile)).stdout).toBe('function\n');
   }));
 
 it('keeps the acknowledged events of an embedded log through kill -9', () =>
