@@ -94,7 +94,9 @@ export class Operator {
       return says('Stop the machine that is a copy', 'Stop the other machine')
         ? recoverAlone
         : () => this.#recover();
-    if (says('run qed archive skip-check, and then qed archive repair'))
+    const isReplicaOfLostBucket =
+      this.hasWipedBucket && says('Only if the old location is lost, see the end');
+    if (isReplicaOfLostBucket || says('run qed archive skip-check, and then qed archive repair'))
       return () => (this.hasRestored ? this.#recover() : this.#skipAndRepair());
     if (says('qed archive repair --accept-data-loss', 'To delete these events, pass --accept-data-loss'))
       return async () => {
@@ -102,6 +104,12 @@ export class Operator {
         await this.#repair({ acceptDataLoss: true });
       };
     if (says('run qed archive repair')) return () => this.#repair();
+    // The settings are right, so the operator is moving the archive, and takes step 5.
+    if (says('To move the archive, see'))
+      return async () => {
+        await this.#stopCopies();
+        await (this.hasRestored ? this.#recover() : this.#skipAndRepair());
+      };
     if (says('#start-over')) return () => this.#startOver();
     return undefined;
   }

@@ -33,6 +33,11 @@ test.each<[limit: string, steps: Step[]]>([
 
 test.each<[name: string, steps: Step[]]>([
   ['an empty disk meets the objects of an upload to a wiped bucket', ['wipe-bucket', 'append', 'wipe-disk']],
+  [
+    'a move begins with the objects of an upload to a wiped bucket',
+    ['wipe-bucket', 'append', 'prepare-move'],
+  ],
+  ['a copy has moved the archive, and the bucket is wiped', ['prepare-move', 'clone', 'wipe-bucket']],
   ['a copy uploads to a wiped bucket', ['clone', 'wait', 'wipe-bucket']],
   [
     'a node that has met another writer finds the archive damaged',
