@@ -87,7 +87,7 @@ async function interruptCatchUp(cluster: Cluster, member: Member, size: number):
   return env.run(() => (member.state?.balloon.size ?? 0) >= almost || env.clock.now() >= end);
 }
 
-/** Proposes the records together. Returns when the leader has applied them, before the others do. */
+/** Proposes the records together. Returns once the leader has applied them, before the others. */
 async function append(cluster: Cluster, records: number, events: number): Promise<void> {
   const { clock, random } = cluster.env;
   const { state, driver } = leader(cluster) ?? {};
