@@ -140,13 +140,9 @@ export function joinCluster(
   async function nextMemberId(url: string): Promise<number> {
     const response = await post(url, '/join/next-id').catch((error: unknown) => {
       if (!hasCode(error, 'not-found')) throw error;
-      throw new QedError(
-        'node-mismatch',
-        `cannot join ${url}: the server does not know this release's join request`,
-        {
-          hint: 'Check that --join-addr is the management address of a member, and that all nodes run the same release.',
-        },
-      );
+      throw new QedError('node-mismatch', `cannot join ${url}: the server has no route for this request`, {
+        hint: 'Check that --join-addr is the management address of a member (its --mgmt-addr), and that all nodes run the same release.',
+      });
     });
     const id = checkMemberId(response['id']);
     checkMac(response.mac, joinMac.ofNextId(nonce, id), url);
