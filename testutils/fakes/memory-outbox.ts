@@ -1,7 +1,13 @@
 // The relay's outbox in memory. Its clock advances only with `makeDue`.
 import { randomBytes } from 'node:crypto';
 import { MEMBERSHIPS_MAX } from '../../src/core/protocol/proofs/multiproof.ts';
-import { REJECTED, type Outbox, type OutboxRow } from '../../src/delivery/relay/outbox.ts';
+import {
+  REJECTED,
+  RETRY_TENANTS_MAX,
+  RETRYING,
+  type Outbox,
+  type OutboxRow,
+} from '../../src/delivery/relay/outbox.ts';
 
 /** An outbox, and what the application and the administrator do to its database. */
 export interface TestOutbox extends Outbox {
@@ -17,14 +23,18 @@ type StoredRow = OutboxRow & { readonly isDue: boolean; readonly error?: string 
 
 const isQueued = ({ position, error }: StoredRow): boolean => !position && !error?.startsWith(REJECTED);
 
+const isRetrying = ({ error }: StoredRow): boolean => error?.startsWith(RETRYING) ?? false;
+
 /** The rows that a claim may take, with the queues taking turns. */
-function claimable(rows: readonly StoredRow[]): readonly StoredRow[] {
-  const queues = Map.groupBy(rows.filter(isQueued), ({ tenant }) => tenant).values();
-  const fronts = Array.from(queues, (queue) => {
-    const end = queue.findIndex(({ isDue }) => !isDue);
-    return end < 0 ? queue : queue.slice(0, end);
-  });
-  return [...fronts, rows.filter((row) => row.isDue && !isQueued(row))]
+function claimable(rows: readonly StoredRow[], isRetry: boolean): readonly StoredRow[] {
+  const fronts = [...Map.groupBy(rows.filter(isQueued), ({ tenant }) => tenant).values()]
+    .filter(([first]) => first!.isDue && isRetrying(first!) === isRetry)
+    .map((queue) => {
+      const end = queue.findIndex((row) => !row.isDue || (isRetry && !isRetrying(row)));
+      return end < 0 ? queue : queue.slice(0, end);
+    });
+  const unqueued = rows.filter((row) => row.isDue && !isQueued(row));
+  return (isRetry ? fronts.slice(0, RETRY_TENANTS_MAX) : [...fronts, unqueued])
     .flatMap((front) => front.map((row, place) => ({ row, place })))
     .sort((a, b) => a.place - b.place)
     .map(({ row }) => row);
@@ -38,9 +48,9 @@ export function memoryOutbox(): TestOutbox {
     return row;
   }
   return {
-    claim({ tenant: only }) {
+    claim({ tenant: only, isRetry = false }) {
       const wanted = all().filter(({ tenant }) => tenant === (only ?? tenant));
-      const taken = new Set(claimable(wanted).slice(0, MEMBERSHIPS_MAX));
+      const taken = new Set(claimable(wanted, isRetry).slice(0, MEMBERSHIPS_MAX));
       const due = wanted.filter((row) => taken.has(row));
       return Promise.resolve(due.map((row) => put({ ...row, attempts: row.attempts + 1, isDue: false })));
     },
@@ -57,7 +67,14 @@ export function memoryOutbox(): TestOutbox {
     backlog() {
       const retained = all().filter(({ position }) => position).length;
       const rejected = all().filter(({ error }) => error?.startsWith(REJECTED)).length;
-      return Promise.resolve({ waiting: rows.size - retained, retained, rejected, oldestSeconds: 0 });
+      const retrying = all().filter(isRetrying).length;
+      return Promise.resolve({
+        waiting: rows.size - retained,
+        retained,
+        rejected,
+        retrying,
+        oldestSeconds: 0,
+      });
     },
     close: () => Promise.resolve(),
     commit(tenant, ...actions) {

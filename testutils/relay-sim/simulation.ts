@@ -48,7 +48,11 @@ export class Simulation {
     const random = this.#random;
     for (let round = 0; round < rounds; round++) {
       if (random.chance(0.7)) this.#commit();
-      await Promise.all([this.#deliver(random.pick(FAULTS)), random.chance(0.3) && this.#deliver('none')]);
+      await Promise.all([
+        this.#deliver(random.pick(FAULTS)),
+        random.chance(0.7) && this.#deliver(random.pick(FAULTS), true),
+        random.chance(0.3) && this.#deliver('none', random.chance(0.5)),
+      ]);
       if (random.chance(0.6)) this.#outbox.makeDue();
       if (random.chance(0.2)) this.#failOver();
       const released = random.chance(0.3) ? this.#release(2) : undefined;
@@ -61,6 +65,7 @@ export class Simulation {
     await until('no row is waiting', async () => {
       this.#outbox.makeDue();
       this.#log.refill();
+      await this.#deliver('none', true);
       const batch = await this.#deliver('none');
       return batch !== 'paused' && !batch.failure && (await this.#outbox.backlog()).waiting === 0;
     });
@@ -103,7 +108,7 @@ export class Simulation {
   }
 
   /** Runs one batch of a new relay, until it ends or is paused. */
-  #deliver(fault: Fault): Promise<BatchResult | 'paused'> {
+  #deliver(fault: Fault, isRetry = false): Promise<BatchResult | 'paused'> {
     return new Promise((resolve, reject) => {
       const pause = () =>
         new Promise<void>((resume) => {
@@ -119,14 +124,16 @@ export class Simulation {
         if (fault === 'pause after lookup') await pause();
         return found;
       };
+      // A slow batch removes rows several times, but is resumed only once.
+      let paused: Promise<void> | undefined;
       const remove: Outbox['remove'] = async (rows) => {
-        if (fault === 'pause before removal') await pause();
+        if (fault === 'pause before removal') await (paused ??= pause());
         await this.#outbox.remove(rows);
       };
       // A relay that crashes after its appends leaves its rows leased.
       const lost = () => Promise.resolve();
       const settle = fault === 'crash' ? { remove: lost, postpone: lost } : { remove };
-      const batch = deliverBatch({ ...this.#outbox, ...settle }, { ...client, lookUp });
+      const batch = deliverBatch({ ...this.#outbox, ...settle }, { ...client, lookUp }, { isRetry });
       batch.then(resolve, reject);
     });
   }

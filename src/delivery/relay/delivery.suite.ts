@@ -23,7 +23,7 @@ import { nativeDigest, nativeHash } from '../../core/crypto/hash-node.ts';
 import { blind } from '../../core/protocol/tenant.ts';
 import { deliverBatch, LEASE_MS } from './delivery.ts';
 import { createLogClient, type LogClient } from './log-client.ts';
-import { REJECTED, type OutboxRow, type Postponement } from './outbox.ts';
+import { REJECTED, RETRY_TENANTS_MAX, RETRYING, type OutboxRow, type Postponement } from './outbox.ts';
 
 /** The actions of a tenant's events, in the log's order; for one without a payload, the reason. */
 export async function actionsIn(client: Client, tenant = 'acme'): Promise<string[]> {
@@ -40,11 +40,17 @@ let skippedMs = 0;
 
 const now = (): number => Date.now() + skippedMs;
 const admin = (): Client => clientOf(api, { apiKey: 'admin', now });
-const deliver = (log = logClient()) => deliverBatch(outbox, log);
-const claim = (leaseMs = LEASE_MS) => outbox.claim({ leaseMs, tenant: undefined });
+const retry = (log = logClient()) => deliverBatch(outbox, log, { isRetry: true });
+const claim = (isRetry = false) => outbox.claim({ leaseMs: LEASE_MS, tenant: undefined, isRetry });
 /** What a proxy returns when it gives up. */
 const NO_RESPONSE = { status: 500, headers: {}, bytes: new Uint8Array() };
-const EMPTY = { waiting: 0, retained: 0, rejected: 0, oldestSeconds: 0 };
+const EMPTY = { waiting: 0, retained: 0, rejected: 0, retrying: 0, oldestSeconds: 0 };
+
+/** Runs a retry if one is due, and otherwise an ordinary batch. */
+async function deliver(log = logClient()) {
+  const retried = await retry(log);
+  return retried.claimed > 0 ? retried : deliverBatch(outbox, log);
+}
 
 async function openLog(options: Parameters<typeof openTestApi>[0] = {}): Promise<void> {
   const access = administrators('admin', 'other');
@@ -77,6 +83,7 @@ export function describeDelivery(open: () => TestOutbox): void {
   describe('errors', errors);
   describe('queues', queues);
   describe('order', order);
+  describe('a tenant whose requests fail', failingTenant);
 }
 
 function normalDelivery(): void {
@@ -280,7 +287,7 @@ function conditionalAppends(): void {
     outbox.makeDue();
     const { log, arrive } = delayedClient();
     expect((await deliver(log)).failure?.code).toBe('outcome-unknown');
-    expect(await claim()).toEqual([]);
+    expect([await claim(), await claim(true)]).toEqual([[], []]);
     await arrive();
     outbox.makeDue();
     expect(await deliver(logClient('other'))).toEqual({
@@ -491,6 +498,7 @@ function order(): void {
     outbox.commit('acme', ...steps(2, 300));
     if (when === 'before') await send(...late!);
     await deliver(logClient('other'));
+    await deliver(logClient('other'));
     if (when === 'after') await send(...late!);
     expect(await actionsIn(admin())).toEqual(steps(302));
   });
@@ -520,7 +528,10 @@ function order(): void {
     beforeEachAppend(api.node, () => (refusals.shift() ? new QedError('no-leader', 'no leader') : undefined));
     outbox.commit('acme', ...steps(5));
     // A slow machine may run out of time for the retry.
-    await until('the outbox is empty', async () => (await deliver()).claimed === 0);
+    await until('the outbox is empty', async () => {
+      outbox.makeDue();
+      return (await deliver()).claimed === 0;
+    });
     expect(await actionsIn(admin())).toEqual(steps(5));
   });
 
@@ -580,7 +591,8 @@ function order(): void {
         // A relay that crashes settles nothing. Each batch has a new client, as after a restart.
         const lost = () => Promise.resolve();
         const own = random.chance(0.2) ? { ...outbox, postpone: lost, remove: lost } : outbox;
-        await deliverBatch(own, logClient(apiKey, transport));
+        const log = logClient(apiKey, transport);
+        await Promise.all([deliverBatch(own, log), deliverBatch(own, log, { isRetry: true })]);
         time += 500;
         if (random.chance(0.5)) outbox.makeDue();
       });
@@ -589,4 +601,63 @@ function order(): void {
     },
     150_000,
   );
+}
+
+function failingTenant(): void {
+  beforeEach(() => openLog());
+
+  it('leaves the ordinary claims, and is retried with only the rows of its failed request', async () => {
+    outbox.commit('acme', 'poison', ...Array.from({ length: 3 }, () => 'x'.repeat(300_000)));
+    await deliver(behindProxy('poison', jsonResponse(403, {})));
+    outbox.commit('globex', 'a');
+    expect((await claim()).map(({ tenant }) => tenant)).toEqual(['globex']);
+    expect(actionsOf(await claim(true))).toEqual(['poison']);
+  });
+
+  it('backs off on its own, and then returns to the ordinary batches', async () => {
+    outbox.commit('acme', 'poison');
+    const log = behindProxy('poison', NO_RESPONSE);
+    const delays: number[] = [];
+    function postpone(postponements: readonly Postponement[]) {
+      delays.push(...postponements.map(({ delayMs }) => delayMs));
+      return outbox.postpone(postponements);
+    }
+    for (let i = 0; i < 8; i++) {
+      await deliverBatch({ ...outbox, postpone }, log, { isRetry: i > 0 });
+      outbox.makeDue();
+    }
+    expect(delays).toEqual([0, 200, 400, 800, 1_600, 3_200, 5_000, 5_000]);
+    outbox.commit('acme', 'a');
+    expect(await retry()).toMatchObject({ claimed: 1, appended: 1 });
+    expect(await deliverBatch(outbox, logClient())).toMatchObject({ claimed: 1, appended: 1 });
+  });
+
+  it('gets as far as the event that fails, in a few retries and no further ordinary batch', async () => {
+    outbox.commit('acme', ...steps(200), 'poison', 'a');
+    const log = behindProxy('poison', NO_RESPONSE);
+    await deliver(log);
+    for (let i = 0; i < 8; i++) {
+      outbox.makeDue();
+      expect(await claim()).toEqual([]);
+      await retry(log);
+    }
+    expect(await actionsIn(admin())).toEqual(steps(200));
+    expect(await outbox.backlog()).toMatchObject({ waiting: 2, retrying: 2 });
+  });
+
+  it('stays apart if the lookup of its retry fails', async () => {
+    outbox.commit('acme', 'poison');
+    await deliver(behindProxy('poison', NO_RESPONSE));
+    await retry({ ...logClient(), lookUp: () => Promise.reject(new QedError('unreachable', 'down')) });
+    expect(await claim()).toEqual([]);
+  });
+
+  it('takes turns with many others', async () => {
+    for (let i = 0; i < RETRY_TENANTS_MAX + 6; i++) outbox.commit(`org_${i}`, 'a');
+    const error = `${RETRYING}no response`;
+    await outbox.postpone((await claim()).map((row) => ({ row, delayMs: 0, position: undefined, error })));
+    const counts = [(await claim(true)).length, (await claim(true)).length];
+    expect(counts[0]).toBeLessThanOrEqual(RETRY_TENANTS_MAX);
+    expect(counts[0]! + counts[1]!).toBe(RETRY_TENANTS_MAX + 6);
+  }, 120_000);
 }

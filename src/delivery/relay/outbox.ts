@@ -29,7 +29,14 @@ export interface Claim {
   readonly leaseMs: number;
   /** The only tenant whose rows are wanted. Undefined for all. */
   readonly tenant: string | undefined;
+  /**
+   * Takes only the queues that begin with a `RETRYING` row, and only such rows, for at most
+   * `RETRY_TENANTS_MAX` tenants. Any other claim leaves those queues alone.
+   */
+  readonly isRetry?: boolean;
 }
+
+export const RETRY_TENANTS_MAX = 64;
 
 /** The new state of a claimed row that stays in the outbox. */
 export interface Postponement {
@@ -41,6 +48,8 @@ export interface Postponement {
 
 /** Begins the error of a row that the log will not accept as it is. */
 export const REJECTED = 'rejected: ';
+/** Begins the error of each row of a failed request, until the row is logged or rejected. */
+export const RETRYING = 'retrying: ';
 
 export interface Backlog {
   /** Rows that are not known to be in the log. */
@@ -49,6 +58,8 @@ export interface Backlog {
   readonly oldestSeconds: number;
   /** The waiting rows whose last attempt the log has rejected. */
   readonly rejected: number;
+  /** The waiting rows that were in a failed request. */
+  readonly retrying: number;
   /** Rows that are in the log, and wait for the archive. */
   readonly retained: number;
 }

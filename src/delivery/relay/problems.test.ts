@@ -3,7 +3,7 @@ import { OutboxError } from './outbox.ts';
 import { problemsOf } from './problems.ts';
 import { type RelayStatus } from './relay.ts';
 
-const backlog = { waiting: 1, retained: 0, rejected: 0, oldestSeconds: 300 };
+const backlog = { waiting: 1, retained: 0, rejected: 0, retrying: 0, oldestSeconds: 300 };
 const working = { hasConnected: true, failure: undefined, appended: 0, backlog, unmeasuredSeconds: 0 };
 const failing = (error: QedError, seconds: number) => ({ failure: { error, seconds } });
 const database = new OutboxError('store-failed', 'acme');

@@ -29,6 +29,9 @@ async function start({ apiKey = 'admin', isTampering = false, dropsPayloads = fa
     time: Date.now(),
     trust: api.node.identity.signer.vkey,
     trustReads: 0,
+    appends: 0,
+    /** Answers the appends that contain the word "poison". */
+    proxy: undefined as (() => ReturnType<Transport>) | undefined,
   };
   const outage = () => Promise.reject(new QedError('unreachable', `${world.down} is down`));
   const outbox = memoryOutbox();
@@ -37,6 +40,8 @@ async function start({ apiKey = 'admin', isTampering = false, dropsPayloads = fa
     world.down === 'the database' ? outage() : outbox.claim(wanted);
   const transport: Transport = (method, url, headers, body, ...rest) => {
     if (world.unparseable?.test(url)) return Promise.resolve(jsonResponse(200, { status: 'maintenance' }));
+    if (url.includes('/events')) world.appends++;
+    if (world.proxy && Buffer.from(body ?? []).includes('poison')) return world.proxy();
     const sent =
       body && world.isTampering ? Buffer.from(Buffer.from(body).toString().replace('paid', 'void')) : body;
     return world.down === 'the log'
@@ -62,7 +67,19 @@ async function start({ apiKey = 'admin', isTampering = false, dropsPayloads = fa
   cleanup.defer(() => relay.stop());
   const app = await buildRelayApi(() => relay.status(), silent);
   cleanup.defer(() => app.close());
+  /** Makes the proxy withhold its responses until the test ends, and returns their count. */
+  function hang(): () => number {
+    const response = Promise.withResolvers<Awaited<ReturnType<Transport>>>();
+    cleanup.defer(() => response.resolve(jsonResponse(500, {})));
+    let count = 0;
+    world.proxy = () => {
+      count++;
+      return response.promise;
+    };
+    return () => count;
+  }
   return {
+    hang,
     api,
     world,
     outbox,
@@ -153,4 +170,61 @@ it('stops after a false receipt, until the trust file changes', async () => {
   expect(await outbox.backlog()).toMatchObject({ waiting: 2 });
   world.trust += '\n';
   await appended(1);
+});
+
+it('delivers other tenants, also those of the same batch, while a request hangs', async () => {
+  const { outbox, hang, appended } = await start();
+  await appended(1);
+  const hanging = hang();
+  // Enough rows that the next tenant has its own request.
+  outbox.commit('acme', 'poison', ...Array.from({ length: 40 }, () => 'later'));
+  outbox.commit('globex', 'a');
+  await until('the request hangs', () => hanging() === 1);
+  outbox.commit('globex', 'b');
+  await until('only acme waits', async () => (await outbox.backlog()).waiting === 41);
+  expect(hanging()).toBe(1);
+});
+
+it('delivers other tenants, also one that shared the request, while many retries hang', async () => {
+  const { world, outbox, hang, appended } = await start();
+  await appended(1);
+  world.proxy = () => {
+    hang();
+    return Promise.resolve(jsonResponse(500, {}));
+  };
+  for (let i = 0; i < 20; i++) outbox.commit(`org_${i}`, 'poison');
+  outbox.commit('globex', 'a');
+  const isDelivered = async () => (await outbox.backlog()).waiting === 20;
+  await until('the shared row is delivered', isDelivered);
+  outbox.commit('globex', 'b');
+  await until('the next row is delivered', isDelivered);
+});
+
+it('reports a blocked tenant while it delivers others, until the retry succeeds', async () => {
+  const { world, outbox, relay, failed, appended } = await start();
+  await appended(1);
+  world.proxy = () => Promise.resolve(jsonResponse(500, {}));
+  outbox.commit('acme', 'poison');
+  await failed();
+  outbox.commit('globex', 'a');
+  await appended(2);
+  expect(relay.status().failure?.error.code).toBe('outcome-unknown');
+  world.proxy = undefined;
+  outbox.makeDue();
+  await until('the retry succeeds', () => {
+    outbox.makeDue();
+    return relay.status().appended === 3;
+  });
+  expect(relay.status().failure).toBeUndefined();
+});
+
+it('lets tenants share requests after an outage of the log', async () => {
+  const { world, outbox, failed, appended } = await start();
+  await appended(1);
+  world.down = 'the log';
+  for (let i = 0; i < 320; i++) outbox.commit(`org_${i}`, 'a');
+  await failed();
+  world.down = '';
+  await appended(321);
+  expect(world.appends).toBeLessThanOrEqual(20);
 });

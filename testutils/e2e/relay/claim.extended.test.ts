@@ -1,7 +1,7 @@
 // What a claim costs on real PostgreSQL, and how it gets along with locks and an outdated schema.
 import pg from 'pg';
 import { claimSql, CLAIM_SETTINGS } from '../../../src/delivery/relay/claim.ts';
-import { type Outbox } from '../../../src/delivery/relay/outbox.ts';
+import { RETRYING, type Outbox } from '../../../src/delivery/relay/outbox.ts';
 import { openPostgresOutbox } from '../../../src/delivery/relay/postgres.ts';
 import { SCHEMA } from '../../../src/delivery/relay/schema.ts';
 import { psql } from '../harness/postgres-server.ts';
@@ -43,8 +43,8 @@ function rowsRead(plan: Plan): number {
 }
 
 /** Runs a claim, rolls it back, and checks how many rows and buffers it has read. */
-function expectCost(rowsMax: number, buffersMax: number, tenant?: string): void {
-  const explain = `EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) ${claimSql({ ...ALL, tenant }, '')}`;
+function expectCost(rowsMax: number, buffersMax: number, tenant?: string, isRetry = false): void {
+  const explain = `EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) ${claimSql({ ...ALL, tenant, isRetry }, '')}`;
   const output = psql(database.relay, `BEGIN; ${CLAIM_SETTINGS} ${explain}; ROLLBACK`);
   const [{ Plan: plan }] = JSON.parse(output.slice(output.indexOf('['))) as [{ Plan: Plan }];
   expect(rowsRead(plan)).toBeLessThanOrEqual(rowsMax);
@@ -70,6 +70,10 @@ describeWithPostgres('a claim', () => {
       sql(`${BLOCK} WHERE id = 1`);
       expectCost(30, 300);
       expectCost(15, 150, 'globex');
+      sql(`UPDATE qed.outbox SET due = now(), error = '${RETRYING}' WHERE id = 1`);
+      expectCost(30, 300);
+      expectCost(300, 600, undefined, true);
+      sql(`${BLOCK}, error = NULL WHERE id = 1`);
     }
     expect(await claimTenants()).toEqual(['globex', 'acme', 'globex', 'acme']);
   }, 180_000);
