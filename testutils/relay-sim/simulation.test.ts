@@ -25,8 +25,11 @@ it.each(
       await log.archive();
       await simulation.run(ROUNDS);
       await log.recover();
-      // New rows could overtake those that the recovery has lost.
-      if (isOrdered) await simulation.catchUp();
+      // New and retried rows could overtake those that the recovery has lost.
+      if (isOrdered) {
+        await simulation.endRetries();
+        await simulation.catchUp();
+      }
       await simulation.run(ROUNDS);
       await simulation.finish();
       for (const [tenant, actions] of simulation.committed) {

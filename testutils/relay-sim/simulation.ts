@@ -60,6 +60,15 @@ export class Simulation {
     }
   }
 
+  /** Returns the rows of failed requests to the ordinary claims, so that one claim sees all rows. */
+  async endRetries(): Promise<void> {
+    this.#outbox.makeDue();
+    const rows = await this.#outbox.claim({ leaseMs: 0, tenant: undefined, isRetry: true });
+    await this.#outbox.postpone(
+      rows.map((row) => ({ row, delayMs: 0, position: undefined, error: undefined })),
+    );
+  }
+
   /** Delivers without faults, until the log has every row. */
   async catchUp(): Promise<void> {
     await until('no row is waiting', async () => {
