@@ -60,7 +60,7 @@ export class Simulation {
     }
   }
 
-  /** Returns the rows of failed requests to the ordinary claims, so that one claim sees all rows. */
+  /** Unmarks the rows of failed requests, so that one ordinary claim sees all rows. */
   async endRetries(): Promise<void> {
     this.#outbox.makeDue();
     const rows = await this.#outbox.claim({ leaseMs: 0, tenant: undefined, isRetry: true });

@@ -18,7 +18,7 @@ const POLL_MS = 200;
 /** How often the trust file, the log and the backlog are read, even without events. */
 const CHECK_MS = 5_000;
 const BACKOFF = { initialMs: 100, maxMs: 5_000 };
-/** The pause after retries that have all failed, which limits the load on a log that cannot write. */
+/** The pause after retries that all failed. It limits the load on a log that cannot write. */
 const RETRY_PAUSE_MS = 1_000;
 /** How many batches each loop has in progress, which bounds the relay's memory and requests. */
 const BATCHES_MAX = 4;
@@ -68,7 +68,7 @@ function noteViolation(log: Log, caught: unknown): void {
 
 /**
  * Repeats `step`, which returns the delay before the next, and never rejects. A step that calls
- * `onSlow` goes on beside the next ones. The returned function stops the loop, and awaits all steps.
+ * `onSlow` goes on beside the next ones. The returned function stops, and awaits all steps.
  */
 function repeatOverlapping(step: (onSlow: () => void) => Promise<number>): () => Promise<void> {
   const running = new Set<Promise<void>>();
