@@ -60,8 +60,9 @@ for (const [id, customer] of customers) {
   customer.signIns = new Map();
   // An existing application fills the table of names once. From then on, each event does.
   const { users, keys, documents } = customer;
-  for (const [type, rows] of Object.entries({ user: users, api_key: keys, document: documents }))
-    for (const [rowId, { name, email }] of rows) keepName(customer.tenant, { type, id: rowId, name, email });
+  for (const [rowId, { name, email }] of [...users, ...keys])
+    keepName(customer.tenant, { id: rowId, name, email }, { acts: true });
+  for (const [rowId, { name }] of documents) keepName(customer.tenant, { type: 'document', id: rowId, name });
 }
 
 export const httpError = (statusCode, message) => Object.assign(new Error(message), { statusCode });

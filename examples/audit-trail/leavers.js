@@ -7,10 +7,10 @@ import { record } from './record.js';
 
 // The application's own API key cannot erase. In production, keep the one that can away from the
 // web application, with whoever handles privacy requests.
-const { QED_ERASE_KEY } = process.env;
+const { ERASE_API_KEY } = process.env;
 
 export const formerMembers = ({ tenant, users }) =>
-  actorsOf(tenant).filter(({ id, kind }) => kind === 'user' && !users.has(id));
+  actorsOf(tenant).filter(({ id }) => id.startsWith('usr_') && !users.has(id));
 
 export function removalRoutes(app) {
   for (const [table, type, action, verb] of [
@@ -32,11 +32,11 @@ export function removalRoutes(app) {
 }
 
 export function forgetRoute(app) {
-  const eraser = QED_ERASE_KEY && connect({ apiKey: QED_ERASE_KEY });
+  const eraser = ERASE_API_KEY && connect({ apiKey: ERASE_API_KEY });
 
   // If a step fails, the person is still listed, and the request can be repeated.
   app.delete('/api/:customer/former-members/:id', async (request) => {
-    if (!eraser) throw httpError(501, 'Forgetting a person needs QED_ERASE_KEY. See the README.');
+    if (!eraser) throw httpError(501, 'Forgetting a person needs ERASE_API_KEY. See the README.');
     const customer = customerOf(request);
     const { tenant, admin } = customer;
     const { id } = request.params;

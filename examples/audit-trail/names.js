@@ -5,15 +5,16 @@
 const tenants = new Map();
 /** This row replaces a forgotten one, so that no later event saves the name again. */
 const FORGOTTEN = {};
-const ACTING_KINDS = ['user', 'api_key'];
 
 const rowsOf = (tenant) => tenants.getOrInsertComputed(tenant, () => new Map());
 
 /** Saves the name and email address of an actor or a target, and returns it without them. */
-export function keepName(tenant, { name, email, ...party }) {
+export function keepName(tenant, { name, email, ...party }, { acts = false } = {}) {
   const old = rowsOf(tenant).get(party.id);
-  if ((name || email) && old !== FORGOTTEN) {
-    const kind = party.type ?? old?.kind ?? 'user';
+  if ((name || email || old) && old !== FORGOTTEN) {
+    // An actor stays one, whichever type a later event gives it.
+    const isUser = !party.type || party.type === 'user';
+    const kind = acts ? 'actor' : (old?.kind ?? (isUser ? 'actor' : 'object'));
     rowsOf(tenant).set(party.id, { kind, name: name || old?.name, email: email || old?.email });
   }
   return party;
@@ -23,8 +24,8 @@ export function keepName(tenant, { name, email, ...party }) {
 export function keepNames(tenant, { actor, onBehalfOf, targets, ...event }) {
   return {
     ...event,
-    actor: keepName(tenant, actor),
-    onBehalfOf: onBehalfOf && keepName(tenant, onBehalfOf),
+    actor: keepName(tenant, actor, { acts: true }),
+    onBehalfOf: onBehalfOf && keepName(tenant, onBehalfOf, { acts: true }),
     targets: targets?.map((target) => keepName(tenant, target)),
   };
 }
@@ -41,17 +42,26 @@ export function nameOf(tenant, id) {
   return name ?? email;
 }
 
-/** The people and API keys, also the former ones. */
-export const actorsOf = (tenant) =>
-  [...rowsOf(tenant)].flatMap(([id, row]) => (ACTING_KINDS.includes(row.kind) ? { id, ...row } : []));
+const rowsOfKind = (tenant, kind) =>
+  [...rowsOf(tenant)].flatMap(([id, row]) => (row.kind === kind ? { id, ...row } : []));
 
+/** The people and API keys, also the former ones. */
+export const actorsOf = (tenant) => rowsOfKind(tenant, 'actor');
+
+/** Finds objects too. The viewer searches for them, but leaves them out of its Person menu. */
 export function findPeople(tenant, typed) {
   const hasTyped = (text) => text?.toLowerCase().includes(typed.toLowerCase());
   // The viewer searches for those whose caption has the typed words, so it must have the address.
   const captionOf = ({ name, email }) =>
     typed.includes('@') && name && email ? `${name} (${email})` : (name ?? email);
-  return actorsOf(tenant)
-    .filter(({ name, email }) => hasTyped(name) || hasTyped(email))
-    .slice(0, 20)
-    .map((row) => ({ id: row.id, name: captionOf(row) }));
+  const isExact = ({ name, email }) =>
+    [name, email].some((text) => text?.toLowerCase() === typed.toLowerCase());
+  // Each kind has its own limit, so that many documents cannot crowd out a person.
+  return ['actor', 'object'].flatMap((kind) =>
+    rowsOfKind(tenant, kind)
+      .filter(({ name, email }) => hasTyped(name) || hasTyped(email))
+      .sort((a, b) => isExact(b) - isExact(a))
+      .slice(0, 20)
+      .map((row) => ({ id: row.id, kind, name: captionOf(row) })),
+  );
 }

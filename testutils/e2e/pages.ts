@@ -87,3 +87,8 @@ export async function openProof(frame: Pick<Page, 'locator'>): Promise<void> {
   await frame.locator('.detail summary', { hasText: 'Proof' }).click();
   await frame.locator('.detail-badge').waitFor();
 }
+
+/** An expression for the number of rows that are wholly in view. */
+export const WHOLE_ROWS = `[...document.querySelectorAll('[data-version]')].filter((row) =>
+  row.getBoundingClientRect().bottom <= Math.min(innerHeight, row.closest('.rows').getBoundingClientRect().bottom)
+).length`;

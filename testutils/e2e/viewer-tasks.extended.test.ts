@@ -1,12 +1,15 @@
 // What customers do in an embedded viewer, on a trail with real identifiers, names and lists.
 import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { type Browser, type Frame, type Locator, type Page } from 'playwright-core';
 import { APPS, ASSISTANT, TEAMS, USERS } from '../../cmd/demo/directory.ts';
 import { verifyFile } from '../../src/client/verify-file.ts';
+import { ROOT } from '../project/sources.ts';
 import { editEvents, startBrowser } from './browser.ts';
-import { describeInBrowser, findA11yViolations, waitForVerdict } from './pages.ts';
+import { describeInBrowser, findA11yViolations, waitForVerdict, WHOLE_ROWS } from './pages.ts';
 import { startHostedTrail, type HostedTrail } from './trail-host.ts';
 
+const GUIDE = readFileSync(join(ROOT, 'docs/guides/viewer.md'), 'utf8');
 const LENGTH = 300;
 const IP = '198.18.0.77';
 const RANGES = Array.from({ length: 9 }, (_, i) => `198.51.100.${i * 16}/28`);
@@ -30,11 +33,6 @@ const WHOLE_TEXTS = `(version) => {
   }
   return texts;
 }`;
-
-/** The number of rows that are wholly in view. */
-const WHOLE_ROWS = `[...document.querySelectorAll('[data-version]')].filter((row) =>
-  row.getBoundingClientRect().bottom <= Math.min(innerHeight, row.closest('.rows').getBoundingClientRect().bottom)
-).length`;
 
 describeInBrowser((browserPath) => {
   let browser: Browser;
@@ -120,6 +118,35 @@ describeInBrowser((browserPath) => {
     const frame = await trail.mount(page, `language: '${language}', title: 'Acme activity'`);
     await waitForVerdict(frame, 'verified', /\d events/);
     expect(await frame.evaluate(WHOLE_ROWS)).toBeGreaterThanOrEqual(5);
+
+    const height = /id="audit-trail" style="height: (.*?)"/.exec(GUIDE)![1]!;
+    expect(GUIDE).toContain(`style={{ height: '${height}' }}`);
+    await page.addStyleTag({ content: `main { height: ${height} !important; margin: 0 8px }` });
+    await frame.waitForFunction('innerWidth < 390');
+    await painted(frame);
+    expect(await frame.evaluate('innerHeight')).toBeLessThanOrEqual(800);
+    // In German, a long verdict takes three lines, which leaves no second line for the menus.
+    const menus = frame.locator('.query > .dropdown');
+    if (language === 'de') expect(await topOf(menus.last())).toBe(await topOf(menus.first()));
+    expect(await frame.evaluate(WHOLE_ROWS)).toBeGreaterThanOrEqual(5);
+  });
+
+  it('searches for the objects that the application finds, but offers only people as a person', async () => {
+    const found = [
+      { id: 'user_old', kind: 'actor', name: 'Merger lawyer' },
+      { id: 'doc_old', kind: 'object', name: 'Merger memo' },
+    ];
+    const frame = await open(`people: () => ${JSON.stringify(found)}`);
+    await frame.getByRole('button', { name: 'Person', exact: true }).click();
+    await frame.getByLabel('Find a person').fill('Merger');
+    await frame.getByRole('button', { name: 'Merger lawyer' }).waitFor();
+    expect(await frame.getByText('Merger memo').count()).toBe(0);
+    await page.keyboard.press('Escape');
+    await frame.getByRole('combobox').fill('Merger');
+    await frame.getByRole('option', { name: 'Merger lawyer' }).waitFor();
+    expect(await frame.getByText('Merger memo').count()).toBe(0);
+    await page.keyboard.press('Enter');
+    await frame.locator('.meanings').getByText('Merger memo').waitFor();
   });
 
   it('shows several actions together by keyboard, and exports exactly their events', async () => {

@@ -20,6 +20,7 @@ import {
   openProof,
   waitForText,
   waitForVerdict,
+  WHOLE_ROWS,
 } from '../pages.ts';
 import { copyExample } from './install-example.ts';
 import { writeTrustFile } from './trust-file.ts';
@@ -70,7 +71,7 @@ function withExample(browserPath: string, test: (example: Example) => Promise<vo
         QED_ENDPOINT: logUrl,
         QED_TRUST: writeTrustFile(directory, vkey),
         QED_API_KEY: await qed('key create app --scope application'),
-        QED_ERASE_KEY: await qed('key create privacy --scope read,erase'),
+        ERASE_API_KEY: await qed('key create privacy --scope read,erase'),
         QED_API_KEY_ACME: await qed('key create own-app --scope append,read --tenant acme'),
       };
       const example = copyExample('audit-trail', directory);
@@ -194,6 +195,30 @@ describeInBrowser((browserPath) => {
       expect(traces.join()).not.toMatch(/alice|203\.0\.113\.81/i);
       await showSignIn();
       await frame.getByText('1 event could not be searched, because its details are erased').waitFor();
+    }));
+
+  it('fits five events on a phone', () =>
+    withExample(browserPath, async ({ page }) => {
+      await page.setViewportSize({ width: 390, height: 800 });
+      const frame = page.frameLocator('iframe');
+      await waitForVerdict(frame, 'verified', /^2 events/);
+      for (const count of [4, 5, 6]) {
+        await press(page, 'Share');
+        await waitForVerdict(frame, 'verified', new RegExp(`^${count} events`));
+      }
+      expect((await page.locator('#audit-trail').boundingBox())!.height).toBeLessThanOrEqual(800);
+      expect(await page.frames()[1]!.evaluate(WHOLE_ROWS)).toBeGreaterThanOrEqual(5);
+    }));
+
+  it('answers a search with a deleted document, marked as an object', () =>
+    withExample(browserPath, async ({ page }) => {
+      const api = `${new URL(page.url()).origin}/api/acme`;
+      await page.request.delete(`${api}/documents/doc_3`, { failOnStatusCode: true });
+      const found = await page.request.post(`${api}/audit/people`, { data: { text: 'for' } });
+      expect(await found.json()).toEqual([
+        { id: 'usr_82', kind: 'actor', name: 'Bob Okafor' },
+        { id: 'doc_3', kind: 'object', name: 'Q3 forecast' },
+      ]);
     }));
 
   it('shows who acted in an erased event, until that user is forgotten', () =>

@@ -134,11 +134,11 @@ function saving(): void {
     const staff = { type: 'staff', id: 'staff_7', name: 'Sam', metadata: { name: 'kept' } };
     await act('acme', staff, { onBehalfOf: { ...BOB, email: 'bob@acme.example' }, targets });
     expect(table()).toEqual([
-      'acme|doc_9|document|Plan\ufffd||f',
-      'acme|key_5|api_key|Nightly sync||f',
-      'acme|staff_7|staff|Sam||f',
-      'acme|usr_81|user|Alice Ng|alice@acme.example|f',
-      'acme|usr_82|user|Bob Okafor|bob@acme.example|f',
+      'acme|doc_9|object|Plan\ufffd||f',
+      'acme|key_5|object|Nightly sync||f',
+      'acme|staff_7|actor|Sam||f',
+      'acme|usr_81|actor|Alice Ng|alice@acme.example|f',
+      'acme|usr_82|actor|Bob Okafor|bob@acme.example|f',
     ]);
     expect(outbox()).toEqual([
       {
@@ -162,10 +162,10 @@ function saving(): void {
     await act('acme', { ...ALICE, type: 'staff' });
     for (const nameless of [{}, { name: '', email: '' }, { name: null }, { email: ALICE.email }])
       await act('acme', { id, ...nameless }, { onBehalfOf: null, targets: [] });
-    expect(table()).toEqual(['acme|usr_81|staff|Alice Ng|alice@acme.example|f']);
+    expect(table()).toEqual(['acme|usr_81|actor|Alice Ng|alice@acme.example|f']);
     // A person who renames herself is the actor with her old name, and the target with the new one.
     await act('acme', ALICE, { targets: [{ id, name: 'Alice Roy' }] });
-    expect(table()).toEqual(['acme|usr_81|staff|Alice Roy|alice@acme.example|f']);
+    expect(table()).toEqual(['acme|usr_81|actor|Alice Roy|alice@acme.example|f']);
   });
 
   it('saves nothing if the transaction rolls back, or the event is invalid', async () => {
@@ -175,18 +175,18 @@ function saving(): void {
     await db.query('ROLLBACK');
     for (const invalid of [{ other: 1 }, { targets: BOB }, { targets: ['x'] }, { actor: { name: 'No ID' } }])
       await expect(act('acme', BOB, invalid)).rejects.toMatchObject({ code: '22023' });
-    expect(table()).toEqual(['acme|usr_81|user|Alice Ng|alice@acme.example|f']);
+    expect(table()).toEqual(['acme|usr_81|actor|Alice Ng|alice@acme.example|f']);
   });
 
   it('fills the table, and changes no saved name', async () => {
     await act('acme', { ...BOB, name: 'Robert Okafor' });
     for (let run = 0; run < 2; run++) psql(database.app, recipe('Fill the table', 'names'));
     expect(table()).toEqual([
-      'acme|key_5|api_key|Nightly sync||f',
-      'acme|usr_81|user|Alice Ng|alice@acme.example|f',
-      'acme|usr_82|user|Robert Okafor||f',
-      'globex|doc_3|document|Q3 forecast||f',
-      'globex|usr_81|user|Alice Ng|alice@acme.example|f',
+      'acme|key_5|actor|Nightly sync||f',
+      'acme|usr_81|actor|Alice Ng|alice@acme.example|f',
+      'acme|usr_82|actor|Robert Okafor||f',
+      'globex|doc_3|object|Q3 forecast||f',
+      'globex|usr_81|actor|Alice Ng|alice@acme.example|f',
     ]);
   });
 
@@ -196,7 +196,7 @@ function saving(): void {
       const event = JSON.stringify({ action: 'a', actor: BOB });
       const call = `audit(psycopg.connect("${database.app}", autocommit=True), "acme", ${event})`;
       execFileSync('python3', { input: `import psycopg\n${helper('Python')}\n${call}` });
-      expect(table()).toEqual(['acme|usr_82|user|Bob Okafor||f']);
+      expect(table()).toEqual(['acme|usr_82|actor|Bob Okafor||f']);
       expect(outbox()).toEqual([{ tenant: 'acme', action: 'a', actor: { id: 'usr_82' } }]);
     },
   );
@@ -207,7 +207,7 @@ function saving(): void {
       const code = helper('Go').replace('object{"id": userID}', 'object{"id": userID, "name": "Alice Ng"}');
       await writeFile(join(cwd, 'recipe.go'), `package main\n${code}`);
       execFileSync('go', ['run', '.', database.app], { cwd, stdio: 'pipe' });
-      expect(table()).toEqual(['acme|usr_81|user|Alice Ng||f']);
+      expect(table()).toEqual(['acme|usr_81|actor|Alice Ng||f']);
       expect(JSON.stringify(outbox())).toContain('"actor":{"id":"usr_81"}');
     }),
   );
@@ -251,30 +251,65 @@ function routes(): void {
     expect([await feed(null), await feed('other'), await namesIn('acme')]).toEqual([{}, {}, {}]);
   });
 
-  it('finds those who can act by a part of their name or email address, the exact one first', async () => {
+  it('finds people and objects by a part of their name or email address, the exact one first', async () => {
     const targets = [
       { id: 'usr_1', name: 'Aal Alice', email: 'malice@acme.example' },
       { id: 'key_5', type: 'api_key', name: 'Key of Alice' },
       { id: 'doc_3', type: 'document', name: 'Notes of Alice' },
     ];
     await act('acme', ALICE, { targets });
+    await act('acme', { id: 'key_5' });
     expect(await peopleIn('acme', 'ALI')).toEqual([
-      { id: 'usr_1', name: 'Aal Alice' },
-      { id: 'usr_81', name: 'Alice Ng' },
-      { id: 'key_5', name: 'Key of Alice' },
+      { id: 'usr_1', kind: 'actor', name: 'Aal Alice' },
+      { id: 'usr_81', kind: 'actor', name: 'Alice Ng' },
+      { id: 'key_5', kind: 'actor', name: 'Key of Alice' },
+      { id: 'doc_3', kind: 'object', name: 'Notes of Alice' },
     ]);
     expect(await peopleIn('acme', 'Alice@Acme.example')).toEqual([
-      { id: 'usr_81', name: 'Alice Ng (alice@acme.example)' },
-      { id: 'usr_1', name: 'Aal Alice (malice@acme.example)' },
+      { id: 'usr_81', kind: 'actor', name: 'Alice Ng (alice@acme.example)' },
+      { id: 'usr_1', kind: 'actor', name: 'Aal Alice (malice@acme.example)' },
     ]);
     expect(await post('acme', '/audit/actors')).toEqual(['key_5', 'usr_1', 'usr_81']);
+  });
+
+  it('lets neither people nor objects crowd out the other', async () => {
+    const many = (type: string, name: string) =>
+      Array.from({ length: 30 }, (_, i) => ({ type, id: `${type}_${name}_${i}`, name }));
+    const memo = { type: 'document', id: 'doc_3', name: 'Memo' };
+    const targets = [
+      memo,
+      ...many('document', 'Bob'),
+      ...many('document', 'A memo'),
+      ...many('user', 'Memo Li'),
+    ];
+    await db.query(`SELECT keep_names('acme', $1)`, [{ actor: BOB, targets }]);
+    expect(await peopleIn('acme', 'bob')).toContainEqual({ ...BOB, kind: 'actor' });
+    const found = await peopleIn('acme', 'memo');
+    expect(found).toContainEqual({ id: 'doc_3', kind: 'object', name: 'Memo' });
+    expect(found).toHaveLength(40);
+  });
+
+  it('lists whoever has acted, whatever type an earlier or a later event gives them', async () => {
+    const robot = { type: 'robot', id: 'bot_1', name: 'Deploy bot' };
+    const targets = [
+      { ...ALICE, type: 'member' },
+      { ...BOB, type: 'member' },
+      { type: 'document', id: 'doc_3', name: 'Q3' },
+    ];
+    await act('acme', ALICE, { targets });
+    await act('acme', robot, { onBehalfOf: { id: BOB.id }, targets: [{ id: 'doc_3', name: 'Q4' }] });
+    expect(await post('acme', '/audit/actors')).toEqual(['bot_1', 'usr_81', 'usr_82']);
+    await act('acme', { id: 'usr_1' }, { targets: [...targets, robot] });
+    expect(await post('acme', '/audit/actors')).toEqual(['bot_1', 'usr_81', 'usr_82']);
+    expect(await peopleIn('acme', 'alice')).toEqual([{ id: 'usr_81', kind: 'actor', name: 'Alice Ng' }]);
   });
 
   it('takes no character as a wildcard, and bounds its answer', async () => {
     const odd = { id: 'usr_1', name: "100% O'Neil_\\" };
     const targets = Array.from({ length: 30 }, (_, i) => ({ id: `usr_x${i}`, name: `Namesake ${i}` }));
     await act('acme', odd, { targets });
-    for (const text of ['%', '_', '\\', "'"]) expect(await peopleIn('acme', text)).toEqual([odd]);
+    for (const text of ['%', '_', '\\', "'"])
+      expect(await peopleIn('acme', text)).toEqual([{ ...odd, kind: 'actor' }]);
     for (const text of ['N%e', 'N_me', '.*']) expect(await peopleIn('acme', text)).toEqual([]);
     expect(await peopleIn('acme', 'namesake')).toHaveLength(20);
   });
@@ -292,14 +327,25 @@ function forgetting(): void {
     await act('acme', ALICE);
 
     expect(table().filter((row) => row.includes('usr_81'))).toEqual([
-      'acme|usr_81|user|||t',
-      'globex|usr_81|user|Alice Ng|alice@acme.example|f',
+      'acme|usr_81|actor|||t',
+      'globex|usr_81|actor|Alice Ng|alice@acme.example|f',
     ]);
     expect(JSON.stringify(outbox())).not.toMatch(/alice/i);
     expect(await namesIn('acme', 'usr_81')).toEqual({});
     expect(await post('', '/internal/names', { tenant: 'acme', ids: ['usr_81'] })).toEqual({});
-    expect(await peopleIn('acme', '')).toEqual([BOB, { id: 'key_5', name: 'Nightly sync' }]);
+    expect(await peopleIn('acme', '')).toEqual([
+      { ...BOB, kind: 'actor' },
+      { id: 'key_5', kind: 'actor', name: 'Nightly sync' },
+    ]);
     expect(await post('acme', '/audit/actors')).toEqual(['key_5', 'usr_82']);
+  });
+
+  it('names a person who returns, in that tenant only', async () => {
+    const allow = recipe('If the person returns', 'names');
+    await db.query(`${FORGET} ${FORGET.replace('acme', 'globex')} ${allow}`);
+    for (const tenant of ['acme', 'globex']) await act(tenant, ALICE);
+    await db.query(allow);
+    expect(table()).toEqual(['acme|usr_81|actor|Alice Ng|alice@acme.example|f', 'globex|usr_81|actor|||t']);
   });
 
   it('deletes every row of a customer who leaves, and of no other', async () => {
@@ -312,7 +358,7 @@ function forgetting(): void {
       tenant: 'acme',
     };
     execFileSync('sh', ['-ec', recipe("7. Forget the tenant's name", 'departure')], { env });
-    expect(table()).toEqual(['globex|usr_82|user|Bob Okafor||f']);
+    expect(table()).toEqual(['globex|usr_82|actor|Bob Okafor||f']);
   });
 }
 
@@ -367,7 +413,7 @@ function concurrency(): void {
       await untilWaiting(1);
       await db.query('COMMIT');
       await waiting;
-      expect(table()).toEqual(['acme|usr_81|user|||t']);
+      expect(table()).toEqual(['acme|usr_81|actor|||t']);
     }
   });
 }

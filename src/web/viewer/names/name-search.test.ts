@@ -70,6 +70,16 @@ it.each([
   expect((await searchNames(typed, listed, hostWith({ ...KNOWN, u2: 'Ann Roy' }))).doubt).toBe(doubt);
 });
 
+it('finds an object that the node does not list, however many names contain its name', async () => {
+  const ids = Array.from({ length: VALUES_MAX }, (_, i) => `d${i}`);
+  const known = Object.fromEntries(ids.map((id) => [id, `Invoice 1 ${id}`]));
+  const people = Array.from({ length: 20 }, (_, i) => [`u${i}`, `Invoice 1 clerk ${i}`]);
+  const names = hostWith(known, undefined, [...people, ['old', 'Invoice 1']]);
+  const { text, meanings } = await searchNames('invoice 1', { 'targets.id': counts(...ids) }, names);
+  expect(text).toContain('targets.id=old');
+  expect(meanings[0]).toMatchObject({ value: 'old', caption: 'Invoice 1' });
+});
+
 it("finds a person by an email address that only the host's search for people shows", async () => {
   const names = hostWith({ u1: 'Ann Lee', u2: 'Joann Roy' });
   names.findPeople = () =>

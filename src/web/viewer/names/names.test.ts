@@ -85,7 +85,7 @@ it.each([
   expect(await suggestByName(names, typed)).toEqual([
     { brief: 'u1', caption: 'Ann Lee', query: `${before}(actor.id=u1 OR targets.id=u1 OR onBehalfOf.id=u1)` },
   ]);
-  expect(questions[0]).toEqual({ about: 'people', text: 'Ann L' });
+  expect(questions[0]).toEqual({ about: 'people', text: 'Ann L', withObjects: false });
 });
 
 it.each(['a', 'actor.id=u1', 'note:"to Ann', 'note:"to Ann"', 'Ann OR'])(

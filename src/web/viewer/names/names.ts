@@ -14,6 +14,7 @@ import { findActors, mayNameActors, readActors, type ListedActors, type Remains 
 
 const CAPTION_CHARS = 100;
 const PEOPLE_MAX = 20;
+const OBJECTS_MAX = 20;
 const TITLES_MAX = 2_000;
 /**
  * Maximum number of cached names: far more than a page shows, so that a visible name is not evicted
@@ -158,10 +159,13 @@ export class Names {
     return answer === undefined ? undefined : readActors(answer, (label) => this.#digestOf(label));
   }
 
-  /** The people whom the host finds for a text. Undefined without its answer. */
-  async findPeople(text: string): Promise<readonly Caption[] | undefined> {
-    const answer = isAskable(text) ? await this.#options.ask({ about: 'people', text }) : undefined;
-    return answer === undefined ? undefined : [...readCaptions(answer, PEOPLE_MAX)];
+  /** The people, and on request the objects, that the host finds. Undefined without its answer. */
+  async findPeople(text: string, { withObjects = false } = {}): Promise<readonly Caption[] | undefined> {
+    const answer = isAskable(text)
+      ? await this.#options.ask({ about: 'people', text, withObjects })
+      : undefined;
+    const countMax = PEOPLE_MAX + (withObjects ? OBJECTS_MAX : 0);
+    return answer === undefined ? undefined : [...readCaptions(answer, countMax)];
   }
 
   /** Waits for the titles and for the names of `ids`, and adds all names that are known so far. */
