@@ -38,7 +38,8 @@ const SETTINGS = [
 /** The variables of the deployment files, the examples and the tests, which may also run qed. */
 const OTHER_USES = words(`
   api-key-acme api-key-globex application auditor-key bound coalescing drops-payloads events fork
-  gateway no-tenants policy recovered search seed seed-factor tenants test-image vectors
+  gateway no-tenants plans plans-admin policy recovered search seed seed-factor tenants test-image
+  vectors
 `);
 
 /** Returns a warning for each unknown variable. None has a value, which may be a secret. */
