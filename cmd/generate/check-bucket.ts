@@ -4,7 +4,7 @@
 import { randomUUID } from 'node:crypto';
 import { encodeManifest, openManifest, parseManifest } from '../../src/server/archive/manifest.ts';
 import { isArchiveContent, MANIFEST } from '../../src/server/archive/object-names.ts';
-import { emptyManifest } from '../../src/server/archive/publish/ownership.ts';
+import { unusedManifest } from '../../src/server/archive/publish/ownership.ts';
 import { isUnused } from '../../src/server/archive/publish/sole-writer.ts';
 import {
   PROBE_PREFIX,
@@ -58,11 +58,11 @@ export async function checkBucket(
 /** Writes the empty manifest over which one node, once, begins the log. */
 export async function createLog(location: string, { verifier, privateKey }: SigningKey): Promise<void> {
   const signer = createLogSigner(verifier.name, privateKey);
-  const bytes = encodeManifest(emptyManifest(signer, 0), signer);
   const store = await openStoreAt(location, '--archive');
   try {
     const stored = await store.get(MANIFEST);
     await checkVacant(store, stored);
+    const bytes = encodeManifest(unusedManifest(signer, store.name), signer);
     if ((await store.swap(MANIFEST, bytes, stored?.tag)) === undefined)
       throw new QedError('busy', `cannot create the log: another process is writing to ${store.name}`, {
         hint: 'Repeat the command.',

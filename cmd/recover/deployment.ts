@@ -123,7 +123,7 @@ function withFolderHint(error: unknown, { folder, isDryRun }: DeploymentRecovery
     }),
     '--archive': `--archive is QED_ARCHIVE in ${join(folder, ARCHIVE_SETTINGS)}`,
     'restore --replay':
-      'if the disk and the archive are both lost, see deploy/README.md#recover-from-the-backup, or without a backup deploy/README.md#start-over',
+      'if the archive was being moved here, pass the old location as --from; if the disk and the archive are both lost, see deploy/README.md#recover-from-the-backup, or without a backup deploy/README.md#start-over',
     '-o FILE': `FILE belongs in ${join(folder, OFFLINE)}`,
     'AWS_ACCESS_KEY_ID|AWS_SECRET_ACCESS_KEY|AWS credentials': `the access key is the node's, not your shell's, so put a new one into ${join(folder, NODE_SETTINGS)}, and the reader's into backup.env and audit.env`,
     'AWS_REGION|AWS_ENDPOINT_URL|AWS_ALLOW_HTTP': `the bucket's address is in ${join(folder, ARCHIVE_SETTINGS)}`,

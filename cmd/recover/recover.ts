@@ -203,6 +203,7 @@ async function runRecovery(
         context.err(
           `The archive's last writer did not stop cleanly. Waiting ${Math.ceil(ms / 1000)} s to see whether it still runs.`,
         ),
+      onOverride: (notice) => context.err(`ATTENTION: ${notice}.`),
       onSkippedSnapshot: (reason) => context.err(`ATTENTION: skipped a state snapshot: ${reason}.`),
       onGaps: (lost) =>
         context.err(`ATTENTION: ${describeGaps(lost)}; not checked: ${describeCaveat('lost-state')}.`),

@@ -20,6 +20,8 @@ import { readOwnWrites, saveOwnWrites } from '../../src/server/runtime/archive/o
 import { writeState } from '../../src/server/runtime/startup/directory-state.ts';
 import { readIdentity } from '../../src/server/runtime/startup/identity.ts';
 import { findOldData } from '../../src/server/runtime/startup/old-data.ts';
+import { type QedError } from '../../src/core/base/errors.ts';
+import { withHint } from '../../src/core/base/logger.ts';
 import { openCheckpoint } from '../../src/core/crypto/checkpoint.ts';
 import { parseTrust } from '../../src/core/verify/trust.ts';
 import { runQed, type RunOptions } from '../../testutils/fixtures/run-client.ts';
@@ -38,7 +40,7 @@ const LOSSY = '--accept-data-loss';
 const HOUR_MS = 3_600_000;
 
 /** A stopped node `a` with the event `before`, and a snapshot of its disk and its folder. */
-async function deploy(cluster: TestCluster, bucket: TestBucket) {
+async function deploy(cluster: TestCluster, bucket: TestBucket, { isBegun = true } = {}) {
   const pathOf = (name: string) => join(cluster.path, name);
   const [folder, data] = [pathOf('qed'), pathOf('a')];
   await generate(folder);
@@ -67,8 +69,10 @@ async function deploy(cluster: TestCluster, bucket: TestBucket) {
     rmSync(pathOf(to), { recursive: true, force: true });
     cpSync(pathOf(from), pathOf(to), { recursive: true });
   }
-  await serve((server) => add(server, 'before'));
-  copy('a', 'snapshot');
+  if (isBegun) {
+    await serve((server) => add(server, 'before'));
+    copy('a', 'snapshot');
+  }
   copy('qed', 'qed.snapshot');
   return {
     bucket,
@@ -96,8 +100,10 @@ async function deploy(cluster: TestCluster, bucket: TestBucket) {
   };
 }
 
-const withDeployment = (work: (deployment: Awaited<ReturnType<typeof deploy>>) => Promise<void>) =>
-  withBucket((bucket) => withTestCluster(async (cluster) => work(await deploy(cluster, bucket))));
+const withDeployment = (
+  work: (deployment: Awaited<ReturnType<typeof deploy>>) => Promise<void>,
+  options = {},
+) => withBucket((bucket) => withTestCluster(async (cluster) => work(await deploy(cluster, bucket, options))));
 
 const admin = (node: SoleWriter, line: string) =>
   runQed([...line.split(' '), '--mgmt-endpoint', node.mgmtAddr, '-k', OPERATOR_KEY]);
@@ -480,6 +486,94 @@ it('moves to replicas, whatever marks replication brings along, and closes each 
     expect((await pull(locations[2]!, locations[2])).err).toMatch('neither empty nor a copy');
   }));
 
+describe('a replica of a log that no node has begun', () => {
+  const NEW = 's3://audit/new';
+
+  it('closes the location of the set-up, before the log begins', () =>
+    withDeployment(
+      async ({ launch, recover, moveArchive }) => {
+        expect((await recover([LOSSY])).err).toMatch(/holds no event yet[^]*start its node/);
+        await replicate(ARCHIVE, NEW);
+        moveArchive(NEW);
+        let logged = '';
+        const logger = pino({}, { write: (line) => void (logged += line) });
+        const first = await launch('first', undefined, { logger });
+        await first.started;
+        await first.stop();
+        expect(logged).toMatch(`the archive has moved from ${ARCHIVE} to ${NEW}`);
+        expect(logged).not.toMatch('Only the procedure');
+        moveArchive(ARCHIVE);
+        expect((await recover([LOSSY])).err).toMatch(`moved from ${ARCHIVE} to "${NEW}"`);
+        expect(await (await launch('second')).problem('archive-foreign')).toMatch('the log has moved');
+      },
+      { isBegun: false },
+    ));
+
+  it('begins no second log, once the first has begun in the location of the set-up', () =>
+    withDeployment(
+      async ({ launch, serve, moveArchive }) => {
+        await replicate(ARCHIVE, NEW);
+        await serve((server) => add(server, 'before'));
+        moveArchive(NEW);
+        const second = await launch('second');
+        const outcome = await Promise.race([
+          second.problem('archive-foreign'),
+          second.started.then(() => 'started'),
+        ]);
+        expect(outcome).toMatch('has written the old location first');
+      },
+      { isBegun: false },
+    ));
+});
+
+it('moves only as a sole writer, and may grow afterwards', () =>
+  withDeployment(async ({ launch, kept, moveArchive, pull }) => {
+    const startPlain = async () => (await launch('a', undefined, { soleWriter: undefined })).started;
+    await replicate(ARCHIVE, 's3://audit/new');
+    moveArchive('s3://audit/new');
+    const refusal = await startPlain().then(
+      () => 'started',
+      (error: unknown) => withHint(error as QedError),
+    );
+    expect(refusal).toMatch(new RegExp(`has written ${ARCHIVE}.*QED_SOLE_WRITER`));
+    expect(await kept('before')).toEqual(['before']);
+    expect((await pull(ARCHIVE)).err).toMatch('has moved');
+    expect(has(await startPlain(), 'before')).toBe(true);
+  }));
+
+it('leads from an older backup to the closed location, if the disk dies in a move', () =>
+  withDeployment(async ({ data, launch, serve, kept, recover, moveArchive, pull }) => {
+    await pull(ARCHIVE, `${data}.backup`);
+    await serve((server) => add(server, 'after'));
+    moveArchive('s3://audit/new');
+    const moving = await launch();
+    await moving.problem('archive-foreign');
+    await admin(moving, 'archive skip-check');
+    await moving.started;
+    await moving.stop();
+    rmSync(data, { recursive: true });
+    for (const location of ['s3://audit/third', 's3://audit/new']) {
+      moveArchive(location);
+      const { err } = await recover([LOSSY, '--from', `${data}.backup`]);
+      expect(err).toMatch(new RegExp(`${ARCHIVE} has 2[^]*--from ${ARCHIVE}`));
+    }
+    expect((await recover([LOSSY])).err).toMatch('the old location as --from');
+    expect(await recover([LOSSY, '--from', ARCHIVE])).toMatchObject({ exitCode: 0 });
+    expect(await kept('before', 'after')).toEqual(['before', 'after']);
+  }));
+
+it('names the open location whose later events a recovery from an older backup gives up', () =>
+  withDeployment(async ({ data, serve, recover, moveArchive, pull }) => {
+    await pull(ARCHIVE, `${data}.backup`);
+    await serve((server) => add(server, 'after'));
+    rmSync(data, { recursive: true });
+    moveArchive('s3://audit/new');
+    for (const flag of ['--dry-run', LOSSY]) {
+      const { exitCode, err } = await recover([flag, '--from', `${data}.backup`]);
+      expect([exitCode, err]).toEqual([0, expect.stringMatching(`Warning: ${ARCHIVE} has 2 entries`)]);
+    }
+  }));
+
 it('continues in a replica to which the closure was copied', () =>
   withDeployment(async ({ launch, serve, kept, moveArchive, pull }) => {
     const replica = 's3://audit/replica';
@@ -530,7 +624,8 @@ it.each(['a move', 'a recovery'])(
         '"s3://audit/new", which may have later events',
       );
       await wipe('s3://audit/new');
-      expect(await recover([LOSSY, '--from', ARCHIVE])).toMatchObject({ exitCode: 0 });
+      const { exitCode, err } = await recover([LOSSY, '--from', ARCHIVE]);
+      expect([exitCode, err]).toEqual([0, expect.not.stringMatching('marked as moved')]);
       expect(await kept('before', 'after')).toEqual(['before']);
     }),
 );
@@ -555,7 +650,10 @@ it.each([ARCHIVE, 's3://audit/new'])("overrides a thief's move with --revoke, in
     await serve((server) => add(server, 'forged'), 'stolen');
     moveArchive(location);
     expect((await recover([LOSSY])).err).toMatch('to "s3://audit/stolen"');
-    expect(await recover([LOSSY, '--revoke'])).toMatchObject({ exitCode: 0 });
+    const notice = /ATTENTION: .*to "s3:..audit.stolen".*Check whether[^]*Cut: /;
+    expect((await recover(['--dry-run', '--revoke'])).err).toMatch(notice);
+    const { exitCode, err } = await recover([LOSSY, '--revoke']);
+    expect([exitCode, err]).toEqual([0, expect.stringMatching(notice)]);
     expect(await kept('before', 'forged')).toEqual(['before']);
     if (location !== ARCHIVE) expect((await pull(ARCHIVE)).err).toMatch(`to "${location}"`);
   }),

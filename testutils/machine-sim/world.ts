@@ -6,7 +6,7 @@ import { newDeployment, newSigningKey, OFFLINE } from '../../cmd/generate/deploy
 import { createLogSigner } from '../../src/core/crypto/signer.ts';
 import { encodeManifest } from '../../src/server/archive/manifest.ts';
 import { MANIFEST } from '../../src/server/archive/object-names.ts';
-import { emptyManifest } from '../../src/server/archive/publish/ownership.ts';
+import { unusedManifest } from '../../src/server/archive/publish/ownership.ts';
 import { IDLE_CHECK_MS, SILENCE_MS } from '../../src/server/archive/publish/sole-writer.ts';
 import { Bucket } from './bucket.ts';
 import { Histories, type Fork, type History } from './histories.ts';
@@ -114,7 +114,7 @@ export class World {
     const signer = createLogSigner(key.verifier.name, key.privateKey);
     const store = around.bucket.connect(this.home, { isRefused: () => false });
     if (around.isSoleWriter)
-      await store.swap(MANIFEST, encodeManifest(emptyManifest(signer, 0), signer), undefined);
+      await store.swap(MANIFEST, encodeManifest(unusedManifest(signer, store.name), signer), undefined);
     await original.start();
   }
 

@@ -32,6 +32,7 @@ import { startAccessLog } from '../administration/usage/access-log.ts';
 import { registerExpiryMetric } from '../administration/credentials/expiry.ts';
 import { TABLES } from '../administration/tables.ts';
 import { ArchiveCheck, type SoleWriterConfig } from '../runtime/archive/archive-check.ts';
+import { checkNotMoving } from '../runtime/archive/move-archive.ts';
 import { skipCheckHandler } from './skip-check-route.ts';
 import { assert, type QedError } from '../../core/base/errors.ts';
 import { Cleanup } from '../../core/base/cleanup.ts';
@@ -215,6 +216,7 @@ async function composeServer(
   // Nothing signs yet: the ports are closed, and the outbox opens below.
   await clusterWatch.start();
   if (check && archive && !(await check.claim(node, archive.writer, signal))) return undefined;
+  if (!check && archive) await checkNotMoving(path, archive.store.name, node.cluster.members().length > 1);
   const apps: App[] = [];
   const servers = () => apps.flatMap(({ server, publicServer }) => [server, publicServer ?? []].flat());
   const closeApps = () => Promise.all(apps.map((app) => app.close()));

@@ -69,7 +69,7 @@ export interface Manifest extends Omit<Contents, 'segments'> {
   /** Catalog and snapshots are unchanged since this sequence. The writer replicates it. */
   readonly floor: number;
   readonly catalog: readonly CatalogRef[];
-  /** The mark of a sole writer (publish/sole-writer.ts). Every other writer omits it. */
+  /** The mark of a sole writer (publish/sole-writer.ts), or its set-up. Other writers omit it. */
   readonly writer?: WriterMark | undefined;
   /** Set while the log's expiry is paused, so that a recovery from this archive keeps the pause. */
   readonly isExpiryPaused?: true | undefined;

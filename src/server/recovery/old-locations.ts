@@ -33,20 +33,28 @@ export interface Search {
   readonly inspect: (name: string) => Promise<Location | undefined>;
 }
 
-/**
- * Returns the old locations, each after the one that its closure names. Closing a location again
- * overwrites that name, so an interrupted recovery would not find the later location otherwise.
- */
-export async function findOldLocations(search: Search): Promise<Location[]> {
+export interface OldLocations {
+  /**
+   * The locations to close, each after the one that its closure names. Closing a location again
+   * overwrites that name, so an interrupted recovery would not find the later location otherwise.
+   */
+  readonly old: readonly Location[];
+  /** Every location that was read, apart from the target. The cut is compared with each. */
+  readonly known: readonly Location[];
+}
+
+export async function findOldLocations(search: Search): Promise<OldLocations> {
   const { target, source, written, nonces, inspect } = search;
   const visited = new Set([target?.name]);
-  const found: Location[] = [];
+  const old: Location[] = [];
+  const known: Location[] = [];
 
   async function visit(name: string | undefined): Promise<Location | undefined> {
     if (name === undefined || visited.has(name)) return undefined;
     visited.add(name);
     const location = name === source?.name ? source : await inspect(name);
     if (!location) return undefined;
+    known.push(location);
     const { use, manifest } = location;
     if (use.kind === 'left') {
       if (use.movedTo === target?.name) {
@@ -61,12 +69,17 @@ export async function findOldLocations(search: Search): Promise<Location[]> {
       if (successor && hasLaterEvents(successor, location)) throw notLost(name, successor.name);
     }
     await visit(manifest?.writtenFor);
-    if (use.kind !== 'backup') found.push(location);
+    if (use.kind !== 'backup') old.push(location);
     return location;
   }
 
   for (const name of [written, source?.name, target?.manifest?.writtenFor]) await visit(name);
-  return found;
+  return { old, known };
+}
+
+/** A recovery under --revoke obeys no closure, but the log may really run where one points. */
+export function describeOverride(location: string, movedTo: string): string {
+  return `--revoke overrides the claim that ${describeMove(location, movedTo)}. Check whether you or a colleague made that move. If so, the log may still run there with later events, and a recovery here begins a second history: interrupt this command, stop that node, and recover with that location as --archive. If not, a thief made the move, and there is nothing to do`;
 }
 
 /** Objects without a manifest may be those of a repair that is still filling the location. */
@@ -85,6 +98,8 @@ function notLost(closed: string, successor: string): QedError {
 export interface Leaving {
   readonly store: ObjectStore;
   readonly seen: Inspected | undefined;
+  /** True if the closure of another location names this one. */
+  readonly isSuccessor?: boolean;
 }
 
 export interface Closer {
@@ -98,10 +113,11 @@ export interface Closer {
 
 /** Resolves with any warning. Throws `ArchiveChangedError` if another machine was faster. */
 export async function leaveLocation(leaving: Leaving, closer: Closer): Promise<string | undefined> {
-  const { store, seen } = leaving;
+  const { store, seen, isSuccessor } = leaving;
   if (seen?.kind === 'unreadable') return unclosedWarning(store.name, seen.error.message);
   return closeLocation(store, {
     ...closer,
+    isSuccessor,
     saveNonce: () => saveNonce(closer.path, closer.to),
     inspect: () =>
       inspectOld(leaving, closer).catch((error: unknown) => {

@@ -259,7 +259,10 @@ async function readTarget(
   const { files, log } = options;
   const note = head ?? options.checkpoint ?? (await readCheckpoint(files));
   const checkpoint = openCheckpoint(note, log, nativeVerify);
-  if (checkpoint.size === 0) throw new QedError('log-empty', `${files.name} holds no event yet`);
+  if (checkpoint.size === 0)
+    throw new QedError('log-empty', `${files.name} holds no event yet`, {
+      hint: 'Make sure that this is the current location of the archive. If the log has never had an event, there is nothing to restore: start its node, which says how to continue.',
+    });
   return { ...checkpoint, note };
 }
 

@@ -24,6 +24,8 @@ export type OldLocation =
 export interface Closing {
   readonly to: string;
   readonly signer: LogSigner;
+  /** True if a closure names the location. A closure never points into another store. */
+  readonly isSuccessor?: boolean | undefined;
   /** Reads the location before each attempt, and after the last. Throws if a rival has won. */
   readonly inspect: () => Promise<OldLocation>;
   /** Resolves with a new nonce once it is on the disk. */
@@ -41,13 +43,13 @@ export async function closeLocation(store: ObjectStore, closing: Closing): Promi
   let failure = '';
   for (let attempt = 0; attempt <= ATTEMPTS_MAX; attempt++) {
     const old = await closing.inspect();
-    if (old.kind === 'closed') return doubtAbout(store.name, old.manifest);
+    if (old.kind === 'closed') return doubtAbout(store.name, old.manifest, closing);
     if (old.kind === 'unclosable') failure = old.reason;
     else if (attempt < ATTEMPTS_MAX) {
       const manifest = old.manifest ?? emptyManifest(closing.signer, 0);
       const closure = { from: store.name, to: closing.to, nonce: await closing.saveNonce() };
       const reason = await tryWrite(store, encodeManifest({ ...manifest, closure }, closing.signer), old.tag);
-      if (reason === undefined) return doubtAbout(store.name, manifest);
+      if (reason === undefined) return doubtAbout(store.name, manifest, closing);
       failure = reason;
     }
   }
@@ -72,8 +74,12 @@ export function unclosedWarning(location: string, reason: string): string {
 }
 
 /** A location in another store looks empty from this one. */
-function doubtAbout(location: string, { size }: Manifest): string | undefined {
-  return size > 0
+function doubtAbout(
+  location: string,
+  { size, writer }: Manifest,
+  { isSuccessor }: Closing,
+): string | undefined {
+  return size > 0 || writer || isSuccessor
     ? undefined
     : `${location} has no events, so the old archive is lost, or is in another store and not marked as moved. ${ONLY_THE_PROCEDURE}`;
 }

@@ -6,6 +6,7 @@ import { type LogSigner } from '../../../core/crypto/signer.ts';
 import { type Verifier } from '../../../core/crypto/vkey.ts';
 import { emptyRoot } from '../../../core/trees/history/merkle.ts';
 import { openManifest, type Manifest } from '../manifest.ts';
+import { NONCE_BYTES } from './sole-writer.ts';
 
 export const REPAIR_HINT = 'Check the location. If the location is correct, run qed archive repair.';
 
@@ -46,6 +47,13 @@ export function emptyManifest(signer: LogSigner, sequence: number): Manifest {
     lost: [],
     snapshots: [],
   };
+}
+
+/** The manifest with which the set-up creates a log. A replica of it still names `location`. */
+export function unusedManifest(signer: LogSigner, location: string): Manifest {
+  // Any disk may replace this manifest, so its nonce need not be unique.
+  const writer = { nonce: '00'.repeat(NONCE_BYTES), isRunning: false, location };
+  return { ...emptyManifest(signer, 0), writer };
 }
 
 /** Erasures would miss the real archive if a second one were started here. */

@@ -39,10 +39,11 @@ const ATTEMPTS_MAX = 16;
  */
 export type Author = 'self' | 'unmarked' | 'outdated' | 'other';
 
-export function authorOf({ writer, sequence }: Manifest, own: OwnWrites | undefined): Author {
+export function authorOf(manifest: Manifest, own: OwnWrites | undefined): Author {
+  const { writer, sequence } = manifest;
   if (writer && own?.nonces.includes(writer.nonce)) return 'self';
   if (own && sequence < own.sequence) return 'outdated';
-  return writer ? 'other' : 'unmarked';
+  return writer && !isUnused(manifest) ? 'other' : 'unmarked';
 }
 
 /** What to save before an attempt to replace `base` with a manifest that has the nonce. */

@@ -23,7 +23,7 @@ import { until } from '../../../../testutils/fixtures/wait-until.ts';
 import { type ServerOptions } from '../../api/server.ts';
 import { encodeManifest } from '../../archive/manifest.ts';
 import { MANIFEST } from '../../archive/object-names.ts';
-import { emptyManifest } from '../../archive/publish/ownership.ts';
+import { unusedManifest } from '../../archive/publish/ownership.ts';
 import { readLogKey } from '../startup/identity.ts';
 import { checkStopped } from '../startup/rebuild.ts';
 
@@ -33,7 +33,7 @@ const REFUSED = { status: 503, code: 'busy' };
 function setUp(cluster: TestCluster) {
   const store = memoryObjectStore();
   const signer = readLogKey(join(cluster.path, 'log_key.pem'), {});
-  store.content.set(MANIFEST, encodeManifest(emptyManifest(signer, 0), signer));
+  store.content.set(MANIFEST, encodeManifest(unusedManifest(signer, store.name), signer));
   const pathOf = (name: string) => join(cluster.path, name);
   let aheadMs = 0;
   const clocks = { now: () => Date.now() + aheadMs, monotonic: () => performance.now() + aheadMs };

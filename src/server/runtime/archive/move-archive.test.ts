@@ -38,7 +38,12 @@ async function setUp(cluster: TestCluster) {
   const target = Object.assign(memoryObjectStore(), { name: 'target', openOther });
   function write(store: MemoryObjectStore, written: Written = {}): void {
     const { nonce = 'own', sequence = 5, signer = signerOf(2), closure } = written;
-    const manifest = { ...emptyManifest(signer, sequence), writer: { nonce, isRunning: false }, closure };
+    const manifest = {
+      ...emptyManifest(signer, sequence),
+      epoch: 1,
+      writer: { nonce, isRunning: false },
+      closure,
+    };
     store.content.set(MANIFEST, encodeManifest(manifest, signer));
   }
   write(old);

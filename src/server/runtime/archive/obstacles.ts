@@ -172,7 +172,7 @@ const OBSTACLES = {
     code: 'archive-foreign',
     message: `${NOT_THE_ARCHIVE}: neither the location nor the disk has the log, and a node never begins one`,
     remedy: () =>
-      `Check that the disk is mounted, and check QED_ARCHIVE in archive.env. ${APPLY_SETTINGS} If both the disk and the archive are lost, see deploy/README.md#recover-from-the-backup. After a trial, see deploy/README.md#start-over.`,
+      `Check that the disk is mounted, and check QED_ARCHIVE in archive.env. ${APPLY_SETTINGS} If the disk was lost while the archive was being moved here, recover from the old location: see the end of deploy/README.md#move-the-archive. If both the disk and the archive are lost, see deploy/README.md#recover-from-the-backup. After a trial, see deploy/README.md#start-over.`,
   },
   'empty-disk': {
     code: 'disk-behind',
