@@ -1,3 +1,4 @@
+import { rmSync } from 'node:fs';
 import {
   memoryObjectStore,
   type MemoryObjectStore,
@@ -13,8 +14,8 @@ import { readLocation } from '../../archive/publish/location-mark.ts';
 import { emptyManifest } from '../../archive/publish/ownership.ts';
 import { authorOf } from '../../archive/publish/sole-writer.ts';
 import { readLogKey } from '../startup/identity.ts';
-import { moveArchive, MoveLostError } from './move-archive.ts';
-import { readOwnWrites, saveOwnWrites } from './own-writes-file.ts';
+import { checkNotMoving, moveArchive, MoveLostError } from './move-archive.ts';
+import { ownWritesFile, readOwnWrites, saveOwnWrites } from './own-writes-file.ts';
 
 interface Written {
   readonly nonce?: string;
@@ -222,4 +223,18 @@ it("resumes the move of an earlier build, and honours that build's mark of anoth
     await expect(move(true)).rejects.toThrow('moved from old to "third"');
     markLeft(old, 'target');
     expect(await move(true)).toBe(true);
+  }));
+
+it('lets no new disk claim a location that it could not read, unless an operator vouches', () =>
+  withMove(async ({ path, target, move }) => {
+    rmSync(ownWritesFile(path));
+    target.onCall = failing('get');
+    expect([await move(false), await move(true)]).toEqual([false, true]);
+  }));
+
+it('lets a grown log move its archive as any cluster does, also after it has shrunk again', () =>
+  withMove(async ({ path }) => {
+    await expect(checkNotMoving(path, 'target', false)).rejects.toThrow('without --sole-writer');
+    for (const isCluster of [true, false]) await checkNotMoving(path, 'target', isCluster);
+    expect(await readOwnWrites(path)).toBeUndefined();
   }));
