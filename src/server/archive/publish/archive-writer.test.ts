@@ -102,6 +102,16 @@ it('sweeps again ten minutes after a takeover, and then daily', async () => {
   expect(sweeps).toEqual([10, 24 * 60 + 10]);
 });
 
+it('advises another location only to a log that has never archived', async () => {
+  const { store, publish } = setUp();
+  await publish(10);
+  store.content.set(MANIFEST, encodeManifest(manifestIn(store)!, other.signer));
+  const hinting = (hint: RegExp) => ({ hint: expect.stringMatching(hint) as unknown });
+  expect(await codeOfPromise(publish(200))).toBe('busy');
+  await expect(publish(200)).rejects.toMatchObject(hinting(/^A recovery has taken over(?!.*Use another)/));
+  await expect(setUp({}, store).publish()).rejects.toMatchObject(hinting(/^Use another directory/));
+});
+
 it('recovers from a timeout of any request that took effect', async () => {
   for (let failAt = 1, hasFailed = true; hasFailed; failAt++) {
     const { store, writer, publish } = setUp();

@@ -10,8 +10,23 @@ import { NONCE_BYTES } from './sole-writer.ts';
 
 export const REPAIR_HINT = 'Check the location. If the location is correct, run qed archive repair.';
 
-/** Throws `archive-foreign` for the manifest of another key, and `archive-damaged` if corrupt. */
-export function openOwnManifest(bytes: Uint8Array, keys: readonly Verifier[], location: string): Manifest {
+const OCCUPIED_HINT =
+  'Use another directory or prefix. Or, if the node has not run since a recovery, repeat the same qed recover command with this location as --archive.';
+const SUPERSEDED_HINT =
+  "A recovery has taken over this log's archive, unless --archive is wrong: the log now continues under that key, and this cluster is outdated. " +
+  'Stop this node and the rest of its cluster. Do not archive elsewhere, because two logs would then accept events. ' +
+  'See "A cluster that a recovery has replaced" in docs/guides/recovery.md. Only if this log has never archived there, correct --archive.';
+
+/**
+ * Throws `archive-foreign` for the manifest of another key, and `archive-damaged` if corrupt.
+ * `mayHaveArchived` is for a node whose log may have written the location before that key did.
+ */
+export function openOwnManifest(
+  bytes: Uint8Array,
+  keys: readonly Verifier[],
+  location: string,
+  { mayHaveArchived = false } = {},
+): Manifest {
   try {
     return openManifest(bytes, keys);
   } catch (cause) {
@@ -21,9 +36,7 @@ export function openOwnManifest(bytes: Uint8Array, keys: readonly Verifier[], lo
       throw new QedError(
         'archive-foreign',
         `${location} is the archive of another log or signing key (${name})`,
-        {
-          hint: 'Use another directory or prefix. Or, if the node has not run since a recovery, repeat the same qed recover command with this location as --archive.',
-        },
+        { hint: mayHaveArchived ? SUPERSEDED_HINT : OCCUPIED_HINT },
       );
     }
     throw new QedError('archive-damaged', `the manifest of ${location} is corrupt`, {
@@ -70,7 +83,7 @@ export function notPrefixError(location: string, size: number): QedError {
     'archive-foreign',
     `${location} has a checkpoint of size ${size} that this log does not extend`,
     {
-      hint: 'Keep the archive: it has events that this node lacks. See docs/guides/recovery.md.',
+      hint: 'Keep the archive: it has events that this node lacks. If a node that was started without --join-addr has written them, see "A stray node has written the archive" in docs/guides/cluster.md. Otherwise see docs/guides/recovery.md.',
     },
   );
 }

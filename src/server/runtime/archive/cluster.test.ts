@@ -1,4 +1,5 @@
 import { memoryObjectStore } from '../../../../testutils/fakes/memory-object-store.ts';
+import { recoverIn } from '../../../../testutils/fixtures/recovery.ts';
 import { add, joining, withTestCluster } from '../../../../testutils/fixtures/servers.ts';
 import { manifestIn, storeContains } from '../../../../testutils/fixtures/store-contents.ts';
 import { until } from '../../../../testutils/fixtures/wait-until.ts';
@@ -40,4 +41,22 @@ it('continues in a new epoch on the next leader', () =>
     await add(b, 'second');
     await until('it is archived', () => storeContains(store, 'second'));
     expect(await a.node.archiveFloor.read()).toBeGreaterThan(floor);
+  }));
+
+it('tells a log whose archive a recovery has taken over to stop, and not to archive elsewhere', () =>
+  withTestCluster(async (cluster) => {
+    const store = memoryObjectStore();
+    const options = { archive: { store, everyMs: 20 } };
+    const a = await cluster.start('a', options);
+    await add(a, 'first');
+    await until('it is archived', () => storeContains(store, 'first'));
+    await cluster.stop(a);
+    await cluster.copy('a');
+    await recoverIn(cluster, 'a.copy', { acceptsDataLoss: true, archive: store });
+    await expect(cluster.start('a', options)).rejects.toMatchObject({
+      code: 'archive-foreign',
+      hint: expect.stringMatching(
+        /^A recovery has taken over.*Stop this node.*Do not archive elsewhere/,
+      ) as unknown,
+    });
   }));

@@ -102,7 +102,7 @@ async function findPart(
   if (floor === 0) return undefined;
   const stored = await store.get(MANIFEST);
   if (!stored) throw damaged(`${MANIFEST} is missing`);
-  const manifest = openOwnManifest(stored.bytes, [key], store.name);
+  const manifest = openOwnManifest(stored.bytes, [key], store.name, { mayHaveArchived: true });
   if (manifest.sequence < floor) throw damaged('the manifest was rolled back');
   return manifest.floor > floor ? undefined : catalogReader(store)(manifest.catalog, first);
 }
