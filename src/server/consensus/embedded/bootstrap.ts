@@ -29,7 +29,7 @@ export interface BootstrapOptions {
   readonly isImporting?: boolean | undefined;
 }
 
-const BOOTSTRAP_ID = 1;
+export const BOOTSTRAP_ID = 1;
 
 const blank: Omit<MembershipSnapshot, 'id'> = {
   index: 0,

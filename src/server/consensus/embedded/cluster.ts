@@ -56,7 +56,7 @@ export async function storedMembers(directory: string) {
   const wal = await openWal({ directory, disk: nodeDisk, random: randomBytes });
   const stored = wal.note && parseMemberState(wal.note);
   await wal.close();
-  return stored && { id: stored.id, members: stored.table.members };
+  return stored && { id: stored.id, members: stored.table.members, nextId: stored.table.nextId };
 }
 
 export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promise<ClusterEngine> {

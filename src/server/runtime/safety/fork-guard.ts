@@ -170,6 +170,7 @@ function rollback(seen: number | 'other', from: string, size: number): QedError 
   return new QedError('head-rollback', `${from} reports that the signing key has signed ${what}`, {
     hint:
       'The data was rolled back or is corrupt, or another server uses the key. Restore the newest copy, or fetch it from a peer ' +
-      '(qed rebuild). Otherwise continue under a new signing key with qed recover.',
+      '(qed rebuild). If a node that was started without --join-addr has written the archive, a rebuild does not help: see "A stray node has written the archive" ' +
+      'in docs/guides/cluster.md. Otherwise continue under a new signing key with qed recover.',
   });
 }

@@ -169,7 +169,8 @@ function checkMac(found: string, wanted: string, url: string): void {
   });
 }
 
-async function retryUntilResponse<Found>(
+/** Tries the join addresses in turn, for as long as `attempt` finds them unavailable. */
+export async function retryUntilResponse<Found>(
   options: JoinOptions,
   { own, signal, logger }: JoinContext,
   attempt: (url: string) => Promise<Found>,

@@ -5,6 +5,7 @@ import {
   storedMembers,
   type EmbeddedEngineOptions,
 } from '../../consensus/embedded/cluster.ts';
+import { type JoinResponse } from '../../consensus/peers/members.ts';
 import { createCredentials } from '../../consensus/peers/mutual-tls.ts';
 import { connectToOthers } from '../../consensus/peers/transport.ts';
 import { isRestored, type StartupContext, type EngineOpener } from './data-directory.ts';
@@ -17,7 +18,7 @@ export async function prepareEmbedded(context: StartupContext): Promise<EngineOp
   const { nodeKey, logKey } = identity;
   const start = await chooseStart(context);
 
-  function connect(cluster: Awaited<ReturnType<typeof storedMembers>>) {
+  function connect(cluster: Pick<JoinResponse, 'id' | 'members'> | undefined) {
     if (!cluster) return [];
     const member = { ...self, id: cluster.id, nodeKey: publicKeyOf(nodeKey) };
     return connectToOthers(cluster.id, createCredentials(nodeKey, { member, logKey }), cluster.members);

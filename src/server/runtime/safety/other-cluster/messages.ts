@@ -1,4 +1,5 @@
 // What a node tells its operator about another cluster with its signing key.
+import { QedError } from '../../../../core/base/errors.ts';
 import { type Warning } from '../../health.ts';
 import { type ClusterDescription, type Reason } from './verdict.ts';
 
@@ -20,11 +21,38 @@ const REASONS: Readonly<Record<Reason, string>> = {
 
 const nameOf = ({ other, url }: Encounter): string => `${other.self.nodeId} at ${url}`;
 
-export function describeYield(encounter: Encounter, reason: Reason): { message: string; hint: string } {
+const REPLACE_ARCHIVE =
+  'If the cluster has another archive, give this node the same --archive. If they share this one, first restart every node of the cluster ' +
+  'with a new, empty location as --archive, run qed archive repair if qed status asks for it, and give this node that location too.';
+
+/** Why a node does not start that has yielded during a rebuild, if that rebuild has failed. */
+export const UNFINISHED_REBUILD = {
+  message: 'this node has a log of its own, and has begun to join another cluster with the same signing key',
+  hint: `Run qed rebuild again, then start this node with --join-addr. ${GUIDE}`,
+};
+
+export function strayArchiveError(location: string): QedError {
+  return new QedError(
+    'archive-foreign',
+    `cannot rebuild this stray node: its archive ${location} holds another history than the cluster's`,
+    { hint: `The data is unchanged. ${REPLACE_ARCHIVE} Then run qed rebuild again. ${GUIDE}` },
+  );
+}
+
+/** `ownArchive` is the location of the node's archive, if that holds the node's own history. */
+export function describeYield(
+  encounter: Encounter,
+  reason: Reason,
+  ownArchive?: string,
+): { message: string; hint: string } {
   const { own, other } = encounter;
   const events = own.hasClientEvents
     ? "This node's own events are not carried over. Nothing is deleted yet, but a rebuild deletes them, so copy the data directory first."
     : "This node's own log has no client's event, so none is lost.";
+  const archive =
+    ownArchive === undefined
+      ? ''
+      : ` The archive ${ownArchive} holds this node's history, so no member of the cluster can use it. ${REPLACE_ARCHIVE}`;
   const { nodeId } = own.self;
   const oldMember =
     other.self.nodeId !== nodeId && other.members.some((member) => member.nodeId === nodeId)
@@ -32,7 +60,7 @@ export function describeYield(encounter: Encounter, reason: Reason): { message: 
       : '';
   return {
     message: `this node has a log of its own, and has yielded to another cluster with the same signing key: that of ${nameOf(encounter)}, ${REASONS[reason]}`,
-    hint: `${events} To join, ${stepsToJoin(encounter)}.${oldMember} ${GUIDE}`,
+    hint: `${events}${archive} To join, ${stepsToJoin(encounter)}.${oldMember} ${GUIDE}`,
   };
 }
 

@@ -1,5 +1,5 @@
 // Complete servers that share a signing key, and have or have not founded separate logs.
-import { readdirSync, rmSync } from 'node:fs';
+import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type IncomingMessage } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import { join } from 'node:path';
@@ -84,6 +84,18 @@ async function expectUndisturbed(server: Server): Promise<void> {
   expect(await problemsOf(server)).toEqual([]);
 }
 
+async function expectToLead(server: Server): Promise<void> {
+  await until('it leads', async () => {
+    await manage(server, '/transfer-leadership', { nodeId: server.node.identity.nodeId });
+    return server.node.cluster.status().isLeader;
+  });
+  // The versions that it has published in its own log must not look like a rollback.
+  await addWithRetry([server], 'second');
+  const { version } = server.node.reader;
+  await until('it publishes', async () => (await publishedBy(server)).at(-1) === version);
+  expect(isReady(server)).toBe(true);
+}
+
 type Reply = { readonly status: number; readonly json: unknown };
 
 async function withAddress(
@@ -141,15 +153,7 @@ describe('a node that was started without a join address', () => {
       const joined = await cluster.start('stray', { ...asking([address]), isRebuilt: true });
       await until('it has the real log', () => isReady(joined) && has(joined, 'first'));
       expect(has(joined, 'astray')).toBe(false);
-      await until('it leads', async () => {
-        await manage(joined, '/transfer-leadership', { nodeId: 'stray' });
-        return joined.node.cluster.status().isLeader;
-      });
-      // The versions that it has published in its own log must not look like a rollback.
-      await addWithRetry([joined], 'second');
-      const { version } = joined.node.reader;
-      await until('it publishes', async () => (await publishedBy(joined)).at(-1) === version);
-      expect(isReady(joined)).toBe(true);
+      await expectToLead(joined);
       await cluster.stop(joined);
       await expectUndisturbed(await cluster.start('stray', asking([address])));
 
@@ -247,6 +251,76 @@ describe('a node that was started without a join address', () => {
       expect(stateOf(join(cluster.path, `${loser}`))).toBe('yielded');
       expect(stateOf(join(cluster.path, `${1 - loser}`))).toBeUndefined();
     }));
+});
+
+describe('a rebuild', () => {
+  const rebuilding = (cluster: Server) => ({ ...asking([cluster]), isRebuilt: true });
+
+  it('lets a stray node lead that has not yielded before', () =>
+    withTestCluster(async (cluster) => {
+      const real = await found(cluster, 'real', 'first');
+      const stray = await found(cluster, 'stray', 'astray');
+      for (const event of ['b', 'c', 'd', 'e']) await addWithRetry([stray], event);
+      await until('the events are published', async () => (await publishedBy(stray)).includes(4));
+      await cluster.stop(stray);
+      const joined = await cluster.start('stray', rebuilding(real));
+      await until('it has the real log', () => isReady(joined) && has(joined, 'first'));
+      await expectToLead(joined);
+    }));
+
+  it.each(['a founder whose WAL predates the first join', 'a removed member'])(
+    'keeps the outbox of %s',
+    (who) =>
+      withTestCluster(async (cluster) => {
+        await cluster.stop(await found(cluster, 'a', 'first'));
+        await cluster.copy('a');
+        const a = await cluster.start('a');
+        const others = [await cluster.start('b', asking([a])), await cluster.start('c', asking([a]))];
+        await until('all vote', () => a.node.cluster.members().filter(({ isVoter }) => isVoter).length === 3);
+        await cluster.stop(a);
+        await addWithRetry(others, 'second');
+        const isRemoved = who === 'a removed member';
+        const remove = () => manage(others[0]!, '/leave', { nodeId: 'a' });
+        if (isRemoved) await until('a is removed', async () => (await remove()).status === 200);
+        const name = isRemoved ? 'a' : 'a.copy';
+        const witness = join(cluster.path, name, 'outbox', 'kept');
+        writeFileSync(witness, '');
+        await cluster.start(name, { ...rebuilding(others[0]!), nodeId: 'a' });
+        expect(existsSync(witness)).toBe(true);
+      }),
+  );
+
+  it.each(['has', 'has not'])('waits for a new archive, if a stray that %s yielded wrote the old', (how) =>
+    withTestCluster(async (cluster) => {
+      const [shared, fresh] = [memoryObjectStore(), memoryObjectStore()];
+      const old = { archive: { store: shared, everyMs: 20 } };
+      const first = await found(cluster, 'real', 'first');
+      const stray = await found(cluster, 'stray', 'astray', old);
+      await until('the stray has archived', () => manifestIn(shared)?.size === 1);
+      await cluster.stop(stray);
+      const steps = /memory holds .*new, empty location.*qed rebuild/;
+      if (how === 'has')
+        expect((await refusalOf(cluster.start('stray', { ...old, ...asking([first]) }))).hint).toMatch(steps);
+
+      const { code, message, hint } = await refusalOf(
+        cluster.start('stray', { ...old, ...rebuilding(first) }),
+      );
+      expect([code, `${message}. ${hint}`]).toEqual(['archive-foreign', expect.stringMatching(steps)]);
+      shared.onCall = () => 'lost';
+      const outage = await refusalOf(cluster.start('stray', { ...old, ...rebuilding(first) }));
+      expect(outage.code).toBe('unreachable');
+      expect(first.node.cluster.members()).toHaveLength(1);
+      expect(stateOf(join(cluster.path, 'stray'))).toBe('yielded');
+
+      await cluster.stop(first);
+      const moved = { archive: { store: fresh, everyMs: 20 } };
+      const real = await cluster.start('real', moved);
+      await until('the real log has archived', () => manifestIn(fresh)?.size === 1);
+      const joined = await cluster.start('stray', { ...moved, ...rebuilding(real) });
+      await until('it has the real log', () => isReady(joined) && has(joined, 'first'));
+      await expectToLead(joined);
+    }),
+  );
 });
 
 it('stops a bootstrap node that has lost its disk while the others were down, and lets it join again', () =>

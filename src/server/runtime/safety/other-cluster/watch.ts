@@ -8,11 +8,13 @@ import { QedError } from '../../../../core/base/errors.ts';
 import { repeat, stopAll } from '../../../../core/base/sleep.ts';
 import { publicKeyOf } from '../../../../core/crypto/ed25519-node.ts';
 import { encodeHex } from '../../../../core/crypto/encoding.ts';
+import { type ObjectStore } from '../../../archive/store/object-store.ts';
 import { type Address } from '../../../http-toolkit/listen.ts';
 import { type Warning } from '../../health.ts';
 import { type Node, type NodeContext } from '../../node.ts';
 import { writeState, yieldedError } from '../../startup/directory-state.ts';
 import { peerUrls, type JoinOptions } from '../../startup/join.ts';
+import { archivedHistory } from './archived-history.ts';
 import { describeStay, describeYield, type Encounter } from './messages.ts';
 import { answer, ask, type Answer, type Question } from './question.ts';
 import { judge, lists, type ClusterDescription, type Reason } from './verdict.ts';
@@ -24,6 +26,8 @@ export interface ClusterWatchOptions {
   readonly join: JoinOptions | undefined;
   /** The management address of this node, which is not asked. */
   readonly own: Address;
+  /** The node's archive, in which a node that yields may have left its history. */
+  readonly store: ObjectStore | undefined;
   /** Called once the node has yielded. The node no longer signs, and the caller must close it. */
   readonly onYield: ((error: QedError) => void) | undefined;
 }
@@ -52,12 +56,13 @@ export function watchOtherClusters(
   options: ClusterWatchOptions,
 ): ClusterWatch {
   const { identity, health, logger } = context;
-  const { path, join, onYield } = options;
+  const { path, join, store, onYield } = options;
   const own = new OwnCluster(node, context, options);
   const warnings = new Map<string, Warning>();
   const unproven = new Set<string>();
   const loops: (() => Promise<void>)[] = [];
-  let yielded: { readonly error: QedError; readonly recorded: Promise<void> } | undefined;
+  /** Set once the node has yielded. Resolves once that is recorded. */
+  let yielded: Promise<QedError> | undefined;
 
   async function check(url: string, signal: AbortSignal): Promise<void> {
     // A cluster that has grown meanwhile keeps asking the address that it warns of.
@@ -71,7 +76,7 @@ export function watchOtherClusters(
     const encounter = { own: own.describe(true), other, url };
     const verdict = judge(encounter.own, other);
     if (verdict.kind === 'ignore') warnings.delete(url);
-    else if (verdict.kind === 'yield') yieldTo(encounter, verdict.reason);
+    else if (verdict.kind === 'yield') yielded = yieldTo(encounter, verdict.reason);
     else warn(url, describeStay(encounter, verdict.kind));
   }
 
@@ -88,14 +93,29 @@ export function watchOtherClusters(
     warnings.set(url, warning);
   }
 
-  function yieldTo(encounter: Encounter, reason: Reason): void {
-    const why = describeYield(encounter, reason);
+  async function yieldTo(encounter: Encounter, reason: Reason): Promise<QedError> {
+    let why = describeYield(encounter, reason);
+    const record = () =>
+      writeState(path, { state: 'yielded', vkey: identity.signer.vkey, why }).catch((cause: unknown) =>
+        logger.error({ err: cause }, 'cannot record that this node has yielded'),
+      );
+    health.hold(yieldedError(path, why));
+    // The archive may be slow, so the record does not wait for it.
+    await record();
+    if (store && (await holdsHistory(store, encounter.own))) {
+      why = describeYield(encounter, reason, store.name);
+      await record();
+    }
     const error = yieldedError(path, why);
-    health.hold(error);
-    const recorded = writeState(path, { state: 'yielded', vkey: identity.signer.vkey, why })
-      .catch((cause: unknown) => logger.error({ err: cause }, 'cannot record that this node has yielded'))
-      .then(() => onYield?.(error));
-    yielded = { error, recorded };
+    onYield?.(error);
+    return error;
+  }
+
+  /** False during an outage of the archive. The rebuild checks again. */
+  async function holdsHistory(archive: ObjectStore, { firstEntry }: ClusterDescription): Promise<boolean> {
+    if (typeof firstEntry === 'string') return false;
+    const archived = await archivedHistory(archive, identity.signer.verifier).catch(() => undefined);
+    return archived === firstEntry.digest;
   }
 
   async function describeToOthers(): Promise<ClusterDescription> {
@@ -114,13 +134,13 @@ export function watchOtherClusters(
         return promise;
       });
       await waitAtMost(join?.firstAnswerMs ?? FIRST_ANSWER_MS, Promise.all(firstChecks));
-      if (yielded) throw yielded.error;
+      if (yielded) throw await yielded;
     },
     answer: (question) => answer(question, identity.joinMac, describeToOthers),
     warnings: () => [...warnings.values()],
     async close() {
       await stopAll(loops);
-      await yielded?.recorded;
+      await yielded;
     },
   };
 }
