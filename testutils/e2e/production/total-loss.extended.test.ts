@@ -83,6 +83,8 @@ describeMachine('a total loss', (step) => {
     await run([COPY_KEYS_BACK, `snapshot=other/backup/${good}`, send, revoke].join('\n'));
     await machine.follow(SAVE_KEYS);
     await resumeExpiry(machine);
+    // The next step recovers from the bucket, whose manifest keeps the pause until its next write.
+    await run('docker compose restart node; docker compose up --detach --wait');
     expect(originOf(machine)).toBe('localhost/audit/2');
     await expectEvent(machine);
     await run('rm -r other/backup/log');
