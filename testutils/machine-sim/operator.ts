@@ -82,6 +82,12 @@ export class Operator {
         machine.location = world.home;
         await machine.start();
       };
+    // The simulated log has no holds to repeat.
+    if (says('qed retention confirm-clock'))
+      return async () => {
+        await world.around.time.finish(machine.served!.node.expiryPause.end());
+        await world.wait();
+      };
     if (says('two histories exist')) return () => this.#choose();
     if (says('Otherwise stop the node on that machine, keep that node off, and repeat this command'))
       return recoverAlone;
