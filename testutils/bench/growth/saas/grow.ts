@@ -16,7 +16,7 @@ import { appendJsonOf } from '../events.ts';
 import { WAIT_MS } from '../growing-log.ts';
 import { printProgress, withAppendsBeside } from './pauses.ts';
 import { clientAt, freeBytesAt, TIME_HEADER, untilQuiet, type SaasLog } from './saas-log.ts';
-import { bulksOf, countsAtEnd, eventsOf, logTimeOf, plans, STEPS, type Bulk } from './shape.ts';
+import { bulksOf, countsAtEnd, eventsOf, logTimeOf, plans, STEPS, type Bulk, type Counts } from './shape.ts';
 
 const CONNECTIONS = { plans: 16, bulks: 3 };
 const EARLY_EVENTS = 1e6;
@@ -154,17 +154,20 @@ async function expire(log: SaasLog): Promise<void> {
   await qed.stop('SIGTERM');
 }
 
-const statistics = z.object({ count: z.number(), unsearched: z.object({ expired: z.number() }) });
+const statistics = z.object({
+  count: z.number(),
+  unsearched: z.object({ expired: z.number(), erased: z.number() }),
+});
 
 /** Counts the events that the steps have appended. */
-export async function countGrownEvents(log: SaasLog, qed: Qed): Promise<ReturnType<typeof countsAtEnd>> {
+export async function countGrownEvents(log: SaasLog, qed: Qed): Promise<Counts> {
   const response = await fetch(`${qed.url}/search/stats?timeoutMs=60000&to=${log.progress.grownSize! - 1}`, {
     headers: { 'api-key': API_KEY },
   });
   const text = await response.text();
   assert(response.ok, text);
   const { count, unsearched } = statistics.parse(JSON.parse(text));
-  return { live: count, expired: unsearched.expired };
+  return { live: count, ...unsearched };
 }
 
 /** With a cache size, the node evicts while it uploads, so the disk never has all events twice. */

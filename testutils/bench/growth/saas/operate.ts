@@ -52,12 +52,7 @@ const seconds = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`;
 async function check(node: Running): Promise<void> {
   const { log, qed, client } = node;
   const { size, progress } = log;
-  // An erasure leaves fewer events.
-  if (!progress.isErasing) {
-    const expected = countsAtEnd(size);
-    const ms = await elapsed(async () => assert.deepEqual(await countGrownEvents(log, qed), expected));
-    print(node, `counted ${expected.live} live and ${expected.expired} expired events in ${seconds(ms)}`);
-  }
+  await checkCounts(node);
   await checkExport(node, SMALL.tenant, SMALL_EVENTS);
   await checkExport(node, `org_${EXPORTED_RANK}`, [...eventsOfTenant(EXPORTED_RANK, size)]);
 
@@ -76,6 +71,14 @@ async function check(node: Running): Promise<void> {
   assert(verified);
   assert.equal(encodeHex(signedSnapshots!.start.snapshot.historyDigest), historyDigest);
   print(node, `verified that the log only grew from ${version + 1} to ${end + 1} events`);
+}
+
+async function checkCounts(node: Running): Promise<void> {
+  const { log, qed } = node;
+  const expected = countsAtEnd(log.size, log.progress.isErasing ? LEAVER.rank : undefined);
+  const ms = await elapsed(async () => assert.deepEqual(await countGrownEvents(log, qed), expected));
+  const { live, expired, erased } = expected;
+  print(node, `counted ${live} live, ${expired} expired and ${erased} erased events in ${seconds(ms)}`);
 }
 
 async function checkExport(
@@ -146,7 +149,9 @@ async function rehearsal(node: Running): Promise<void> {
   const { log, qed } = node;
   const needed = qed.diskBytes();
   if (freeBytesAt(log.root) - needed < FREE_BYTES_MIN) {
-    print(node, `no rehearsal: the disk has no room for ${(needed / 1e9).toFixed(1)} GB`);
+    const room = `${(needed / 1e9).toFixed(1)} GB more of the disk, or leave the job out of --jobs`;
+    print(node, `the rehearsal could not run: free ${room}`);
+    process.exitCode = 1;
     return;
   }
   const folder = join(log.root, 'rehearsal');
@@ -197,6 +202,7 @@ async function erase(node: Running): Promise<void> {
   }
   await untilQuiet(log, qed, 'the purge has ended', () => Promise.resolve(true));
   reportPauses(log);
+  await checkCounts(node);
   assert.deepEqual(filesContaining(root, address), []);
   print(node, `no file of ${(bytesUnder(root) / 1e9).toFixed(1)} GB has the tenant's content`);
 }

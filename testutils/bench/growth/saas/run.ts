@@ -1,7 +1,8 @@
 // `npm run bench growth -- saas [--dir DIRECTORY] [--sizes N,N] [--cache-sizes SIZE,SIZE]
 // [--memory SIZE] [--only grow|measure] [--log N] [--jobs A,B]`: grows a small and a large log with
 // the shape of a SaaS, and compares what the same small tenant costs in both. Then it checks, kills
-// and recovers each log, and erases a tenant. Exits with 1 if a target is missed. Needs Linux.
+// and recovers each log, and erases a tenant. Exits with 1 if a target is missed, or if a job
+// cannot run. Needs Linux.
 //
 // With --dir, the same command resumes an interrupted run. --jobs selects stages of growing and
 // jobs, and --log the size of the one log to grow or operate. Every job but `erase` can be

@@ -38,6 +38,18 @@ describe('the shape of a SaaS', () => {
     expect(expired.filter(({ tenant }) => tenant === SMALL.tenant)).toHaveLength(SMALL_EVENTS.length / 3);
   });
 
+  it("counts an erased tenant's events as erased, whether they have expired or not", () => {
+    const size = 20_000;
+    const events = [...eventsOfTenant(1, size)];
+    const expired = events.filter(({ isExpired }) => isExpired).length;
+    const before = countsAtEnd(size);
+    expect(countsAtEnd(size, 1)).toEqual({
+      live: before.live - (events.length - expired),
+      expired: before.expired - expired,
+      erased: events.length,
+    });
+  });
+
   it('has distinct events of about 250 bytes, which occur before they are logged', () => {
     const [bulk] = bulksOf(STEPS - 1, 100_000);
     const texts = eventsOf(bulk!, 100_000).map(({ text }) => text);

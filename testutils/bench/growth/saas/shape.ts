@@ -170,13 +170,24 @@ export function* furtherEvents(first: number, size: number): Generator<TenantEve
   }
 }
 
-/** How many events of all tenants are live and expired at `NOW`. */
-export function countsAtEnd(size: number): { readonly live: number; readonly expired: number } {
+/** An event that has expired and is erased counts as erased. */
+export interface Counts {
+  readonly live: number;
+  readonly expired: number;
+  readonly erased: number;
+}
+
+/** The events of all tenants at `NOW`, after any erasure of the tenant with `erasedRank`. */
+export function countsAtEnd(size: number, erasedRank?: number): Counts {
   let expired = SMALL_EVENTS.filter((event) => event.isExpired).length;
+  let erased = 0;
   for (let step = 0; step < STEPS; step++) {
     const end = firstOf(step + 1, size);
-    for (let number = firstOf(step, size); number < end; number++)
-      if (isExpired(step, planDaysOf(tenantRankAt(number)))) expired++;
+    for (let number = firstOf(step, size); number < end; number++) {
+      const rank = tenantRankAt(number);
+      if (rank === erasedRank) erased++;
+      else if (isExpired(step, planDaysOf(rank))) expired++;
+    }
   }
-  return { live: size + SMALL_EVENTS.length - expired, expired };
+  return { live: size + SMALL_EVENTS.length - expired - erased, expired, erased };
 }
