@@ -90,9 +90,10 @@ export function withFolderHint(error: unknown, { folder, isDryRun }: FolderReque
     'empty-path': isDryRun
       ? undefined
       : `for an empty --path, move the contents of ${path} elsewhere, if it has any`,
+    'path-in-use':
+      'stop the node with docker compose stop node, or systemctl stop qed-node, because only --dry-run takes another --path',
     archive: `--archive is QED_ARCHIVE in ${join(folder, ARCHIVE_SETTINGS)}`,
-    'lost-archive':
-      'if the archive was being moved here, pass the old location as --from; if the disk and the archive are both lost, see docs/guides/recovery.md#recover-from-the-backup, or without a backup docs/guides/one-machine.md#start-over',
+    'lost-archive': `without --from, the location is QED_ARCHIVE in ${join(folder, ARCHIVE_SETTINGS)}; if the archive was being moved there, pass the old location as --from; only if the disk and the archive are both lost, see docs/guides/recovery.md#recover-from-the-backup, or without a backup docs/guides/one-machine.md#start-over`,
     'new-key-file': `FILE belongs in ${join(folder, OFFLINE)}`,
     'bucket-credentials': `the access key is the node's, not your shell's, so put a new one into ${join(folder, NODE_SETTINGS)}, and the reader's into backup.env and audit.env`,
     'bucket-address': `the bucket's address is in ${join(folder, ARCHIVE_SETTINGS)}`,

@@ -241,6 +241,39 @@ it('names the file of an access key that the bucket refuses, whichever the shell
     await serve();
   }));
 
+it('says how to stop a node that is still running', () =>
+  withDeployment(async ({ cluster, folder, recover }) => {
+    const archive = { store: await openStore(ARCHIVE), everyMs: 20 };
+    const soleWriter = { recoverCommand: 'recover' };
+    const logKeyPath = join(folder, 'node/log_key.pem');
+    const server = await cluster.start('a', { logKeyPath, archive, soleWriter });
+    expect((await recover()).err).toMatch(/is in use.*docker compose stop.*only --dry-run takes/s);
+    await cluster.stopGracefully(server);
+    expect(await recover()).toMatchObject({ exitCode: 0 });
+  }));
+
+it('names the file that lacks the secret of the access key', () =>
+  withDeployment(async ({ folder, loseDisk, recover }) => {
+    const settings = join(folder, 'node.env');
+    appendFileSync(settings, "AWS_SECRET_ACCESS_KEY=''\nAWS_EC2_METADATA_DISABLED='true'\n");
+    loseDisk();
+    expect((await recover(LOSSY)).err).toContain(`put a new one into ${settings}`);
+  }));
+
+it("leads from a mistyped --from to the folder's archive, before any procedure for a lost one", () =>
+  withDeployment(async ({ cluster, loseDisk, recover }) => {
+    loseDisk();
+    const { err } = await recover(LOSSY, '--from', join(cluster.path, 'mistyped'));
+    expect(err).toMatch(/without --from, .* QED_ARCHIVE in .*archive\.env; .*only if .* both lost/s);
+    expect(await recover(LOSSY)).toMatchObject({ exitCode: 0 });
+  }));
+
+it("leads from the node's own signing key to a new one, without a flag that it refuses", () =>
+  withDeployment(async ({ folder, recover }) => {
+    const { err } = await recover('-y', join(folder, 'node/log_key.pem'));
+    expect(err).toMatch(/cannot be reused.*-o FILE, and pass it as --private-key.*offline/s);
+  }));
+
 it('refuses the spent standby key of a copy that is out of date', () =>
   withDeployment(async ({ cluster, folder, serve, loseDisk, recover }) => {
     cpSync(folder, `${folder}.saved`, { recursive: true });

@@ -164,6 +164,7 @@ export interface OriginalValues {
 /** Something of the operator's that a hint can ask to check or change. */
 export type Setting =
   | 'empty-path'
+  | 'path-in-use'
   | 'archive'
   | 'lost-archive'
   | 'new-key-file'

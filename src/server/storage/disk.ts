@@ -167,6 +167,7 @@ async function lock(path: string): Promise<() => Promise<void>> {
     if (code === 'store-locked')
       throw new QedError(code, `${dirname(path)} is in use by this or another process`, {
         hint: 'Stop that process, or specify another directory with --path.',
+        settings: ['path-in-use'],
         cause: error,
       });
     if (code !== 'store-corrupt') throw diskError(`lock ${path}`, error);

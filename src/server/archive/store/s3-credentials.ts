@@ -137,7 +137,8 @@ function credentialProvider(purpose: string, region: string): Bucket['credential
       if (isRequired)
         throw new QedError('unreachable', `cannot load AWS credentials for ${purpose}: ${reasonOf(cause)}`, {
           cause,
-          hint: 'Check the profile or role with: aws sts get-caller-identity',
+          hint: 'Set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or check the profile or role with aws sts get-caller-identity.',
+          settings: ['bucket-credentials'],
         });
       anonymousUntil = performance.now() + ANONYMOUS_CACHE_MS;
       return undefined;
