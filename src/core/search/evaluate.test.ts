@@ -1,3 +1,5 @@
+import assert from 'node:assert/strict';
+import { findSuperlinear } from '../../../testutils/fixtures/growth.ts';
 import { seededRandom, testSeed, type Random } from '../../../testutils/fixtures/random.ts';
 import { seedCount } from '../../../testutils/fixtures/seeds.ts';
 import { referenceLabels } from '../../../testutils/reference/label-rules.ts';
@@ -322,12 +324,15 @@ it.each([
   ['short pairs', 'a=1 '],
   ['nested lines', 'msg="'],
   ['unfinished objects', '{"a":'],
-])('reads a long run of %s in linear time', (_, piece) => {
-  const event = searched(logged(encodeUtf8(`a=${piece.repeat(50_000)}: ab`)));
-  const before = process.cpuUsage();
-  expect(evaluate(parseQuery('b OR a:*b*1 OR a<0 OR a>2026-01-01 OR 10.0.0.0/8'), event)).toBe(false);
-  event.values('a');
-  expect(process.cpuUsage(before).user).toBeLessThan(2e6);
+])('reads a long run of %s in linear time', async (_, unit) => {
+  const query = parseQuery('b OR a:*b*1 OR a<0 OR a>2026-01-01 OR 10.0.0.0/8');
+  const read = (text: string) => {
+    const event = searched(logged(encodeUtf8(text)));
+    assert.equal(evaluate(query, event), false);
+    event.values('a');
+  };
+  const text = { prefix: 'a=', unit, suffix: ': ab' };
+  expect(await findSuperlinear(read, [text], 50_000 * unit.length)).toBeUndefined();
 });
 
 describe('time', () => {

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { runInThisContext } from 'node:vm';
 import { transformSync } from 'esbuild';
+import { meanCpuMs } from '../../../testutils/fixtures/growth.ts';
 import { seededRandom, testSeed, type Random } from '../../../testutils/fixtures/random.ts';
 import { seedCount } from '../../../testutils/fixtures/seeds.ts';
 import { encodeUtf8 } from '../crypto/encoding.ts';
@@ -246,14 +247,19 @@ it('finds any of many needles exactly, also where they overlap', () => {
   }
 });
 
-it('needs little time for the largest event, whatever the needles are', () => {
+it('needs about the same time for the largest event, however nearly the needles match', async () => {
   const needles = Array.from({ length: 63 }, (_, i) =>
     ['b', 'c'].map((letter) => 'a'.repeat(63 - i) + letter + 'a'.repeat(i)),
   ).flat();
-  const text = `${'a'.repeat(1e6)}b${'a'.repeat(64)}`;
-  const before = process.cpuUsage();
-  expect(original.compileSieve(Array.from({ length: 8 }, () => needles))(text)).toBe(true);
-  expect(process.cpuUsage(before).user).toBeLessThan(1e6);
+  const passes = original.compileSieve(Array.from({ length: 8 }, () => needles));
+  const costOf = (filler: string) => {
+    const text = `${filler.repeat(1e6)}ab${'a'.repeat(64)}`;
+    expect(passes(text)).toBe(true);
+    return meanCpuMs(() => passes(text), 100);
+  };
+  const ratio = (await costOf('a')) / (await costOf('z'));
+  // A regular expression would try every needle at every position of the first text.
+  expect(ratio).toBeLessThan(20);
 });
 
 it('passes a number with fewer trailing zeros, which a note reports', () => {
