@@ -142,7 +142,7 @@ it('waits for columns, evicts them last, and their time bounds after them', () =
       store.calls.length = 0;
       expect([await search(), store.calls]).toEqual([[5, false], []]);
 
-      await evict(last + columns - 1);
+      await evict(columns - 1);
       expect([await search(START - 1), await search()]).toEqual([
         [0, false],
         [5, true],
@@ -154,7 +154,7 @@ it('waits for columns, evicts them last, and their time bounds after them', () =
         [],
       ]);
 
-      await evict(last + 2 * columns);
+      await evict(2 * columns);
       await builder.buildSealed();
       expect(await search()).toEqual([5, false]);
     },
@@ -171,16 +171,23 @@ it('counts the unreadable events of evicted segments that have no columns', () =
     expect(counts).toEqual({ erased: 1, expired: 0, notStored: 0, withheld: 0 });
   }));
 
-it('counts the payloads of the open segment', () =>
-  withPair(async ({ state, evict }) => {
-    expect(await evict(200_000)).toBe(0);
-    await append(
-      state,
-      payloadRequest(versionsFrom(0, 10).map(() => Buffer.from(random.bytes(20_000)).toString('hex'))),
-    );
-    await state.flush();
-    expect(await evict(200_000)).toBe(768);
-  }));
+it('counts the payloads of the open segment against old segments, but not against their columns', () =>
+  withPair(
+    async ({ state, evict }) => {
+      const { files, builder } = state.columns;
+      await builder.buildSealed();
+      const columns = files.bytes;
+      expect(await evict(200_000)).toBe(0);
+      await append(
+        state,
+        payloadRequest(versionsFrom(0, 10).map(() => Buffer.from(random.bytes(20_000)).toString('hex'))),
+      );
+      await state.flush();
+      expect([await evict(200_000), files.bytes]).toEqual([768, columns]);
+    },
+    undefined,
+    true,
+  ));
 
 it('evicts nothing if the archive is rolled back, ahead of the floor or damaged', () =>
   withPair(async ({ store, floor, evict }) => {

@@ -11,9 +11,13 @@ import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { QedError } from '../../../core/base/errors.ts';
 import { equalBytes } from '../../../core/crypto/encoding.ts';
 import { type Verifier } from '../../../core/crypto/vkey.ts';
+import { KIND } from '../../../core/protocol/entry-kinds.ts';
+import { indexKey } from '../../../core/protocol/labels.ts';
 import { SKEW_MS } from '../../../core/protocol/limits.ts';
+import { chainIdOf } from '../../../core/protocol/proofs/chain-query.ts';
 import { isRequired } from '../../state/retention.ts';
 import { type MaintainedState } from '../../state/state-machine.ts';
+import { unlessDamaged } from '../../storage/sealed/damage.ts';
 import { readBlock, readObject } from '../../storage/sealed/object.ts';
 import { payloadsFooter } from '../../storage/sealed/payloads-object.ts';
 import { bytesOf } from '../../storage/segments/sealed-files.ts';
@@ -50,9 +54,9 @@ export async function evictExcess(options: EvictionOptions, signal: AbortSignal)
   const local = state.sealed.local();
   // Opening reads the last entry of each image and all later ones, so the last entry stays.
   const pinned = local.slice(-1).filter(({ end }) => end >= state.balloon.size);
-  const fixedBytes = unsealedPayloadBytes + bytesOf(pinned);
   let excess = unsealedPayloadBytes + localBytes + files.bytes - cacheBytes;
   let imagingMs = 0;
+  await keepTenantSecret(state);
   for (const segment of local) {
     if (pinned.includes(segment)) break;
     const freed = bytesOf([segment]);
@@ -60,13 +64,28 @@ export async function evictExcess(options: EvictionOptions, signal: AbortSignal)
     if (!(await isArchived(options, segment)) || signal.aborted) break;
     if (segment.end >= state.imagedSize()) imagingMs += await writeImages(state, segment.end);
     if (!(await state.sealed.evict(segment))) break;
+    await keepTenantSecret(state);
     excess -= freed;
     options.onEvicted?.();
   }
-  // Columns go last, because a search without them downloads the segment.
+  // Columns go last, because a search without them downloads the segment. Events that cannot be
+  // evicted yet take no room from them, or one tenant's large events would slow everyone's search.
   const historiesAt = createRuleHistories(state);
-  await files.trim(cacheBytes - fixedBytes, () => historiesAt(Infinity));
+  await files.trim(cacheBytes, () => historiesAt(Infinity));
   return IMAGE_PAUSE * imagingMs;
+}
+
+/**
+ * A client needs a proof of the tenant secret to verify a tenant's receipt. Without a local copy of
+ * that entry, an outage of the archive would fail the appends of every new client. Damage is left
+ * to the scrubber, and must not stop the eviction.
+ */
+async function keepTenantSecret({ view, balloon, entries, sealed }: MaintainedState): Promise<void> {
+  if (!view.tenantSecret || sealed.evictedEnd === 0) return;
+  const { hash } = sealed.codec;
+  const chain = chainIdOf(hash, { kind: KIND['tenant-secret'] }, undefined);
+  const head = balloon.index.latest(indexKey(hash, chain));
+  if (head && entries.isEvicted(head.version)) await unlessDamaged(() => entries.keep(head.version));
 }
 
 /** Returns the milliseconds that it took. */

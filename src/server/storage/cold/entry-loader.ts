@@ -2,8 +2,10 @@
 // bundle is verified against its segment's descriptor, which sealing verified against the tree.
 import { QedError } from '../../../core/base/errors.ts';
 import { Lru } from '../../../core/base/lru.ts';
+import { concatAll, encodeU64, readU64, U64_BYTES } from '../../../core/crypto/encoding.ts';
 import { TILE_WIDTH } from '../../../core/trees/history/position.ts';
 import { type Codec } from '../sealed/codec.ts';
+import { unlessDamagedSync } from '../sealed/damage.ts';
 import { entriesFooter, type EntriesIndex } from '../sealed/entries-object.ts';
 import { decodeBlock, type Block } from '../sealed/object.ts';
 import { BLOCK_EVENTS, type PackedRun } from '../../../core/protocol/blocks/entry-block.ts';
@@ -15,7 +17,7 @@ import { BlockFetch, localReader, readBlockSync, relocating, type RemoteSegments
 import { type Store, put } from '../store.ts';
 import { bisect } from '../../../core/base/bisect.ts';
 import { memoryBudget } from '../../../core/base/memory/budget.ts';
-import { checkNotLost } from '../sealed/gaps.ts';
+import { checkNotLost, gapAt } from '../sealed/gaps.ts';
 
 const TILE_BYTES = 9 * 1024;
 /** Approximately. */
@@ -45,6 +47,13 @@ class Pinned {
   }
 }
 
+/** What a proof of one evicted version needs. */
+interface KeptEntry {
+  readonly version: number;
+  readonly run: PackedRun;
+  readonly tile: Uint8Array;
+}
+
 const blockOf = (version: number): number => version - (version % BLOCK_EVENTS);
 const runCache = (bytes: number) => new Lru<number, PackedRun>(bytes, { weigh: (run) => run.memoryBytes });
 
@@ -56,6 +65,8 @@ export class EntryLoader {
   readonly #tiles = new Lru<number, Uint8Array>(memoryBudget().entryTiles / TILE_BYTES);
   readonly #indexes = new Lru<string, EntriesIndex>(memoryBudget().entryFooters / FOOTER_BYTES);
   #pinned: Pinned | undefined;
+  /** Undefined until the row is read, and null if the row is absent or unusable. */
+  #kept: KeptEntry | null | undefined;
 
   constructor(parts: LoaderParts, unsealedBlock: (version: number) => Block<PackedRun>) {
     this.#parts = parts;
@@ -89,12 +100,20 @@ export class EntryLoader {
     if (versions.length === 0) return read();
     const pinned = new Pinned();
     const { end } = this.#parts.sealed;
-    const missing = versions.filter((version, i) => {
-      const isSameBlock = version < end && i > 0 && blockOf(version) === blockOf(versions[i - 1]!);
+    const kept = this.#keptEntry();
+    // The other versions of its block take the usual path, which reports them if they are lost.
+    const others =
+      kept && versions.includes(kept.version) ? versions.filter((one) => one !== kept.version) : versions;
+    const missing = others.filter((version, i) => {
+      const isSameBlock = version < end && i > 0 && blockOf(version) === blockOf(others[i - 1]!);
       return !isSameBlock && !this.#pinCached(pinned, version, withTiles);
     });
     if (missing.length > 0)
       await relocating(this.#parts.remote, () => this.#pinMissing(pinned, missing, withTiles));
+    if (kept && others !== versions) {
+      pinned.add(kept.run);
+      pinned.tiles.set(bundleOf(kept.version), kept.tile);
+    }
     const outer = this.#pinned;
     this.#pinned = pinned;
     try {
@@ -102,6 +121,29 @@ export class EntryLoader {
     } finally {
       this.#pinned = outer;
     }
+  }
+
+  /** The version must be evicted. Does nothing if it is lost. */
+  async keep(version: number): Promise<void> {
+    if (this.#keptEntry()?.version === version) return;
+    const { sealed, remote, buffer } = this.#parts;
+    const segment = sealed.at(version)!;
+    await relocating(remote, async () => {
+      const { name, lost } = await remote.entries(segment.entries.descriptor);
+      if (gapAt(lost, version)) return;
+      const fetch = new BlockFetch(remote);
+      const addBundle = (index: EntriesIndex): void =>
+        fetch.add({ ...index.bundle(version), name }, (_, bytes) => {
+          buffer.add([put(keyOf(ROW.keptEntry), concatAll([encodeU64(version), bytes]))]);
+          this.#kept = undefined;
+        });
+      const index = this.#knownIndex(segment);
+      if (index) addBundle(index);
+      else this.#addFooter(fetch, segment, name, addBundle);
+      // The first round may be for the footer.
+      await fetch.run();
+      await fetch.run();
+    });
   }
 
   /** Narrows the search for the first version with this time, as far as footers are at hand. */
@@ -126,6 +168,23 @@ export class EntryLoader {
   forget(part: 'sealed' | 'unsealed'): void {
     for (const cache of part === 'sealed' ? [this.#sealedRuns, this.#tiles] : [this.#unsealedRuns])
       cache.clear();
+  }
+
+  #keptEntry(): KeptEntry | null {
+    if (this.#kept === undefined) this.#kept = unlessDamagedSync(() => this.#readKept()) ?? null;
+    return this.#kept;
+  }
+
+  /** Verifies the row as it would a bundle from the archive. */
+  #readKept(): KeptEntry | undefined {
+    const row = this.#parts.buffer.get(keyOf(ROW.keptEntry));
+    const version = row && readU64(row);
+    if (!row || version === undefined) return undefined;
+    const segment = this.#parts.sealed.at(version);
+    const index = segment && this.#knownIndex(segment);
+    if (!index) return undefined;
+    const { first, runs, tile } = decodeBlock(index.bundle(version), row.subarray(U64_BYTES));
+    return { version, run: runs[(blockOf(version) - first) / BLOCK_EVENTS]!, tile };
   }
 
   /** Returns false if something must be fetched. */

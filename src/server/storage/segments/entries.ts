@@ -58,6 +58,7 @@ export type EntryReader = Pick<
   | 'load'
   | 'loadHeaders'
   | 'isEvicted'
+  | 'keep'
   | 'readLocal'
   | 'fileOf'
 >;
@@ -170,6 +171,14 @@ export class Entries {
 
   isEvicted(version: number): boolean {
     return this.#sealed.isEvicted(version);
+  }
+
+  /**
+   * Copies the entry of an evicted version into the database, so that loading it no longer needs
+   * the archive. Only one version is kept. Reads nothing if this one already is.
+   */
+  keep(version: number): Promise<void> {
+    return this.#loader.keep(version);
   }
 
   /**
