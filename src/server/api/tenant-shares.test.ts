@@ -8,6 +8,7 @@ import { createKey } from '../../../testutils/fixtures/logged-keys.ts';
 import { payloadRequest } from '../../../testutils/fixtures/records.ts';
 import { type TestApi } from '../../../testutils/fixtures/test-node.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
+import { nodeClock } from '../../core/base/clock.ts';
 import { QedError } from '../../core/base/errors.ts';
 import { fieldOf } from '../../core/base/json.ts';
 import { sleep } from '../../core/base/sleep.ts';
@@ -43,9 +44,13 @@ it('queues concurrent bulk appends of a tenant while another sends more than the
       );
     const large = payloadRequest(eventsOf(10_000));
     const short = payloadRequest(eventsOf(1_001));
-    const flood = Array.from({ length: 12 }, () => add('acme', large));
-    expect(await Promise.all([add('globex', short), add('globex', short)])).toEqual(['logged', 'logged']);
-    expect((await Promise.all(flood)).filter((outcome) => outcome === 'logged')).toHaveLength(3);
+    // On a slow machine, so many events would outlast the timeout of the queue.
+    const stoppedClock = jest.spyOn(nodeClock, 'now').mockReturnValue(nodeClock.now());
+    const flood = Promise.all(Array.from({ length: 12 }, () => add('acme', large)));
+    const others = await Promise.all([add('globex', short), add('globex', short)]);
+    const logged = (await flood).filter((outcome) => outcome === 'logged');
+    stoppedClock.mockRestore();
+    expect([others, logged.length]).toEqual([['logged', 'logged'], 3]);
   }));
 
 it("recognizes a shipper's retry after many failed requests of another tenant", () =>
