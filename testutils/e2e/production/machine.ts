@@ -238,7 +238,7 @@ export async function expectAllDelivered(machine: Machine): Promise<void> {
 export async function repeatJobs({ root, run }: Machine, jobs = ['backup', 'audit']): Promise<void> {
   await run(`docker compose stop ${jobs.join(' ')}`);
   for (const job of jobs) rmSync(join(root, 'volumes', job, 'state/schedule.json'));
-  await run('docker compose up --detach --wait');
+  await run(`docker compose up --detach --wait ${jobs.join(' ')}`);
 }
 
 /** Kills the node, and empties its volume before the supervisor restarts it. */

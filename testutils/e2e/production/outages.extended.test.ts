@@ -116,6 +116,8 @@ describeMachine('the health URLs', (step) => {
   });
 
   step('fail after a backup and an audit of a damaged archive', async (machine) => {
+    // Otherwise the node's next upload could replace the damaged objects of so small a log.
+    await machine.run('docker compose stop node');
     const { server } = machine.storage;
     const store = openBucket(server.bucket('log', 'example-audit'));
     try {
@@ -135,6 +137,7 @@ describeMachine('the health URLs', (step) => {
       );
       await expectProbesPass(machine, job);
     }
+    await machine.run('docker compose up --detach --wait node');
     await machine.run(
       'docker compose run --rm qed archive repair; docker compose up --detach --force-recreate backup audit',
     );
