@@ -49,7 +49,7 @@ async function expectRecordDuringOutage(
   const server = await cluster.start(name, options);
   await until('the node is ready', () => isReady(server));
   expect((await newClientOf(server).record(LOGIN)).version).toBeGreaterThan(600);
-  // A follower refers the client to its leader.
+  // Another node may have served the client, so this one must read the secret's entry too.
   const { reader } = server.node;
   expect(await reader.load([0], () => reader.entry(0).kind)).toBe(KIND['tenant-secret']);
   await expect(reader.load([0, 1], () => true)).rejects.toMatchObject({ kind: 'unavailable' });
@@ -62,7 +62,7 @@ it("lets a new client verify a tenant's receipt during an outage of the archive"
     await expectRecordDuringOutage(cluster, 'a', options, store);
   }));
 
-it('does so too on a node that joined after the eviction', () =>
+it("keeps the tenant secret's entry on a node that joined after the eviction", () =>
   withTestCluster(async (cluster) => {
     const { a, store, options } = await evictedLog(cluster);
     const { server, outcomes } = await joinWith(cluster, 'b', { ...options, ...joining(a) });

@@ -175,7 +175,7 @@ export class Entries {
 
   /**
    * Copies the entry of an evicted version into the database, so that loading it no longer needs
-   * the archive. Only one version is kept. Reads nothing if this one already is.
+   * the archive. The database keeps only one such entry. Repeating the call reads nothing.
    */
   keep(version: number): Promise<void> {
     return this.#loader.keep(version);
