@@ -45,8 +45,9 @@ export async function compareAppends(bench: Bench, table?: AuditTable): Promise<
     return samples;
   });
   await row('bulk', async () => {
-    const { qed, table: reference, baseline } = await bulk();
-    return mediansOf({ qed, [postgres]: reference, baseline }, 'rate');
+    const samples = await bulk();
+    const { qed, baseline } = samples;
+    return mediansOf({ qed, baseline, [postgres]: samples['table'] }, 'rate');
   });
   await row('bulk-tenants', async () => {
     const { qed, tenants } = await bulk();

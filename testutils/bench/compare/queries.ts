@@ -71,7 +71,7 @@ export async function compareQueries(bench: Bench, table?: AuditTable): Promise<
     await warmUpLoads(mapSides(clients, earlyPages));
   });
   const filledRow: Bench['row'] = (id, compare) => row(id, () => fill().then(compare));
-  await filledRow('pages', () => compareColdPages({ qed, [postgres]: table, baseline }, dataset));
+  await filledRow('pages', () => compareColdPages(stores, dataset));
   await filledRow('pages-sdk', () => compareVerifiedPages(clients, dataset));
   await filledRow('pages-warm', () => compareRates(mapSides(stores, warmPages)));
   await filledRow('count', () => compareCounts(clients, dataset));
