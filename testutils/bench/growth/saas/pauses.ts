@@ -4,7 +4,7 @@ import { beside, withConnections } from '../../load.ts';
 import { elapsed, report } from '../../machine.ts';
 import { qedPost, type Qed } from '../../servers.ts';
 import { appendJsonOf } from '../events.ts';
-import { type BACKGROUND_WORK, type SaasLog } from './saas-log.ts';
+import { BACKGROUND_WORK, type SaasLog } from './saas-log.ts';
 import { furtherEvents } from './shape.ts';
 
 const PAUSE_MS_MAX = 1_000;
@@ -25,7 +25,7 @@ export async function withAppendsBeside(
   name: (typeof BACKGROUND_WORK)[number],
   work: () => Promise<unknown>,
 ): Promise<void> {
-  const { pauseMs } = log.progress;
+  const pauseMs = (log.progress.pauseMs[log.memory] ??= {});
   const requests = await singleAppendsTo(qed, log);
   let savedAt = performance.now();
   await withConnections(qed, 1, ([connection]) => {
@@ -48,11 +48,12 @@ export function printProgress({ size }: SaasLog, text: string): void {
   console.log(`${new Date().toISOString().slice(11, 19)} ${size} events: ${text}`);
 }
 
-export function reportPauses({ size, progress }: SaasLog): void {
-  for (const [name, ms] of Object.entries(progress.pauseMs))
-    report(
-      `${size} events, longest append during ${name}: ${Math.round(ms)} ms`,
-      `at most ${PAUSE_MS_MAX} ms`,
-      ms <= PAUSE_MS_MAX,
-    );
+/** Reports the longest appends of all runs with this `--memory`, and the work that none has done. */
+export function reportPauses({ size, memory, progress }: SaasLog): void {
+  for (const name of BACKGROUND_WORK) {
+    const subject = `${size} events, longest append during ${name}`;
+    const ms = progress.pauseMs[memory]?.[name];
+    if (ms === undefined) console.log(`${subject}: not measured at --memory ${memory} so far`);
+    else report(`${subject}: ${Math.round(ms)} ms`, `at most ${PAUSE_MS_MAX} ms`, ms <= PAUSE_MS_MAX);
+  }
 }

@@ -34,8 +34,8 @@ const progressSchema = z.object({
   isErasing: z.boolean().default(false),
   /** The highest resident memory of the node so far, by its `--memory`. */
   peakBytes: z.record(z.string(), z.number()).default({}),
-  /** The longest append beside each kind of background work, in milliseconds. */
-  pauseMs: z.partialRecord(z.enum(BACKGROUND_WORK), z.number()).default({}),
+  /** The longest append so far, in milliseconds, by `--memory` and by the work beside it. */
+  pauseMs: z.record(z.string(), z.partialRecord(z.enum(BACKGROUND_WORK), z.number())).default({}),
   /** The seconds of each stage, of all runs together: elapsed, and of the node's CPU. */
   seconds: z.record(z.string(), z.object({ elapsed: z.number(), cpu: z.number() })).default({}),
   /** The latest time that the node's clock has shown since the log was grown. */
