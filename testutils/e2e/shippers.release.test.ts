@@ -45,7 +45,8 @@ testShipper(
     write('audit-webhook.yaml', webhook!);
     const etcd = await openEtcd();
     onEnd(etcd.close);
-    const dispatcher = new Agent({ connect: { rejectUnauthorized: false } });
+    // One URL below is too long for HTTP/2.
+    const dispatcher = new Agent({ allowH2: false, connect: { rejectUnauthorized: false } });
     onEnd(() => dispatcher.destroy());
     const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
     const key = write('accounts.pem', privateKey.export({ type: 'sec1', format: 'pem' }));

@@ -1,6 +1,7 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
+import { createSecureServer } from 'node:http2';
 import { createServer as createHttpsServer } from 'node:https';
 import { createServer as createTcpServer, type Server } from 'node:net';
 import { inspect } from 'node:util';
@@ -83,6 +84,36 @@ test('connects to loopback directly, with the credentials of the URL', async () 
   const host = `127.0.0.1:${await listen(createServer(echo))}`;
   expect(await post(`http://a:b@${host}`, proxy.url)).toBe(`${host},/,Basic ${btoa('a:b')},{}`);
   expect(proxy.requests).toEqual([]);
+});
+
+describe('with a server that prefers HTTP/2', () => {
+  const options = { cert, key, allowHTTP1: true };
+
+  it('stops reading a flood of informational responses', async () => {
+    const server = createSecureServer(options, (_request, response) => {
+      for (let i = 0; i < 200; i++) response.writeEarlyHints({ link: `</${i}${'x'.repeat(5_000)}>; rel=a` });
+      response.end();
+    });
+    const url = `https://127.0.0.1:${await listen(server)}`;
+    await expect(post(url, '', { insecure: true, socketBytesMax: 200_000 })).rejects.toThrow(
+      'exceeds 200000 bytes',
+    );
+  });
+
+  it('does not use a connection again after a request on it was given up', async () => {
+    const controller = new AbortController();
+    const ports: unknown[] = [];
+    const server = createSecureServer(options, ({ socket }, response) => {
+      if (ports.push(socket.remotePort) === 1) controller.abort();
+      else response.end();
+    });
+    const url = `https://127.0.0.1:${await listen(server)}`;
+    const { transport, close } = createOutbound({ env: {}, insecure: true, connections: 1 });
+    cleanups.push(close);
+    await expect(transport('GET', url, {}, undefined, controller.signal)).rejects.toThrow('aborted');
+    await httpRequest(url, { transport });
+    expect(new Set(ports).size).toBe(2);
+  });
 });
 
 describe.each(['http://a.test', 'https://a.test'])('for %s', (url) => {

@@ -1,7 +1,10 @@
+import { generateKeyPairSync } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
+import { createSecureServer } from 'node:http2';
 import { type AddressInfo } from 'node:net';
 import { nodeClock, type Clock } from '../../../core/base/clock.ts';
+import { createCertificate } from '../peers/certificate.ts';
 import { openEtcdClient, txnResponse } from './client.ts';
 
 it('reports a rejected client certificate, and not an outage', async () => {
@@ -36,6 +39,36 @@ it.each([
       code,
       hint: expect.stringContaining(hint) as string,
     });
+  } finally {
+    await client.close();
+    server.close();
+  }
+});
+
+it('replaces a silent connection, also to a member that prefers HTTP/2', async () => {
+  const { privateKey } = generateKeyPairSync('ed25519');
+  const cert = createCertificate(privateKey, 'localhost');
+  const key = privateKey.export({ format: 'pem', type: 'pkcs8' });
+  let timeOut: (() => void) | undefined;
+  const clock: Clock = {
+    ...nodeClock,
+    after(_ms, run) {
+      timeOut = run;
+      return () => undefined;
+    },
+  };
+  let silentPort: number | undefined;
+  const server = createSecureServer({ cert, key, allowHTTP1: true }, ({ socket }, response) => {
+    silentPort ??= socket.remotePort;
+    if (socket.remotePort === silentPort) timeOut!();
+    else response.end('{"header":{}}');
+  });
+  await once(server.listen(0, 'localhost'), 'listening');
+  const endpoints = [`https://localhost:${(server.address() as AddressInfo).port}`];
+  const client = openEtcdClient({ endpoints, tls: { ca: cert } }, clock);
+  try {
+    await expect(client.txn({})).rejects.toMatchObject({ code: 'unreachable' });
+    await client.txn({});
   } finally {
     await client.close();
     server.close();

@@ -110,6 +110,8 @@ const REJECTION_CODES: readonly number[] = [3, 7, 16];
 export function openEtcdClient(access: EtcdAccess, clock: Clock): EtcdClient {
   const { endpoints, user, password, tls } = access;
   const agent = new Agent({
+    // With HTTP/2, a dead connection would stay in use after its requests have timed out.
+    allowH2: false,
     connections: 32,
     pipelining: 1,
     bodyTimeout: 0,
