@@ -169,14 +169,18 @@ function run(script: string): Promise<string> {
   ]);
 }
 
-/** Runs the commands under a heading, with this machine's values in place of the examples. */
-function follow(page: string, title: string): Promise<string> {
+/** Returns each block of commands under a heading. */
+function blocksOf(page: string, title: string): string[] {
   const sections = proceduresOf(readFileSync(join(ROOT, page), 'utf8').replaceAll('\n### ', '\n## '));
   const steps = sections.find(({ heading }) => heading === title)?.steps;
   assert(steps?.length, `${page} has no commands under "${title}"`);
+  return steps.map(({ commands }) => commands);
+}
+
+/** Runs the commands under a heading, with this machine's values in place of the examples. */
+function follow(page: string, title: string): Promise<string> {
   return run(
-    steps
-      .map(({ commands }) => commands)
+    blocksOf(page, title)
       .join('')
       .replaceAll('eu-west-1', REGION)
       .replaceAll('KEY_ID=…', `KEY_ID=${KEYS.accessKey}`)
@@ -282,6 +286,24 @@ async function recoverPulledSnapshot(): Promise<void> {
   await store.send('example-audit');
   await run('rsync -a --no-owner --no-group qed-keys/ /etc/qed/');
   await follow(RECOVERY, 'Recover from a backup snapshot');
+  await resumeExpiry();
+}
+
+/** Takes the last steps of a recovery from a backup, without which the node stays unhealthy. */
+async function resumeExpiry(): Promise<void> {
+  await eventually('the health URL reports the pause', async () =>
+    /expiry-paused.* 503$/s.test(await nodeHealth()),
+  );
+  const [preview, confirm] = blocksOf(RECOVERY, 'Recover from the backup')
+    .filter((block) => block.includes('confirm-clock'))
+    .map((block) => block.trim().replace('YYYY-MM-DD', new Date().toISOString().slice(0, 10)));
+  assert.match(await run(`${preview!} 2>&1 || echo "exit code $?"`), /Expiry stays paused.*exit code 2$/s);
+  assert.match(await run(`${confirm!} 2>&1`), /Expiry resumes/);
+}
+
+/** Returns the response of the node's health URL, followed by its status code. */
+function nodeHealth(): Promise<string> {
+  return run('. /etc/qed/proxy.env; curl -sSk -w " %{http_code}" https://$DOMAIN/health/$HEALTH_SECRET/node');
 }
 
 /** Empties the node's volume, and returns the command that the restarted node prints. */
@@ -294,8 +316,6 @@ async function destroyDisk(): Promise<string> {
       (await run('docker compose logs node 2>&1')).match(/docker compose run .*?--accept-data-loss/g) ?? [];
     return advice.length > 0;
   });
-  const health =
-    '. /etc/qed/proxy.env; curl -sSk -w " %{http_code}" https://$DOMAIN/health/$HEALTH_SECRET/node';
-  assert.match(await run(health), /behind the archive.* 503$/s);
+  assert.match(await nodeHealth(), /behind the archive.* 503$/s);
   return advice[0]!;
 }
