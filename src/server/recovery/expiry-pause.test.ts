@@ -153,6 +153,8 @@ async function expectPaused(...servers: Server[]): Promise<void> {
       'only the pause fails health',
       async () => String(await problemsOf(server)) === 'expiry-paused',
     );
+    const [problem] = await findProblems(server.node, { software: '' });
+    expect(problem!.remedy).toMatch(/--date YYYY-MM-DD\. For details/);
   }
 }
 

@@ -86,7 +86,8 @@ function cutOff(nodeId: string, unreached: readonly string[]): HealthProblem {
 }
 
 function withoutDetails({ code, next }: Finding, response: Report | Fault): HealthProblem {
-  const remedy = `${next} For details, run qed status.`;
+  // A hint that ends with a command has no full stop.
+  const remedy = `${next}${next.endsWith('.') ? '' : '.'} For details, run qed status.`;
   if (!('status' in response)) return { code, message: 'the node does not respond to its peers', remedy };
   const general = code === response.status.error?.code ? 'the node cannot serve' : 'the node is degraded';
   return { code, message: MESSAGES[code] ?? general, remedy };
