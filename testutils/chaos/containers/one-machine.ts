@@ -40,8 +40,17 @@ const ADAPT = 'docs/guides/one-machine.md';
 const ARCHIVE = 'docs/guides/archive.md';
 const RECOVERY = 'docs/guides/recovery.md';
 const SOCKET = '/run/podman.sock';
+/** Podman 4.3 reports success for any command of `run --rm`, so `docker` removes its container. */
 const SHELL_FUNCTIONS = `exec < /dev/null
-  docker() { shift; [ "$1" = pull ] || timeout 300 docker-compose "$@"; }
+  docker() {
+    shift; [ "$1" != pull ] || return 0
+    local word words=() code=0
+    for word; do [ "$word" = --rm ] || words+=("$word"); done
+    timeout 300 docker-compose "\${words[@]}" || code=$?
+    podman ps --all --quiet --filter label=com.docker.compose.oneoff=True |
+      xargs -r podman rm --force --volumes > /dev/null
+    return $code
+  }
   ssh() { shift; "$@"; }
   git() { mkdir -p "$3/deploy"; cp compose.yaml Caddyfile "$3/deploy"; }
   qed() { '${process.execPath}' '${join(ROOT, 'dist/bin/qed')}' "$@"; }`;
