@@ -48,7 +48,7 @@ export function printProgress({ size }: SaasLog, text: string): void {
   console.log(`${new Date().toISOString().slice(11, 19)} ${size} events: ${text}`);
 }
 
-/** Reports the longest appends of all runs with this `--memory`, and the work that none has done. */
+/** Reports the longest appends of all runs with this `--memory`, and names what is unmeasured. */
 export function reportPauses({ size, memory, progress }: SaasLog): void {
   for (const name of BACKGROUND_WORK) {
     const subject = `${size} events, longest append during ${name}`;
